@@ -57,9 +57,20 @@ static inline void bytes_fetch(const void *from, size_t len)
     }
 }
 
+static inline uint64_t u64_min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t u64_max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 static inline size_t varint_len(uint64_t v)
 {
-    return (size_t)(63 - __builtin_clzll(v | 1)) / 7 + 1;
+    /* 9 / 64 is as good as 1 / 7 up to 64 bits, and no division. */
+    return ((size_t)(63 - __builtin_clzll(v | 1)) * 9 + 73) / 64;
 }
 
 /* Writes at most VARINT_BYTES_MAX bytes; returns the number written. */

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/list.h"
@@ -48,11 +49,6 @@ struct http_shares {
 
 /* ---- bounds ---- */
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* A part of the memory, but no more than the default. */
 static uint64_t part(const struct http_share_options *o, uint64_t parts, uint64_t dflt)
 {
@@ -67,30 +63,30 @@ static void bounds_set(struct http_share_bound b[HTTP_SHARE_KINDS],
     b[HTTP_SHARE_CONNS] =
         (struct http_share_bound){.own = 1, .conn = 1, .address = conns, .all = conns};
     /* Flags may ask for more than the defaults: then these follow. */
-    uint64_t streams = larger(LIMIT_STREAMS_CONN, o->streams_max);
-    uint64_t streams_address = larger(LIMIT_STREAMS_ADDRESS, streams + streams / 2);
+    uint64_t streams = u64_max(LIMIT_STREAMS_CONN, o->streams_max);
+    uint64_t streams_address = u64_max(LIMIT_STREAMS_ADDRESS, streams + streams / 2);
     b[HTTP_SHARE_STREAMS] =
         (struct http_share_bound){.own = LIMIT_STREAMS_OWN,
                                   .conn = streams,
                                   .address = streams_address,
-                                  .all = larger(LIMIT_STREAMS, 2 * streams_address)};
-    uint64_t bytes_own = larger(LIMIT_CONN_IN_BYTES, o->request_bytes_max);
-    uint64_t bytes = larger(part(o, 32, LIMIT_PENDING_BYTES_CONN), 2 * bytes_own);
-    uint64_t bytes_address = larger(part(o, 16, LIMIT_PENDING_BYTES_ADDRESS), bytes + bytes / 2);
+                                  .all = u64_max(LIMIT_STREAMS, 2 * streams_address)};
+    uint64_t bytes_own = u64_max(LIMIT_CONN_IN_BYTES, o->request_bytes_max);
+    uint64_t bytes = u64_max(part(o, 32, LIMIT_PENDING_BYTES_CONN), 2 * bytes_own);
+    uint64_t bytes_address = u64_max(part(o, 16, LIMIT_PENDING_BYTES_ADDRESS), bytes + bytes / 2);
     b[HTTP_SHARE_BYTES] = (struct http_share_bound){
         .own = bytes_own,
         .conn = bytes,
         .address = bytes_address,
-        .all = larger(part(o, 8, LIMIT_PENDING_BYTES), 2 * bytes_address)};
+        .all = u64_max(part(o, 8, LIMIT_PENDING_BYTES), 2 * bytes_address)};
     uint64_t watches =
-        larger(part(o, 4 * LIMIT_WATCH_KEY_BYTES, LIMIT_WATCHES), 4 * LIMIT_WATCHES_OWN);
+        u64_max(part(o, 4 * LIMIT_WATCH_KEY_BYTES, LIMIT_WATCHES), 4 * LIMIT_WATCHES_OWN);
     b[HTTP_SHARE_WATCHES] =
         (struct http_share_bound){.own = LIMIT_WATCHES_OWN,
-                                  .conn = larger(watches / 16, LIMIT_WATCHES_OWN),
+                                  .conn = u64_max(watches / 16, LIMIT_WATCHES_OWN),
                                   .address = watches / 2,
                                   .all = watches};
     /* One address may have nearly all of it: what is under way comes to its end by itself. */
-    uint64_t under_way = larger(part(o, 8, LIMIT_PENDING_BYTES), 4 * bytes_own);
+    uint64_t under_way = u64_max(part(o, 8, LIMIT_PENDING_BYTES), 4 * bytes_own);
     b[HTTP_SHARE_UNDER_WAY] = (struct http_share_bound){.own = bytes_own,
                                                         .conn = under_way / 4 * 3,
                                                         .address = under_way / 4 * 3,
