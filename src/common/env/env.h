@@ -151,6 +151,12 @@ int env_remove_all(struct env_disk *d, const char *path);
  * told before anything is written.  on_bytes (may be NULL): so much more is done. */
 int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(void *arg, size_t n),
                   void *arg);
+/* Before upkeep reads it: on a quick disk the kernel is to fetch that and no more.  The half megabyte that
+ * it reads ahead takes longer than all of a put there, and once it has begun it goes on by itself. */
+void env_expect_only(struct env_disk *d, struct env_file *f, uint64_t off, size_t len);
+/* read_at so, in steps of env/way, between which others have the core. */
+int env_read_gently(struct env_disk *d, struct env_file *f, void *dst, size_t len, uint64_t off,
+                    size_t *out_n);
 /* a/b joined with one slash, freed by the caller. */
 char *env_path_join(const char *a, const char *b);
 /* Everything before the last slash ("." if none), freed by the caller. */

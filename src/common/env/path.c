@@ -6,9 +6,13 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
+#include "base/lane.h"
 #include "base/strs.h"
 
 enum { COPY_BYTES = 1 << 20 };
+/* Up to such steps the disk answers soon enough to be asked for one page after the other. */
+enum { QUICK_STEP_BYTES = 2 * ENV_WAY_STEP_LEAST };
 
 char *env_path_join(const char *a, const char *b)
 {
@@ -194,4 +198,30 @@ int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(v
     }
     mem_free(room);
     return err;
+}
+
+void env_expect_only(struct env_disk *d, struct env_file *f, uint64_t off, size_t len)
+{
+    if (f->ops->expect != NULL && env_way_step(&d->way) <= QUICK_STEP_BYTES) {
+        f->ops->expect(f, off, len); /* what is on its way is no reason to read ahead */
+    }
+}
+
+int env_read_gently(struct env_disk *d, struct env_file *f, void *dst, size_t len, uint64_t off,
+                    size_t *out_n)
+{
+    size_t step = env_way_step(&d->way), done = 0;
+    for (size_t n = step; done < len && n == step; done += n) {
+        size_t want = (size_t)u64_min(len - done, step);
+        if (done > 0) {
+            lane_give_way();
+        }
+        env_expect_only(d, f, off + done, want);
+        int err = f->ops->read_at(f, (uint8_t *)dst + done, want, off + done, &n);
+        if (err != 0) {
+            return err;
+        }
+    }
+    *out_n = done;
+    return 0;
 }

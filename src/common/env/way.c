@@ -2,6 +2,15 @@
 #include "env/way.h"
 
 #include "base/assert.h"
+#include "base/bytes.h"
+
+enum {
+    NS_A_BYTE = 4,  /* 250 MB a second: what a modest disk writes */
+    LOG_TIMES = 16, /* what the log writes in one job */
+    FALL_PART = 4,  /* Quickly down, ... */
+    RISE_PART =
+        16, /* ... slowly up: a sync that has waited for a step must not make the next one larger. */
+};
 
 void env_way_take(struct env_way *w)
 {
@@ -34,4 +43,25 @@ void env_way_give(struct env_way *w)
     }
     atomic_fetch_sub(&w->waiting, 1);
     (void)pthread_mutex_unlock(&w->mutex);
+}
+
+void env_way_synced(struct env_way *w, uint64_t bytes, uint64_t ns)
+{
+    uint64_t want = u64_max(ns / NS_A_BYTE, bytes * LOG_TIMES);
+    uint64_t step = atomic_load_explicit(&w->step_bytes, memory_order_relaxed);
+    if (step == 0) {
+        step = want;
+    } else if (want < step) {
+        step -= (step - want) / FALL_PART;
+    } else {
+        step += u64_min(want - step, step) / RISE_PART;
+    }
+    step = u64_min(u64_max(step, ENV_WAY_STEP_LEAST), ENV_WAY_STEP_MOST);
+    atomic_store_explicit(&w->step_bytes, (uint32_t)step, memory_order_relaxed);
+}
+
+size_t env_way_step(const struct env_way *w)
+{
+    size_t step = atomic_load_explicit(&w->step_bytes, memory_order_relaxed);
+    return step == 0 ? ENV_WAY_STEP_MOST : step - step % ENV_WAY_STEP_LEAST;
 }

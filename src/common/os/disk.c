@@ -19,13 +19,16 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/bytes.h"
+#include "base/lane.h"
 #include "os/impl.h"
 
 enum {
     IOV_BATCH = 128,
     READ_MAX_BYTES = 1 << 30,
-    GENTLE_STEP_BYTES = 256 << 10,
-    GENTLE_FREE_BYTES = 512 << 10, /* where freed space is discarded that takes 0.7 ms */
+    GENTLE_TURN_BYTES =
+        64 << 10, /* the kernel finds, clears and fills memory for so much at once */
+    GENTLE_STEP_BYTES = 256 << 10, /* not the log's: this may be a share, far away */
     GENTLE_FREE_STEPS = 4096,      /* at most: whoever stops waits for it */
 };
 
@@ -33,8 +36,8 @@ struct os_file {
     struct env_file base;
     int fd;
     bool no_sync;
-    bool is_gentle;
-    uint64_t pushed; /* gentle: written to the disk up to here */
+    const struct env_way *gentle; /* in whose steps it is freed; NULL: it is not gentle */
+    uint64_t pushed;              /* gentle: written to the disk up to here */
 };
 
 static struct os_file *file_of(struct env_file *f)
@@ -142,9 +145,27 @@ static int push(struct os_file *f, uint64_t end)
     return 0;
 }
 
+static int write_gently(struct os_file *f, const struct slice *parts, size_t count, uint64_t off)
+{
+    int err = 0;
+    for (size_t i = 0; i < count; i++) {
+        for (size_t at = 0; err == 0 && at < parts[i].len; at += GENTLE_TURN_BYTES) {
+            struct iovec iov = {(void *)(uintptr_t)(parts[i].data + at),
+                                (size_t)u64_min(parts[i].len - at, GENTLE_TURN_BYTES)};
+            err = iov_write_at(f->fd, &iov, 1, &off);
+            err = err != 0 ? err : push(f, off);
+            lane_give_way();
+        }
+    }
+    return err;
+}
+
 static int file_write_at(struct env_file *f, const struct slice *parts, size_t count, uint64_t off)
 {
     struct iovec iov[IOV_BATCH];
+    if (file_of(f)->gentle != NULL) {
+        return write_gently(file_of(f), parts, count, off);
+    }
     for (size_t i = 0; i < count;) {
         size_t n = 0;
         for (; i < count && n < IOV_BATCH; i++) {
@@ -157,7 +178,7 @@ static int file_write_at(struct env_file *f, const struct slice *parts, size_t c
             return err;
         }
     }
-    return file_of(f)->is_gentle ? push(file_of(f), off) : 0;
+    return 0;
 }
 
 static int fd_sync(int fd, int (*call)(int fd))
@@ -247,14 +268,14 @@ static int file_lock(struct env_file *f, enum env_lock kind)
 }
 
 /* The file system frees all of a large file in one commit of its journal, which syncs wait for. */
-static void free_slowly(int fd)
+static void free_slowly(int fd, const struct env_way *way)
 {
     struct stat st;
     if (fstat(fd, &st) != 0 || st.st_nlink > 0) {
         return;
     }
-    off_t size = st.st_size, step = size / GENTLE_FREE_STEPS;
-    step = step > GENTLE_FREE_BYTES ? step : GENTLE_FREE_BYTES;
+    off_t size = st.st_size;
+    off_t step = (off_t)u64_max((uint64_t)size / GENTLE_FREE_STEPS, env_way_step(way));
     while (size > step) {
         size -= step;
         if (ftruncate(fd, size) != 0 || fsync(fd) != 0) {
@@ -265,8 +286,8 @@ static void free_slowly(int fd)
 
 static void file_close(struct env_file *f)
 {
-    if (file_of(f)->is_gentle) {
-        free_slowly(file_of(f)->fd);
+    if (file_of(f)->gentle != NULL) {
+        free_slowly(file_of(f)->fd, file_of(f)->gentle);
     }
     /* Linux frees the number whatever close says, EINTR included. */
     (void)close(file_of(f)->fd);
@@ -338,7 +359,7 @@ static int disk_open(struct env_disk *d, const char *path, unsigned flags, uint3
     *f = (struct os_file){.base = {&file_ops},
                           .fd = fd,
                           .no_sync = no_sync,
-                          .is_gentle = (flags & ENV_OPEN_GENTLE) != 0 && !no_sync};
+                          .gentle = (flags & ENV_OPEN_GENTLE) != 0 && !no_sync ? &d->way : NULL};
     *out = &f->base;
     return 0;
 }

@@ -21,12 +21,13 @@
  */
 #include <inttypes.h>
 
+#include "base/bytes.h"
 #include "base/lane.h"
 #include "base/log.h"
 #include "wal/internal.h"
 
 enum {
-    ZERO_BYTES = 512 << 10,
+    ZERO_BYTES = ENV_WAY_STEP_MOST,
     LITTLE_PART = 4, /* so much of a segment is kept for the log's own needs */
 };
 
@@ -53,14 +54,15 @@ bool wal_spare_begin(struct wal *w, struct wal_spare_job *job)
     return true;
 }
 
-/* Zeros at [off, end), a piece and a sync at a time: one large sync would stand in the way of the
+/* Zeros at [off, end), a step and a sync at a time: one large sync would stand in the way of the
  * appends of that time. */
-static int zero_range(struct env_file *f, const uint8_t *zeros, uint64_t off, uint64_t end)
+static int zero_range(const struct env_way *way, struct env_file *f, const uint8_t *zeros,
+                      uint64_t off, uint64_t end)
 {
     int err = 0;
     ensure(off <= end);
     while (err == 0 && off < end) {
-        uint64_t n = end - off < ZERO_BYTES ? end - off : ZERO_BYTES;
+        uint64_t n = u64_min(end - off, env_way_step(way));
         struct slice part = slice_make(zeros, (size_t)n);
         err = f->ops->write_at(f, &part, 1, off);
         err = err == 0 ? f->ops->sync_data(f) : err;
@@ -85,8 +87,8 @@ static int zero_fill(const struct wal_spare_job *job, struct env_file *f)
         memory + (ENV_DIRECT_ALIGN - (uintptr_t)memory % ENV_DIRECT_ALIGN) % ENV_DIRECT_ALIGN;
     ensure((uintptr_t)zeros % ENV_DIRECT_ALIGN == 0);
     ensure(even % ENV_DIRECT_ALIGN == 0);
-    err = zero_range(direct, zeros, 0, even);
-    err = err == 0 ? zero_range(f, zeros, even, job->bytes) : err;
+    err = zero_range(&job->disk->way, direct, zeros, 0, even);
+    err = err == 0 ? zero_range(&job->disk->way, f, zeros, even, job->bytes) : err;
     direct->ops->close(direct);
     mem_free(memory);
     return err;

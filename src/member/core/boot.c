@@ -68,8 +68,8 @@ static int make_dirs(struct boot *b)
     struct env_disk *disk = d->env->disk;
     char *member = env_path_join(d->config.data_dir, "member");
     d->snap_dir = env_path_join(member, "snap");
-    bool has_wal_dir = d->config.wal_dir != NULL && d->config.wal_dir[0] != 0;
-    d->wal_dir = has_wal_dir ? mem_strdup(d->config.wal_dir) : env_path_join(member, "wal");
+    d->is_log_apart = d->config.wal_dir != NULL && d->config.wal_dir[0] != 0;
+    d->wal_dir = d->is_log_apart ? mem_strdup(d->config.wal_dir) : env_path_join(member, "wal");
     int err = env_mkdir_all(disk, d->snap_dir, DIR_MODE);
     if (err != 0) {
         err = refuse(b, err, "cannot access data directory: %s: %s", d->snap_dir,

@@ -115,6 +115,7 @@ struct driver {
     struct core *core;
     struct wal *wal; /* log lane */
     char *wal_dir;
+    bool is_log_apart; /* --wal-dir: its syncs say nothing of the database's disk */
     char *snap_dir;
     struct epoch_options database; /* of every epoch */
     struct epoch *epoch;

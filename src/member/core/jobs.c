@@ -130,7 +130,7 @@ static void log_run(struct env_job *job)
     }
     bool must_sync = false;
     wal_emission_set(d->wal, l->emission);
-    uint64_t t0 = driver_now_ns(d);
+    uint64_t t0 = driver_now_ns(d), bytes_before = wal_bytes_written(d->wal);
     env_way_take(&d->env->disk->way);
     if (!list_is_empty(&l->appends)) {
         FAILPOINT(raftBeforeSave);
@@ -151,6 +151,9 @@ static void log_run(struct env_job *job)
     l->write_ns = t1 - t0;
     l->did_sync = must_sync;
     l->sync_ns = t2 - t1;
+    if (must_sync && !d->is_log_apart) {
+        env_way_synced(&d->env->disk->way, wal_bytes_written(d->wal) - bytes_before, l->sync_ns);
+    }
     l->save_err = l->append_err;
     if (l->save != NULL && l->append_err == 0) {
         l->save_err = log_save(d, l->save);
