@@ -154,13 +154,11 @@ size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_
     uint8_t key[BACKEND_TOMBSTONE_BYTES];
     struct bolt_leaf leaves[AT_ONCE];
     struct bolt_cursor c;
-    struct bolt_item item;
-    size_t n = 0;
     ensure_lane(LANE_LOOP);
-    bolt_cursor_init(&c, b->view->tx, b->view->buckets[BACKEND_BUCKET_KEY], BOLT_READ_CACHED);
-    if (bolt_cursor_seek(&c, slice_make(key, backend_rev_encode(rev, key)), &item) == 0) {
-        n = bolt_cursor_leaves(&c, leaves, max < AT_ONCE ? max : AT_ONCE);
-    }
+    bolt_cursor_init(&c, b->view->tx, b->view->buckets[BACKEND_BUCKET_KEY],
+                     BOLT_READ_CACHED | BOLT_READ_GENTLE);
+    size_t n = bolt_cursor_leaves(&c, slice_make(key, backend_rev_encode(rev, key)), leaves,
+                                  max < AT_ONCE ? max : AT_ONCE);
     for (size_t i = 0; i < n; i++) {
         struct backend_rev end = {.main = INT64_MAX};
         if (leaves[i].end.len > 0 && backend_rev_decode(leaves[i].end, &end) != 0) {

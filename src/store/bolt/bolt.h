@@ -237,6 +237,7 @@ void bolt_look_end(struct bolt_tx *tx);
 enum bolt_read_flag {
     BOLT_READ_CACHED = 1, /* ERR_COLD instead of waiting for the disk */
     BOLT_READ_SCAN = 2,   /* a long walk: pages read fill free room of the cache, evict nothing */
+    BOLT_READ_GENTLE = 4, /* for upkeep (env_expect_only); so is all that a gentle tx reads */
 };
 
 /* A value borrowed from a pinned frame; {0} holds nothing. */
@@ -321,9 +322,10 @@ struct bolt_leaf {
         end; /* its keys are below; empty: the bucket ends with it; lives as the cursor's key */
     uint64_t bytes; /* of its run; as much as a page when that is not known */
 };
-/* The leaf that the cursor of a read tx stands in, and those behind it that the same branch names: none of
- * them is read. */
-size_t bolt_cursor_leaves(const struct bolt_cursor *c, struct bolt_leaf *out, size_t max);
+/* In a read tx: the leaf that key belongs to, and those behind it that the same branch names; none of them
+ * is read.  0: a branch is not at hand, or key is behind the last one.  The cursor holds that branch, and is only to be released. */
+size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_leaf *out,
+                          size_t max);
 
 /* ---- giving back space ---- */
 

@@ -355,18 +355,18 @@ int bolt_bucket_delete_key(struct bolt_bucket *b, struct slice key)
     if (found.flags != 0) {
         return ERR_INVALID;
     }
-    struct bolt_node *n;
-    err = bucket_leaf_node(b, key, &n);
-    if (err != 0) {
-        return err;
+    if (found.node == NULL) { /* only for the first of a leaf: a compaction takes them in order */
+        bool is_exact = false;
+        err = bucket_leaf_node(b, key, &found.node);
+        found.index = err == 0 ? node_leaf_search(found.node, key, &is_exact) : 0;
+        if (!is_exact) {
+            return err;
+        }
     }
-    bool is_exact;
-    uint32_t i = node_leaf_search(n, key, &is_exact);
-    if (is_exact) {
-        uncount(b, &n->elements[i]);
-        node_remove(n, i);
-        b->generation++;
-    }
+    uncount(b, &found.node->elements[found.index]);
+    node_remove(found.node, found.index);
+    b->generation++;
+    tx_worked(b->tx, TX_WORK_LITTLE);
     return 0;
 }
 

@@ -4,8 +4,10 @@
 #include <stddef.h>
 
 #include "base/buf.h"
+#include "base/bytes.h"
+#include "base/lane.h"
 
-enum { USAGE_MAX = 2, CLOCK_STEPS_MAX = 128, SHRINK_STEPS = 4096 };
+enum { USAGE_MAX = 2, CLOCK_STEPS_MAX = 128, SHRINK_STEPS = 4096, SETTLE_STEPS = 64 };
 /* Steps for a frame that are well spent; and the least, enough to overtake whoever inserts: what
  * nobody pins goes at its third meeting. */
 enum { CLOCK_STEPS_WORTH = 8, CLOCK_STEPS_MIN = USAGE_MAX + 2 };
@@ -266,37 +268,44 @@ void cache_replace(struct cache *c, struct bolt_frame *f)
     victims_free(&victims);
 }
 
-/* The mutex is held, and let go.  What nobody uses goes until so much is left, as far as a piece goes: the
- * rest with the next pages that come. */
-static void bound_lower(struct cache *c, size_t bound, size_t left)
+/* The mutex is held, and let go.  What nobody uses goes until so much is left (true), as far as so many
+ * steps go: the rest with the next pages that come. */
+static bool bound_lower(struct cache *c, size_t bound, size_t left, unsigned steps)
 {
     struct list victims;
     ensure(bound <= c->bound);
     list_init(&victims);
     c->bound = bound;
     c->lent = 0;
-    for (int i = 0; i < SHRINK_STEPS && c->bytes > left; i++) {
+    for (unsigned i = 0; i < steps && c->bytes > left; i++) {
         struct bolt_frame *f = clock_step(c);
         if (f != NULL) {
             list_push_back(&victims, &f->node);
         }
     }
+    bool is_through = c->bytes <= left;
     (void)pthread_mutex_unlock(&c->mutex);
     victims_free(&victims);
+    return is_through;
 }
 
 void cache_shrink(struct cache *c)
 {
     (void)pthread_mutex_lock(&c->mutex);
-    bound_lower(c, c->budget < CACHE_BOUND_FIRST_BYTES ? c->budget : CACHE_BOUND_FIRST_BYTES, 0);
+    (void)bound_lower(c, (size_t)u64_min(c->budget, CACHE_BOUND_FIRST_BYTES), 0, SHRINK_STEPS);
 }
 
 void cache_settle(struct cache *c)
 {
-    (void)pthread_mutex_lock(&c->mutex);
-    ensure(c->lent < c->bound);
-    size_t bound = c->bound - c->lent;
-    bound_lower(c, bound, bound);
+    for (unsigned steps = 0; steps < SHRINK_STEPS; steps += SETTLE_STEPS) {
+        (void)pthread_mutex_lock(&c->mutex);
+        ensure(c->lent < c->bound);
+        size_t bound = c->bound - c->lent;
+        if (bound_lower(c, bound, bound, SETTLE_STEPS)) {
+            return;
+        }
+        lane_give_way();
+    }
 }
 
 void cache_stats(struct cache *c, size_t *out_bytes, uint64_t *out_hits, uint64_t *out_misses)

@@ -93,7 +93,7 @@ struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cach
 void cache_replace(struct cache *c, struct bolt_frame *f);
 /* Gives back what nobody uses, a piece a call, and starts again with little. */
 void cache_shrink(struct cache *c);
-/* Who was lent room needs it no more: what he had read goes. */
+/* Who was lent room needs it no more: what he had read goes, while others have their turn. */
 void cache_settle(struct cache *c);
 void cache_stats(struct cache *c, size_t *out_bytes, uint64_t *out_hits, uint64_t *out_misses);
 /* Test: walks the invariants. */

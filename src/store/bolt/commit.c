@@ -16,6 +16,7 @@
  */
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "bolt/node.h"
 #include "bolt/page.h"
 
@@ -58,6 +59,13 @@ static int room_err(int err)
     return err == ERR_NO_SPACE ? ERR_AGAIN : err;
 }
 
+static void file_bytes_set(struct bolt_db *db, uint64_t size)
+{
+    (void)pthread_mutex_lock(&db->mutex);
+    db->file_bytes = size;
+    (void)pthread_mutex_unlock(&db->mutex);
+}
+
 static int grow(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
@@ -72,9 +80,7 @@ static int grow(struct bolt_tx *tx)
         err = db->file->ops->sync(db->file);
     }
     if (err == 0) {
-        (void)pthread_mutex_lock(&db->mutex);
-        db->file_bytes = size;
-        (void)pthread_mutex_unlock(&db->mutex);
+        file_bytes_set(db, size);
     }
     return err;
 }
@@ -86,12 +92,17 @@ static int by_id(const void *a, const void *b)
     return (*fa)->id < (*fb)->id ? -1 : (*fa)->id > (*fb)->id;
 }
 
+static void log_first(const struct bolt_tx *tx)
+{
+    if (!tx->is_urgent) {
+        env_way_give(&tx->db->disk->way);
+    }
+}
+
 static int sync_data(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
-    if (!tx->is_urgent) {
-        env_way_give(&db->disk->way);
-    }
+    log_first(tx);
     return db->no_sync ? 0 : db->file->ops->sync_data(db->file);
 }
 
@@ -103,18 +114,13 @@ struct write_step {
     uint64_t bytes;
 };
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static uint64_t step_of(const struct bolt_tx *tx, uint64_t all, uint64_t least, uint64_t usual)
 {
     if (tx->has_many_steps) {
-        return larger(least, all / STEPS_MANY);
+        return u64_max(least, all / STEPS_MANY);
     }
-    uint64_t step = larger(least, all / STEPS);
-    return step < usual ? step : larger(usual, all / STEPS_MAX);
+    uint64_t step = u64_max(least, all / STEPS);
+    return step < usual ? step : u64_max(usual, all / STEPS_MAX);
 }
 
 static struct write_step step_for(const struct bolt_tx *tx)
@@ -197,6 +203,7 @@ static void fill_cache(struct bolt_tx *tx)
 {
     for (size_t i = 0; i < tx->dirty.len; i++) {
         cache_replace(&tx->db->cache, tx->dirty.frames[i]);
+        tx_worked(tx, TX_WORK_LITTLE);
     }
     tx->dirty.len = 0;
 }
@@ -237,6 +244,21 @@ static uint64_t kept_size(uint64_t need)
     return grown_size(need + spare);
 }
 
+/* In steps: where the file system tells the disk what is free, the log's next sync stands behind that. */
+static void cut_to(struct bolt_tx *tx, uint64_t size)
+{
+    struct bolt_db *db = tx->db;
+    while (db->file_bytes > size) {
+        uint64_t next =
+            db->file_bytes - u64_min(db->file_bytes - size, env_way_step(&db->disk->way));
+        log_first(tx);
+        if (db->file->ops->truncate(db->file, next) != 0) {
+            return; /* it stays as long as it is */
+        }
+        file_bytes_set(db, next);
+    }
+}
+
 void tx_cut(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
@@ -257,9 +279,5 @@ void tx_cut(struct bolt_tx *tx)
         return;
     }
     size = win > BOLT_CUT_STEP_BYTES ? db->file_bytes - BOLT_CUT_STEP_BYTES : size;
-    if (db->file->ops->truncate(db->file, size) == 0) { /* else it stays as long as it is */
-        (void)pthread_mutex_lock(&db->mutex);
-        db->file_bytes = size;
-        (void)pthread_mutex_unlock(&db->mutex);
-    }
+    cut_to(tx, size);
 }

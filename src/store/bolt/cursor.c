@@ -179,14 +179,24 @@ static int way_prev_leaf(const struct bolt_cursor *c, struct way *w)
     return 0;
 }
 
-static int way_seek(const struct bolt_cursor *c, struct way *w, struct slice key)
+/* Towards key, to a leaf or to the branch at that depth. */
+static int way_down(const struct bolt_cursor *c, struct way *w, struct slice key, unsigned depth)
 {
     int err = way_start(c, w);
     while (err == 0 && !way_at_leaf(w)) {
         struct place at = level_place(way_last(w));
         way_last(w)->index = place_branch_search(&at, key);
+        if (w->depth == depth) {
+            break;
+        }
         err = way_enter(c, w);
     }
+    return err;
+}
+
+static int way_seek(const struct bolt_cursor *c, struct way *w, struct slice key)
+{
+    int err = way_down(c, w, key, BOLT_DEPTH_MAX + 1);
     if (err != 0) {
         return err;
     }
@@ -233,6 +243,15 @@ static void fill_item(struct bolt_cursor *c, struct bolt_item *out)
     }
 }
 
+static void way_take(struct bolt_cursor *c, const struct way *w)
+{
+    ensure(w->depth > 0);
+    bolt_cursor_release(c);
+    c->depth = w->depth;
+    memcpy(c->levels, w->levels, w->depth * sizeof(w->levels[0]));
+    c->generation = c->bucket->generation;
+}
+
 /* Takes the way if err is 0, else drops it; the cursor's old way goes only in the first case or
  * when is_lost. */
 static int settle(struct bolt_cursor *c, struct way *w, int err, struct bolt_item *out)
@@ -241,11 +260,7 @@ static int settle(struct bolt_cursor *c, struct way *w, int err, struct bolt_ite
         way_release(w);
         return err;
     }
-    ensure(w->depth > 0);
-    bolt_cursor_release(c);
-    c->depth = w->depth;
-    memcpy(c->levels, w->levels, w->depth * sizeof(w->levels[0]));
-    c->generation = c->bucket->generation;
+    way_take(c, w);
     fill_item(c, out);
     return 0;
 }
@@ -372,17 +387,28 @@ int bolt_cursor_prev(struct bolt_cursor *c, struct bolt_item *out)
     return settle(c, &w, way_prev_leaf(c, &w), out);
 }
 
-size_t bolt_cursor_leaves(const struct bolt_cursor *c, struct bolt_leaf *out, size_t max)
+size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_leaf *out,
+                          size_t max)
 {
     uint64_t page_size = c->tx->db->page_size;
-    ensure(c->depth > 0);
+    struct bolt_item last;
+    struct way w;
     ensure(!c->tx->is_writable);
     ensure(max > 0);
+    /* Only a leaf tells how deep leaves are, and the last one is in memory: there the keys arrive. */
+    if (bolt_cursor_last(c, &last) != 0 || slice_compare(key, last.key) > 0) {
+        return 0;
+    }
     if (c->depth == 1) {
         out[0] = (struct bolt_leaf){.bytes = page_size};
         return 1;
     }
-    const struct bolt_level *l = &c->levels[c->depth - 2];
+    if (way_down(c, &w, key, c->depth - 1) != 0 || way_at_leaf(&w)) {
+        way_release(&w);
+        return 0;
+    }
+    way_take(c, &w);
+    const struct bolt_level *l = &c->levels[c->depth - 1];
     uint32_t count = page_count(l->page);
     size_t n = 0;
     for (uint32_t i = l->index; i < count && n < max; i++) {

@@ -36,8 +36,8 @@ struct free_search {
     bool has_damage;     /* which may hide some */
 };
 
-/* So much of the file goes with one commit.  Where the file system tells the disk what is free
- * (discard), that takes 0.7 ms, and 1.5 for four times as much, in the queue that the log's next sync stands in. */
+/* So much of the file goes with one commit: the next one waits for it, a millisecond where the file system
+ * tells the disk what is free (discard). */
 #define BOLT_CUT_STEP_BYTES (UINT64_C(512) << 10)
 
 struct bolt_db {
@@ -123,6 +123,7 @@ struct bolt_tx {
     struct dirty_list dirty; /* page runs to write */
     uint64_t hwm_before;
     uint64_t keep_bytes; /* the file is not cut below; UINT64_MAX: not at all */
+    unsigned work;       /* since others had their turn */
     bool is_urgent;      /* its commit lets nobody go first */
     bool is_gentle;      /* it is in no hurry ... */
     bool has_many_steps; /* ... and neither is its commit */
@@ -146,8 +147,11 @@ MUST_USE int tx_allocate(struct bolt_tx *tx, uint64_t count, uint64_t *out_id);
 /* The run is pending from now on. */
 MUST_USE int tx_free_run(struct bolt_tx *tx, uint64_t id, uint64_t count);
 void tx_dirty_add(struct bolt_tx *tx, struct bolt_frame *f);
-/* Behind each page's worth of work. */
-void tx_give_way(const struct bolt_tx *tx);
+/* In about half a microsecond: an element or a frame dealt with; a run read or built. */
+enum tx_work { TX_WORK_LITTLE = 1, TX_WORK_PAGE = 24 };
+enum { TX_WORK_TURN = 48 };
+/* Behind each piece of it: a gentle tx lets others on its core go first when it has had its turn. */
+void tx_worked(struct bolt_tx *tx, enum tx_work work);
 /* commit.c: grow, write, sync, meta, sync.  ERR_AGAIN: there was no room for the pages, and nothing
  * else has failed: the same again, or db_fail, as after any other error. */
 MUST_USE int tx_write_out(struct bolt_tx *tx);

@@ -186,7 +186,7 @@ int node_child(struct bolt_tx *tx, struct bolt_node *n, uint32_t i, struct bolt_
             return err;
         }
         e->child.node = node_from_frame(tx, frame);
-        tx_give_way(tx);
+        tx_worked(tx, TX_WORK_PAGE);
     }
     *out = e->child.node;
     return 0;

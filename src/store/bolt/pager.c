@@ -6,35 +6,30 @@
 /* How the bytes of a page may come. */
 enum wait {
     WAIT_FOR_DISK,
+    WAIT_GENTLY, /* upkeep */
     DO_NOT_WAIT,
     PAST_MEMORY, /* as they are on the disk */
 };
 
-int pager_read_bytes(struct bolt_db *db, void *dst, size_t len, uint64_t off)
-{
-    size_t n = 0;
-    int err = db->file->ops->read_at(db->file, dst, len, off, &n);
-    if (err != 0) {
-        return err;
-    }
-    ensure(n <= len);
-    return n == len ? 0 : ERR_TRUNCATED;
-}
-
 static int read_bytes(struct bolt_db *db, enum wait wait, void *dst, size_t len, uint64_t off)
 {
-    if (wait == PAST_MEMORY && db->file->ops->forget != NULL) {
-        db->file->ops->forget(db->file, off, len);
-    }
-    if (wait != DO_NOT_WAIT) {
-        return pager_read_bytes(db, dst, len, off);
-    }
+    struct env_file *f = db->file;
     size_t n = 0;
-    if (db->file->ops->read_now == NULL) {
-        return ERR_COLD;
+    if (wait == DO_NOT_WAIT) {
+        int err = f->ops->read_now != NULL ? f->ops->read_now(f, dst, len, off, &n) : ERR_COLD;
+        return err == 0 && n < len ? ERR_COLD : err;
     }
-    int err = db->file->ops->read_now(db->file, dst, len, off, &n);
-    return err == 0 && n < len ? ERR_COLD : err;
+    if (wait == PAST_MEMORY && f->ops->forget != NULL) {
+        f->ops->forget(f, off, len);
+    }
+    int err = wait == WAIT_FOR_DISK ? f->ops->read_at(f, dst, len, off, &n)
+                                    : env_read_gently(db->disk, f, dst, len, off, &n);
+    return err == 0 && n < len ? ERR_TRUNCATED : err;
+}
+
+int pager_read_bytes(struct bolt_db *db, void *dst, size_t len, uint64_t off)
+{
+    return read_bytes(db, WAIT_GENTLY, dst, len, off);
 }
 
 static int frame_alloc(struct bolt_tx *tx, uint64_t id, uint64_t pages, struct bolt_frame **out)
@@ -262,16 +257,22 @@ static enum cache_use cache_use(const struct bolt_tx *tx, enum wait wait, unsign
 
 /* Who may not wait for the disk does not wait for another thread either: a copy of his own from the
  * kernel's memory costs some microseconds. */
-static int pin_now(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
+static int pin_now(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
+                   struct bolt_frame **out)
 {
+    struct bolt_db *db = tx->db;
     struct why why;
     struct bolt_frame *f = NULL;
-    bool is_free = cache_try_pin(&tx->db->cache, ref.id, &f);
+    bool is_free = cache_try_pin(&db->cache, ref.id, &f);
     if (f == NULL) {
+        if ((read_flags & BOLT_READ_GENTLE) != 0) {
+            env_expect_only(db->disk, db->file, ref.id * db->page_size,
+                            (ref.pages > 0 ? ref.pages : 1u) * (size_t)db->page_size);
+        }
         if (read_valid(tx, DO_NOT_WAIT, ref, &why, &f) != 0) {
             return ERR_COLD; /* who may wait finds out what is wrong */
         }
-        f = is_free ? cache_insert(&tx->db->cache, f, CACHE_KEEP) : f;
+        f = is_free ? cache_insert(&db->cache, f, CACHE_KEEP) : f;
     }
     *out = f;
     return 0;
@@ -286,10 +287,11 @@ static int pin_waiting(struct bolt_tx *tx, struct page_ref ref, unsigned read_fl
     if (*out != NULL) {
         return 0;
     }
-    enum wait wait = DO_NOT_WAIT;
+    bool is_gentle = tx->is_gentle || (read_flags & BOLT_READ_GENTLE) != 0;
+    enum wait wait = is_gentle ? WAIT_GENTLY : DO_NOT_WAIT;
     struct bolt_frame *f;
     int err = read_valid(tx, wait, ref, &why, &f);
-    if (err != 0) {
+    if (err != 0 && !is_gentle) {
         wait = WAIT_FOR_DISK;
         err = read_valid(tx, wait, ref, &why, &f);
     }
@@ -306,7 +308,7 @@ int pager_pin(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags, stru
     if (ref.id < 2 || ref.id >= tx->meta.hwm) {
         return db_report_page(tx, ref.id, "referenced, but out of bounds");
     }
-    int err = (read_flags & BOLT_READ_CACHED) != 0 ? pin_now(tx, ref, &f)
+    int err = (read_flags & BOLT_READ_CACHED) != 0 ? pin_now(tx, ref, read_flags, &f)
                                                    : pin_waiting(tx, ref, read_flags, &f);
     if (err != 0) {
         return err;

@@ -20,7 +20,7 @@ MUST_USE int pager_look(struct bolt_tx *tx, struct page_ref ref, struct bolt_fra
  * freelist.  On ERR_CORRUPT why says it and nothing is remembered. */
 MUST_USE int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct why *why,
                             struct bolt_frame **out);
-/* Exactly len bytes at off; ERR_IO, ERR_TRUNCATED. */
+/* Exactly len bytes at off, gently (env_read_gently); ERR_IO, ERR_TRUNCATED. */
 MUST_USE int pager_read_bytes(struct bolt_db *db, void *dst, size_t len, uint64_t off);
 
 #endif

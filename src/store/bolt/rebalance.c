@@ -121,6 +121,7 @@ static int rebalance_node(struct bolt_bucket *b, struct bolt_node *n, unsigned d
             continue;
         }
         child->is_shrunk = false;
+        tx_worked(b->tx, TX_WORK_LITTLE);
         if (child->count == 0) {
             err = drop_page(b->tx, child);
             node_remove(n, i);

@@ -60,7 +60,8 @@ static int look_at(struct look *l, struct page_ref ref, struct slice from, unsig
     }
     lane_give_way();
     bool finds_free = l->scrub->finds_free;
-    int err = finds_free ? pager_pin(l->tx, ref, BOLT_READ_SCAN, &f) : pager_look(l->tx, ref, &f);
+    int err = finds_free ? pager_pin(l->tx, ref, BOLT_READ_SCAN | BOLT_READ_GENTLE, &f)
+                         : pager_look(l->tx, ref, &f);
     if (err == ERR_CORRUPT || err == ERR_IO) {
         l->scrub->damaged++;
         if (finds_free) {

@@ -163,7 +163,7 @@ static int write_part(struct bolt_bucket *b, const struct bolt_node *n, uint32_t
     memset(f->data + size, 0, f->len - size);
     node_build(n, lo, hi, f->data, size, id, (uint32_t)(pages - 1));
     tx_dirty_add(tx, f);
-    tx_give_way(tx);
+    tx_worked(tx, TX_WORK_PAGE);
     struct why why;
     err = page_validate(f->data, f->len, id, tx->meta.hwm, &why);
     if (err != 0) {

@@ -98,7 +98,7 @@ int tree_find(const struct bolt_bucket *b, unsigned read_flags, struct slice key
         place_release(&at);
         return ERR_NOT_FOUND;
     }
-    *out = (struct found){place_value(&at, i), place_flags(&at, i), at.frame};
+    *out = (struct found){place_value(&at, i), place_flags(&at, i), at.frame, at.node, i};
     return 0;
 }
 

@@ -60,6 +60,8 @@ struct found {
     struct slice value;
     uint32_t flags;
     struct bolt_frame *frame;
+    struct bolt_node *node; /* its leaf, if the write tx has made a node of that */
+    uint32_t index;         /* there */
 };
 
 /* ERR_NOT_FOUND, ERR_COLD ... */

@@ -98,6 +98,7 @@ static void tx_free(struct bolt_tx *tx)
     }
     LIST_FOREACH (&tx->nodes, n) {
         node_destroy(LIST_ENTRY(n, struct bolt_node, link));
+        tx_worked(tx, TX_WORK_LITTLE);
     }
     for (size_t i = 0; i < tx->dirty.len; i++) {
         frame_unpin(tx->dirty.frames[i]);
@@ -184,9 +185,11 @@ void bolt_tx_gentle(struct bolt_tx *tx, bool many_steps)
     tx->has_many_steps = many_steps;
 }
 
-void tx_give_way(const struct bolt_tx *tx)
+void tx_worked(struct bolt_tx *tx, enum tx_work work)
 {
-    if (tx->is_gentle) {
+    tx->work += work;
+    if (tx->is_gentle && tx->work >= TX_WORK_TURN) {
+        tx->work = 0;
         lane_give_way();
     }
 }

@@ -5,6 +5,7 @@
  */
 #include "fixture.h"
 
+#include "base/bytes.h"
 #include "bolt/pager.h"
 
 enum { RECORDS = 1500, PAGES_A_STEP = 64, COMMITS_MAX = 400, RUN_PAGES = 320 };
@@ -234,10 +235,111 @@ static void a_reader_keeps_its_file(void **state)
     sim_disk_destroy(d);
 }
 
+/* ---- beside a log ---- */
+
+/* What is asked of the database's file. */
+static struct {
+    const struct env_file_ops *real;
+    struct env_file_ops ops;
+    uint64_t expected_off;
+    unsigned reads;
+    unsigned surprises; /* reads that the kernel was not told of: it would read ahead */
+    uint64_t largest_cut;
+} spy;
+
+static void spy_expect(struct env_file *f, uint64_t off, size_t len)
+{
+    (void)f, (void)len;
+    spy.expected_off = off;
+}
+
+static int spy_read(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n)
+{
+    spy.reads++;
+    spy.surprises += off != spy.expected_off;
+    return spy.real->read_at(f, dst, len, off, out_n);
+}
+
+static int spy_truncate(struct env_file *f, uint64_t size)
+{
+    uint64_t before;
+    assert_int_equal(spy.real->size(f, &before), 0);
+    spy.largest_cut = u64_max(spy.largest_cut, before > size ? before - size : 0);
+    return spy.real->truncate(f, size);
+}
+
+/* With a log beside it whose syncs are quick, and nothing in the cache. */
+static struct bolt_db *spied_db(struct sim_disk *d)
+{
+    struct bolt_db *db = fixture_db(d, 4096);
+    fill(db, 6000);
+    env_way_synced(&db->disk->way, 1000, 200000);
+    cache_shrink(&db->cache);
+    memset(&spy, 0, sizeof(spy));
+    spy.real = db->file->ops;
+    spy.ops = *spy.real;
+    spy.ops.expect = spy_expect;
+    spy.ops.read_at = spy.ops.read_now = spy_read;
+    spy.ops.truncate = spy_truncate;
+    db->file->ops = &spy.ops;
+    return db;
+}
+
+static void upkeep_keeps_to_the_steps_of_the_log(void **state)
+{
+    (void)state;
+    char key[18];
+    struct sim_disk *d = sim_disk_create();
+    struct bolt_db *db = spied_db(d);
+    struct bolt_tx *tx = fixture_begin(db, true);
+    bolt_tx_gentle(tx, true);
+    struct bolt_bucket *b = fixture_bucket(tx, "key", false);
+    for (unsigned i = RECORDS / 8; i < RECORDS; i++) {
+        assert_int_equal(bolt_bucket_delete_key(b, key_of(i, key)), 0);
+    }
+    assert_int_equal(bolt_tx_commit(tx), 0);
+    assert_true(spy.reads > RECORDS / 10);
+    assert_int_equal(spy.surprises, 0);
+    commit_empty(db, 3);
+    (void)sweep(db, use(db) + 64);
+    commit_empty(db, 5);
+    assert_int_equal(spy.largest_cut, ENV_WAY_STEP_LEAST);
+    bolt_db_close(db);
+    sim_disk_destroy(d);
+}
+
+/* The main loop asks that for each few that a compaction takes records out of. */
+static void leaves_are_named_and_not_read(void **state)
+{
+    (void)state;
+    enum { AT_ONCE = 4 };
+    char key[18];
+    struct bolt_leaf leaves[AT_ONCE];
+    struct bolt_cursor c;
+    struct sim_disk *d = sim_disk_create();
+    struct bolt_db *db = spied_db(d);
+    struct bolt_tx *tx = fixture_begin(db, false);
+    bolt_cursor_init(&c, tx, fixture_bucket(tx, "key", false), BOLT_READ_CACHED | BOLT_READ_GENTLE);
+    spy.reads = spy.surprises = 0;
+    for (unsigned i = 0; i < RECORDS; i++) {
+        assert_in_range(bolt_cursor_leaves(&c, key_of(i, key), leaves, AT_ONCE), 1, AT_ONCE);
+        assert_true(leaves[0].end.len == 0 || slice_compare(key_of(i, key), leaves[0].end) < 0);
+    }
+    assert_int_equal(bolt_cursor_leaves(&c, key_of(RECORDS, key), leaves, AT_ONCE), 0);
+    assert_in_range(spy.reads, 1, RECORDS / 100); /* branches, and the last leaf */
+    assert_int_equal(spy.surprises, 0);
+    bolt_cursor_release(&c);
+    bolt_tx_rollback(tx);
+    bolt_db_close(db);
+    sim_disk_destroy(d);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_end_moves),
                                        cmocka_unit_test(a_long_run_at_the_end),
-                                       cmocka_unit_test(a_reader_keeps_its_file)};
+                                       cmocka_unit_test(a_reader_keeps_its_file),
+                                       cmocka_unit_test(upkeep_keeps_to_the_steps_of_the_log),
+                                       cmocka_unit_test(leaves_are_named_and_not_read)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
