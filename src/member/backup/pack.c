@@ -13,7 +13,8 @@
 #include "wire/kv.h"
 
 enum { MAGIC = 0x184D2A50, MAGIC_BYTES = 4, FRAME_HEAD_BYTES = 8 };
-enum { TURN_BYTES = 128 << 10 }; /* zstd compresses so much at once */
+/* A block of zstd's: of its own 128 KiB it makes one in most of a millisecond, without a pause. */
+enum { TURN_BYTES = 32 << 10 };
 
 enum field {
     F_FORMAT = 1, /* that it was written in */
@@ -78,20 +79,22 @@ static int compress(struct backup_pack *p, struct slice bytes, ZSTD_EndDirective
         if (p->out.len > LIMIT_OBJECT_BYTES - BACKUP_HEAD_BYTES_MAX) {
             return ERR_TOO_LARGE;
         }
-    } while (how == ZSTD_e_end ? left > 0 : in.pos < in.size);
+    } while (how == ZSTD_e_continue ? in.pos < in.size : left > 0);
     return 0;
 }
 
 int backup_pack_add(struct backup_pack *p, struct slice bytes)
 {
-    p->raw_bytes += bytes.len;
-    for (; bytes.len > TURN_BYTES; bytes = slice_skip(bytes, TURN_BYTES)) {
-        int err = compress(p, slice_make(bytes.data, TURN_BYTES), ZSTD_e_continue);
+    for (size_t n; bytes.len >= (n = TURN_BYTES - p->raw_bytes % TURN_BYTES);) {
+        int err = compress(p, slice_make(bytes.data, n), ZSTD_e_flush);
         if (err != 0) {
             return err;
         }
+        p->raw_bytes += n;
+        bytes = slice_skip(bytes, n);
         lane_give_way();
     }
+    p->raw_bytes += bytes.len;
     return compress(p, bytes, ZSTD_e_continue);
 }
 

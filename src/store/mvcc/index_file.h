@@ -37,7 +37,7 @@ struct mvcc_index_file *mvcc_index_file_begin(struct mvcc_store *s, struct env_d
                                               const char *dir,
                                               const uint8_t id[BOLT_INDEX_ID_BYTES]);
 enum {
-    MVCC_INDEX_BLOCK_BYTES = 256 << 10, /* are packed in half a millisecond */
+    MVCC_INDEX_BLOCK_BYTES = 60 << 10, /* a tenth of a millisecond; with its last leaf one write */
     MVCC_INDEX_WRITE_BYTES = 64 << 10,
     MVCC_INDEX_LONG_REVS = 1 << 14, /* keys with more come in pieces of that */
 };

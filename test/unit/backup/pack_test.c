@@ -156,6 +156,25 @@ static void test_later(void **state)
                      ERR_VERSION);
 }
 
+/* Or it would all be done at once, with somebody waiting for that core; also when it comes record by record. */
+static void test_little_waits_to_be_compressed(void **state)
+{
+    (void)state;
+    enum { RECORD_BYTES = 1000, RECORDS = 400, WAITING_MAX = 33 };
+    struct buf in = BUF_INIT;
+    struct backup_pack *p = backup_pack_create(3);
+    fill(&in, (size_t)RECORD_BYTES * RECORDS, 1);
+    for (size_t i = 0, waiting = 0; i < RECORDS; i++) {
+        size_t before = backup_pack_bytes(p);
+        assert_int_equal(backup_pack_add(p, slice_make(in.data + i * RECORD_BYTES, RECORD_BYTES)),
+                         0);
+        waiting = backup_pack_bytes(p) > before ? 0 : waiting + 1;
+        assert_true(waiting <= WAITING_MAX);
+    }
+    backup_pack_destroy(p);
+    buf_deinit(&in);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -163,6 +182,7 @@ int main(void)
         cmocka_unit_test(test_damage),
         cmocka_unit_test(test_bombs),
         cmocka_unit_test(test_later),
+        cmocka_unit_test(test_little_waits_to_be_compressed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
