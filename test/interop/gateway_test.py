@@ -278,7 +278,8 @@ def metrics(t, version):
         one(Count(''), pair, row)
     ours, theirs = [families(request(s.client_port, 'GET', '/metrics').text) for s in pair]
     count = Count(f'metrics, {version}')
-    ours.pop('cairn_loop_stalls_total', None)  # there once a busy machine has held up the loop
+    for name in ('cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'):
+        ours.pop(name, None)  # there once a busy machine has held up the loop
     for name in sorted(set(theirs) | set(ours)):
         if name.startswith('go_') or name in MISSING:
             count.skipped += not name.startswith('go_')

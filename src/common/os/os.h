@@ -76,8 +76,11 @@ void os_loop_stop_async(struct env *env);
 /* Turns of the loop longer than LIMIT_LOOP_TURN_MS since the start. */
 struct os_turns_stats {
     uint64_t long_turns;
+    uint64_t
+        busy_turns; /* of those: it computed for so long; in the others it waited, mostly for a core */
     uint64_t longest_ns;
-    const char *what; /* most of the longest one was spent on that; NULL: there was none */
+    uint64_t computed_ns; /* of the longest one, at most */
+    const char *what;     /* most of the longest one was spent on that; NULL: there was none */
 };
 const struct os_turns_stats *os_turns_stats(struct env *env);
 

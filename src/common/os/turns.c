@@ -6,13 +6,22 @@
  *             sees it from outside: the clients of somebody else are slow, or the leader changes.
  * Design      A turn lasts from the first callback behind the poll to the next poll. Whoever has
  *             done a piece of work says what it was (spent); the longest piece names the turn.
- *             Long turns are counted, and told in one line a minute.
+ *             Long turns are counted, and told in one line a minute, with how long the thread computed:
+ *             the rest is a machine that has too much to do, or its host, which no setting of ours mends.
  * Thread      main loop.
  * Limits      LIMIT_LOOP_TURN_MS, OS_TURNS_TELL_MS.
  */
+#include <time.h>
+
+#include "base/bytes.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "os/impl.h"
+
+enum { LONG_NS = LIMIT_LOOP_TURN_MS * 1000000 };
+/* The thread's own time costs a system call: it is asked for behind so much work, which a long turn is
+ * charged with at most. */
+enum { CPU_LOOK_NS = 1000000 };
 
 void os_turn_enter(struct os_env *env)
 {
@@ -52,16 +61,29 @@ static void tell(struct os_turns *t, uint64_t now)
 {
     log_warn("the main loop was held up; heartbeats and all clients had to wait",
              LOG_U64("turns", t->told.long_turns), LOG_NS("longest", t->told.longest_ns),
-             LOG_STR("most-of-it", t->told.what));
+             LOG_NS("computed", t->told.computed_ns), LOG_STR("most-of-it", t->told.what));
     t->told = (struct os_turns_stats){0};
     t->told_ns = now;
 }
 
-static void count(struct os_turns_stats *s, uint64_t ns, const char *what)
+/* What the thread has computed since the last look. */
+static uint64_t cpu_look(struct os_turns *t)
+{
+    struct timespec ts;
+    ensure(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &ts) == 0);
+    uint64_t before = t->cpu_ns;
+    t->cpu_ns = (uint64_t)ts.tv_sec * 1000000000 + (uint64_t)ts.tv_nsec;
+    t->cpu_at_ns = t->worked_ns;
+    return t->cpu_ns - before;
+}
+
+static void count(struct os_turns_stats *s, uint64_t ns, uint64_t computed_ns, const char *what)
 {
     s->long_turns++;
+    s->busy_turns += computed_ns > LONG_NS;
     if (ns > s->longest_ns) {
         s->longest_ns = ns;
+        s->computed_ns = computed_ns;
         s->what = what;
     }
 }
@@ -72,15 +94,19 @@ static void on_prepare(uv_prepare_t *prepare)
     struct os_env *env = container_of(prepare, struct os_env, turns.prepare);
     struct os_turns *t = &env->turns;
     if (t->began_ns == 0) {
+        if (t->worked_ns == 0) {
+            (void)cpu_look(t); /* the start is no turn */
+        }
         return;
     }
     os_turn_spent(env, "other work");
     uint64_t ns = t->since_ns - t->began_ns;
     t->began_ns = 0;
     t->worked_ns += ns;
-    if (ns > (uint64_t)LIMIT_LOOP_TURN_MS * 1000000) {
-        count(&t->all, ns, t->longest);
-        count(&t->told, ns, t->longest);
+    uint64_t computed_ns = t->worked_ns - t->cpu_at_ns < CPU_LOOK_NS ? 0 : u64_min(cpu_look(t), ns);
+    if (ns > LONG_NS) {
+        count(&t->all, ns, computed_ns, t->longest);
+        count(&t->told, ns, computed_ns, t->longest);
     }
     if (t->told.long_turns > 0 &&
         t->since_ns - t->told_ns >= OS_TURNS_TELL_MS * UINT64_C(1000000)) {

@@ -73,10 +73,12 @@ static void collect_disk(struct server *s, struct metrics *m)
 
 static void collect_loop(const struct server *s, struct metrics *m)
 {
-    uint64_t turns = os_turns_stats(driver_env(s->parts->driver))->long_turns;
+    const struct os_turns_stats *turns = os_turns_stats(driver_env(s->parts->driver));
     const char *labels[] = {s->config.member.driver.data_dir};
-    if (turns > 0) {
-        metric_set(metrics_with(m, METRIC_LOOP_STALLS_TOTAL, labels), (double)turns);
+    if (turns->long_turns > 0) {
+        metric_set(metrics_with(m, METRIC_LOOP_STALLS_TOTAL, labels), (double)turns->long_turns);
+        metric_set(metrics_with(m, METRIC_LOOP_BUSY_STALLS_TOTAL, labels),
+                   (double)turns->busy_turns);
     }
 }
 

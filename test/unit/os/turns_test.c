@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/turns: a long turn is counted, and the longest piece names it.
+ * os/turns: a long turn is counted, the longest piece names it, and who waits has not computed.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,15 +8,19 @@
 #include <cmocka.h>
 
 #include <string.h>
+#include <time.h>
+#include <unistd.h>
 
 #include "base/limits.h"
 #include "os/impl.h"
 #include "test/unit/os/tests.h"
 
+enum { WAIT_MS = 200 };
+
 static void spend(const struct env *env, uint64_t ms, const char *on)
 {
-    uint64_t end_ns = os_mono_ns() + ms * 1000000;
-    while (os_mono_ns() < end_ns) {
+    clock_t end = clock() + (clock_t)ms * (CLOCKS_PER_SEC / 1000);
+    while (clock() < end) {
     }
     env_spent(env, on);
 }
@@ -30,25 +34,51 @@ static void long_turn(void *arg)
     os_loop_stop(env);
 }
 
+static void waiting_turn(void *arg)
+{
+    struct env *env = arg;
+    env_spent(env, "little");
+    assert_int_equal(usleep(WAIT_MS * 1000), 0);
+    env_spent(env, "waiting");
+    os_loop_stop(env);
+}
+
 static void stop(void *arg)
 {
     os_loop_stop(arg);
 }
 
-static void test_long_turn(void **state)
+static struct env *behind(void (*turn)(void *arg))
 {
     struct env *env;
-    (void)state;
     assert_int_equal(os_env_create(NULL, &env), 0);
     assert_int_equal(os_turns_stats(env)->long_turns, 0);
-    env->exec->ops->defer(env->exec, long_turn, env);
+    env->exec->ops->defer(env->exec, turn, env);
     os_loop_run(env);
     env->exec->ops->defer(env->exec, stop, env); /* it is over before the next one sleeps */
     os_loop_run(env);
+    return env;
+}
+
+static void test_long_turn(void **state)
+{
+    (void)state;
+    struct env *env = behind(long_turn);
     const struct os_turns_stats *st = os_turns_stats(env);
     assert_true(st->long_turns >= 1);
+    assert_true(st->busy_turns >= 1);
     assert_true(st->longest_ns >= 4 * (uint64_t)LIMIT_LOOP_TURN_MS * 1000000);
     assert_string_equal(st->what, "much");
+    os_env_destroy(env);
+}
+
+static void test_waiting_is_not_computing(void **state)
+{
+    (void)state;
+    struct env *env = behind(waiting_turn);
+    const struct os_turns_stats *st = os_turns_stats(env);
+    assert_true(st->long_turns >= 1);
+    assert_true(st->computed_ns + WAIT_MS * UINT64_C(1000000) / 2 < st->longest_ns);
     os_env_destroy(env);
 }
 
@@ -56,6 +86,7 @@ int os_turns_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_long_turn),
+        cmocka_unit_test(test_waiting_is_not_computing),
     };
     return cmocka_run_group_tests_name("os turns", tests, NULL, NULL);
 }
