@@ -170,6 +170,9 @@ void raft_log_publish(struct raft_log *l, size_t count)
     for (size_t i = 0; i < count; i++) {
         const struct raft_entry *e = &l->array[l->head + l->len];
         ensure(e->index == raft_log_last(l) + 1);
+        if (l->len == 0 || e[-1].owner != e->owner) {
+            (void)rcbuf_ref(e->owner);
+        }
         l->len++;
         l->bytes += raft_entry_memory(e);
         add_run(l, e->index, e->term);
@@ -195,9 +198,6 @@ void raft_log_append(struct raft_log *l, const struct raft_entry *entries, size_
     }
     struct raft_entry *slots = raft_log_reserve(l, count);
     memcpy(slots, entries, count * sizeof(*slots));
-    for (size_t i = 0; i < count; i++) {
-        rcbuf_ref(slots[i].owner);
-    }
     raft_log_publish(l, count);
 }
 
@@ -446,7 +446,9 @@ static void truncate_from(struct raft_log *l, raft_index from)
     while (raft_log_last(l) >= from) {
         struct raft_entry *e = raft_log_at(l, raft_log_last(l));
         l->bytes -= raft_entry_memory(e);
-        raft_outbox_bury(l->outbox, e->owner);
+        if (l->len == 1 || e[-1].owner != e->owner) {
+            raft_outbox_bury(l->outbox, e->owner);
+        }
         l->len--;
     }
     while (l->run_count > 0 && l->runs[l->run_count - 1].first >= from) {
@@ -460,7 +462,9 @@ static void drop_front(struct raft_log *l)
     ensure(l->len > 0);
     ensure(l->bytes >= raft_entry_memory(e));
     l->bytes -= raft_entry_memory(e);
-    raft_outbox_bury(l->outbox, e->owner);
+    if (l->len == 1 || e[1].owner != e->owner) {
+        raft_outbox_bury(l->outbox, e->owner);
+    }
     l->head++;
     l->len--;
     l->mem_first++;

@@ -23,7 +23,8 @@
  *             (or <= base while a snapshot waits): what is to be applied is in memory. L3
  *             unstable_first <= unwritten_first <= last + 1; mem_first <= unstable_first. L4
  *             indexes are contiguous; runs agree with entries; bytes is the sum.
- * Ownership   One rcbuf reference an entry. What leaves the log while messages may still point to
+ * Ownership   One rcbuf reference for neighbours with the same owner, as most are: counting is a locked
+ *             instruction.  What leaves the log while messages may still point to
  *             its data is handed to the graveyard (outbox.h) instead of being released.
  * See         log_unstable.go and log.go of etcd's raft, which this joins into one.
  */
@@ -96,7 +97,7 @@ raft_index raft_log_find_by_term(const struct raft_log *l, raft_index index, raf
 size_t raft_log_limit(const struct raft_log *l, raft_index lo, raft_index hi, uint64_t bytes_max);
 bool raft_log_has_unstable(const struct raft_log *l);
 
-/* Growth.  Slots behind last, filled by the caller (index, term, own reference), then published. */
+/* Growth.  Slots behind last, filled by the caller (index, term), then published, which takes references. */
 struct raft_entry *raft_log_reserve(struct raft_log *l, size_t count);
 void raft_log_publish(struct raft_log *l, size_t count);
 /* Entries of a leader, after checks: cuts the log at entries[0].index if needed, takes references.

@@ -55,9 +55,6 @@ static bool publish_slots(struct raft *r, const struct raft_entry *slots, size_t
         return false;
     }
     r->uncommitted_bytes += payload;
-    for (size_t i = 0; i < count; i++) {
-        rcbuf_ref(slots[i].owner);
-    }
     raft_log_publish(&r->log, count);
     /* Our own acknowledgement, due when the entries are durable. */
     raft_send(r, &(struct raft_message){.type = RAFT_MSG_APP_RESP,

@@ -137,7 +137,6 @@ int raft_bootstrap(struct raft *r, const struct raft_entry *entries, size_t coun
         slots[i] = entries[i];
         slots[i].term = 1;
         slots[i].index = i + 1;
-        rcbuf_ref(slots[i].owner);
     }
     raft_log_publish(&r->log, count);
     ensure(raft_log_last(&r->log) == count);

@@ -20,12 +20,25 @@ void replica_appends_init(struct replica *r, raft_index durable)
     r->appends.durable = durable;
 }
 
+static bool has_reference(const struct replica_append *a, size_t i)
+{
+    return i == 0 || a->entries[i - 1].owner != a->entries[i].owner;
+}
+
+static void entries_drop(struct replica_append *a)
+{
+    for (size_t i = a->entry_count; i-- > 0;) {
+        if (has_reference(a, i)) {
+            rcbuf_unref(a->entries[i].owner);
+        }
+    }
+    a->entry_count = 0;
+}
+
 static void append_free(struct replica_append *a)
 {
     ensure(!list_node_is_linked(&a->node));
-    for (size_t i = 0; i < a->entry_count; i++) {
-        rcbuf_unref(a->entries[i].owner);
-    }
+    entries_drop(a);
     if (a->install != NULL) {
         replica_install_free(a->install);
     }
@@ -79,10 +92,7 @@ static void append_recycle(struct replica_appends *all, struct replica_append *a
         append_free(a);
         return;
     }
-    for (size_t i = 0; i < a->entry_count; i++) {
-        rcbuf_unref(a->entries[i].owner);
-    }
-    a->entry_count = 0;
+    entries_drop(a);
     a->message_count = 0;
     if (a->install != NULL) { /* it could not be written */
         replica_install_free(a->install);
@@ -114,7 +124,9 @@ void replica_append_push(struct replica *r, const struct raft_update *u,
     }
     for (size_t i = 0; i < u->entry_count; i++) {
         a->entries[i] = u->entries[i];
-        (void)rcbuf_ref(a->entries[i].owner);
+        if (has_reference(a, i)) {
+            (void)rcbuf_ref(a->entries[i].owner);
+        }
     }
     a->entry_count = u->entry_count;
     if (u->messages_synced_count > a->message_cap) {

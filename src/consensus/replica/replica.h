@@ -60,7 +60,7 @@ void replica_install_free(struct replica_install *in);
 /* One storage write: entries, hard state, messages that wait for it. */
 struct replica_append {
     struct list_node node;
-    struct raft_entry *entries; /* each with a reference */
+    struct raft_entry *entries; /* neighbours with the same owner share a reference */
     size_t entry_count;
     size_t entry_cap;
     struct raft_hard_state hard;

@@ -10,6 +10,7 @@
  *             each needs would have to come from memory alone.
  *             One that deletes very many keys stays there for several steps, too, and a seal takes
  *             nothing of it before the last one.
+ * Ownership   Neighbours in the ring with the same owner share one reference.
  * Invariants  I1 and I3 of machine.h; applied <= newest in the ring <= committed.
  */
 #include "base/bytes.h"
@@ -60,9 +61,11 @@ void machine_push(struct machine *m, const struct raft_entry *entries, size_t co
         if (machine_waiting(m) == q->cap) {
             queue_grow(q);
         }
+        if (q->first == q->end || entry_at(q, q->end - 1)->owner != entries[i].owner) {
+            (void)rcbuf_ref(entries[i].owner);
+        }
         struct raft_entry *e = entry_at(q, q->end++);
         *e = entries[i];
-        (void)rcbuf_ref(e->owner);
         q->newest = e->index;
     }
     if (q->committed < q->newest) {
@@ -73,8 +76,11 @@ void machine_push(struct machine *m, const struct raft_entry *entries, size_t co
 static void pop(struct machine_queue *q)
 {
     ensure(q->first < q->end);
-    rcbuf_unref(entry_at(q, q->first)->owner);
+    struct rcbuf *owner = entry_at(q, q->first)->owner;
     q->first++;
+    if (q->first == q->end || entry_at(q, q->first)->owner != owner) {
+        rcbuf_unref(owner);
+    }
 }
 
 void machine_queue_drop(struct machine *m, raft_index index)
