@@ -10,7 +10,7 @@ assert(fs.read('src/common/base/version.h').contains('VERSION_CAIRN "' + meson.p
 add_project_arguments(cc.get_supported_arguments(
   '-Wshadow', '-Wconversion', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wswitch-enum',
   '-Wvla', '-Wimplicit-fallthrough', '-Wformat=2', '-Wno-gnu-zero-variadic-macro-arguments',
-  '-Wno-missing-field-initializers', '-fno-strict-aliasing', '-fstack-protector-strong',
+  '-Wno-missing-field-initializers', '-fno-strict-aliasing', '-fno-plt', '-fstack-protector-strong',
   '-fstack-clash-protection', '-fcf-protection', '-D_GNU_SOURCE', '-D_FORTIFY_SOURCE=2',
   ), language: 'c')
 # The other programs are linked as ever, so objects have both forms.

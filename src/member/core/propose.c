@@ -15,6 +15,7 @@
  * Invariants  Q1 who is in by_id is in pending or conf_pending, and the other way round. Q2 an id
  *             is given once. Q3 entries of one client are proposed in the order in which they came.
  */
+#include "base/bytes.h"
 #include "base/limits.h"
 #include "core/internal.h"
 
@@ -380,6 +381,7 @@ struct core_request *core_waiter_take(struct core *c, uint64_t id)
     if (r != NULL) {
         struct core_proposals *all = &c->proposals;
         ensure(all->pending_count > 0);
+        bytes_fetch(r->node.next, sizeof(*r)); /* most often the next one to be applied */
         list_remove(&r->node);
         all->pending_count--;
         if (r->wait == all->given_round) {

@@ -205,6 +205,10 @@ struct grpc_call *grpc_server_call_get(struct grpc_server *s)
         call = LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node);
         list_remove(&call->free_node);
         s->free_count--;
+        if (s->free_count > 0) { /* requests come in rows, and the next one clears all of that */
+            bytes_fetch(LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node),
+                        sizeof(*call));
+        }
     }
     grpc_server_call_begin(s, call);
     return call;

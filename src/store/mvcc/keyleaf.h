@@ -39,6 +39,9 @@ struct keyleaf {
     uint8_t data[];
 };
 
+/* What any search looks at: with the shared bytes, if they are as many as usual. */
+enum { KEYLEAF_HEAD_BYTES = sizeof(struct keyleaf) + 64 };
+
 /* ---- heads: the first bytes behind what is shared, as a number ---- */
 
 static inline uint32_t keyhead_of(struct slice key, size_t skip)

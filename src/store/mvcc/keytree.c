@@ -142,10 +142,21 @@ static struct keynode *guess(const struct keytree *t, struct slice key, struct k
     return n;
 }
 
-const struct keyleaf *keytree_guess(const struct keytree *t, struct slice key)
+void keytree_guess(const struct keytree *t, const struct slice *keys, size_t count,
+                   const struct keynode **out)
 {
-    struct keytree_path path;
-    return (const struct keyleaf *)(const void *)guess(t, key, &path);
+    for (size_t i = 0; i < count; i++) {
+        out[i] = t->root;
+    }
+    for (unsigned h = t->height; h > 0; h--) {
+        for (size_t i = 0; i < count; i++) {
+            const struct keyinner *n = (const struct keyinner *)(const void *)out[i];
+            unsigned c = child_guess(&n->node, keys[i]);
+            bytes_fetch(&n->sums[c], 1);
+            out[i] = n->children[c];
+            bytes_fetch(out[i], h > 1 ? sizeof(struct keynode) : KEYLEAF_HEAD_BYTES);
+        }
+    }
 }
 
 bool keytree_find(const struct keytree *t, struct slice key, struct keytree_path *out,

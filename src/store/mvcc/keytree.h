@@ -46,8 +46,10 @@ void keytree_deinit(struct keytree *t);
 /* The way to a key and what stands there; false: the way to where it belongs. */
 bool keytree_find(const struct keytree *t, struct slice key, struct keytree_path *out,
                   struct keyview *out_view);
-/* The leaf where a key is that is there; another key may belong to another one. */
-const struct keyleaf *keytree_guess(const struct keytree *t, struct slice key);
+/* The leaves where keys are that are there; another key may belong to another one.  All go down together, so
+ * that what each needs next is on its way from memory: in the end the head of its leaf. */
+void keytree_guess(const struct keytree *t, const struct slice *keys, size_t count,
+                   const struct keynode **out);
 /* To the first key >= key; false: there is none. */
 bool keytree_seek(const struct keytree *t, struct slice key, struct keytree_path *out);
 bool keytree_next(const struct keytree *t, struct keytree_path *path);

@@ -11,26 +11,26 @@
 #include "mvcc/store.h"
 
 enum { REV_BYTES = 128 }; /* of a record, around its newest revision: there the next one goes */
+enum {
+    MOVED_BYTES = 256
+}; /* behind an entry, which grows: the processor finds the rest by itself */
 
 /* Where the entry of a key ends; NULL: there is none. */
-static const uint8_t *entry_end(const struct keyleaf *l, struct slice key)
+static const uint8_t *entry_end(const struct keynode *n, struct slice key)
 {
-    const struct keynode *n = &l->node;
+    const struct keyleaf *l = (const struct keyleaf *)(const void *)n;
     unsigned i = keyheads_bound(n->heads, n->count, keyhead_of(key, n->skip));
     return i < n->count ? keyleaf_end(l, i) : NULL;
 }
 
 void mvcc_warm(const struct mvcc_store *s, const struct slice *keys, size_t count)
 {
-    const struct keyleaf *leaves[MVCC_WARM_MAX];
+    const struct keynode *leaves[MVCC_WARM_MAX];
     const uint8_t *ends[MVCC_WARM_MAX];
     const struct keyrec *records[MVCC_WARM_MAX];
     ensure_lane(LANE_LOOP);
     ensure(count <= MVCC_WARM_MAX);
-    for (size_t i = 0; i < count; i++) {
-        leaves[i] = keytree_guess(&s->index.tree, keys[i]);
-        bytes_fetch(leaves[i], sizeof(*leaves[i]));
-    }
+    keytree_guess(&s->index.tree, keys, count, leaves);
     for (size_t i = 0; i < count; i++) {
         ends[i] = entry_end(leaves[i], keys[i]);
         if (ends[i] != NULL) {
@@ -42,6 +42,8 @@ void mvcc_warm(const struct mvcc_store *s, const struct slice *keys, size_t coun
         if (ends[i] != NULL && packed_is_record(ends[i])) {
             records[i] = keyleaf_record(ends[i]);
             bytes_fetch(records[i], 1);
+        } else if (ends[i] != NULL) {
+            bytes_fetch(ends[i], MOVED_BYTES);
         }
     }
     for (size_t i = 0; i < count; i++) {
