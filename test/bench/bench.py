@@ -34,6 +34,7 @@ sys.path.insert(0, str(HERE.parent / 'interop'))
 sys.path.insert(0, str(HERE.parent / 'e2e'))
 import bench_abuse  # noqa: E402
 import bench_backup  # noqa: E402
+import bench_size  # noqa: E402
 import bench_space  # noqa: E402
 import bench_usage  # noqa: E402
 import bench_watch  # noqa: E402
@@ -43,7 +44,6 @@ from cluster import Cluster  # noqa: E402
 from h2client import field  # noqa: E402
 
 HANG_S = 600
-TICKS = os.sysconf('SC_CLK_TCK')
 SMALL_KEYS = 10_000
 LARGE_KEYS = 1_000_000
 TRIM_PUTS = 25_000  # push the bulk load out of the raft log that both keep in memory
@@ -130,8 +130,8 @@ def cpu_of(server):
 
 
 def cpu_s(pid):
-    fields = pathlib.Path(f'/proc/{pid}/stat').read_text().rsplit(') ', 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS
+    """By the process's own clock (clock_getcpuclockid): /proc counts in steps of 10 ms."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def status_mib(pid, field):
@@ -266,7 +266,11 @@ class Bench:
         return r
 
     def compact(self, server, ok=True):
-        server.ctl('--command-timeout', f'{HANG_S}s', 'compact', str(revision(server)), ok=ok)
+        """To its end, on every member: else it is counted with the next run, and slows that of the other server."""
+        last = revision(server)
+        for i, member in enumerate(members_of(server)):  # the others say that it is compacted when that is so
+            self.t.run([str(self.t.bin('cairnctl')), '--endpoints', member.endpoint, *tls_flags(server), '--command-timeout',
+                        f'{HANG_S}s', 'compact', str(last), '--physical'], ok=ok and i == 0, timeout=HANG_S)
 
     @contextlib.contextmanager
     def disturbed(self, row, server):
@@ -396,6 +400,10 @@ class Bench:
               f'{med["cairn"] / med["etcd"]:.2f}')
         sys.stdout.flush()
 
+    def tell(self, name, what, lines):
+        print(f'{name} ({what})', *lines, sep='\n  ', flush=True)
+        self.lines.append(f'| {name} ({what}) | ' + '<br>'.join(lines) + ' |')
+
     def rss(self, server):
         return status_mib(server.process.pid, 'VmRSS')
 
@@ -489,9 +497,9 @@ def main():
     args = options()
     rows, watch_rows, backup_rows = chosen(args), chosen_names(args, bench_watch.names()), chosen_names(args, bench_backup.names())
     space_rows, abuse_rows = chosen_names(args, bench_space.names()), chosen_names(args, bench_abuse.names())
-    usage_rows = chosen_names(args, bench_usage.names())
+    usage_rows, size_rows = chosen_names(args, bench_usage.names()), chosen_names(args, bench_size.names())
     if args.list:
-        print('\n'.join([r.name for r in rows] + watch_rows + backup_rows + space_rows + abuse_rows + usage_rows))
+        print('\n'.join([r.name for r in rows] + size_rows + watch_rows + backup_rows + space_rows + abuse_rows + usage_rows))
         return
     if any(r.generator == 'h2load' for r in rows) and shutil.which('h2load') is None:
         raise SystemExit('h2load is not installed: apt-get install nghttp2-client')
@@ -513,6 +521,8 @@ def main():
         for row in large:
             bench.row(row)
         bench.group_rows(binaries, rows)
+        if size_rows:
+            bench_size.run(bench, sys.modules[__name__], binaries, size_rows)
         if watch_rows:
             bench.start_fresh(binaries)
             bench_watch.run(bench, sys.modules[__name__], binaries, watch_rows)

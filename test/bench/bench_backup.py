@@ -77,9 +77,7 @@ class Backup:
         self.say(PACED, [cpu, rate, asked], f'more: {more:.2f} % of a core [at most {CPU_MOST}: {"met" if more <= CPU_MOST else "MISSED"}]')
 
     def say(self, name, figures, *more):
-        lines = [*(f.text() for f in figures), *more]
-        print(f'{name} (without / with)', *lines, sep='\n  ', flush=True)
-        self.bench.lines.append(f'| {name} (without / with) | ' + '<br>'.join(lines) + ' |')
+        self.bench.tell(name, 'without / with', [*(f.text() for f in figures), *more])
 
 
 def names():

@@ -4,7 +4,9 @@ Churn: keys are written anew all the time, near the quota.  Both are compacted a
 defragmented then, too, as its operators let a cron job do it.
 
 Upkeep: what clients notice who put at a steady rate, whatever the answers do, while a compaction removes half of a larger store, the
-file is made smaller, a snapshot is saved; and while Cairn reads all of the file, as it does after a start."""
+file is made smaller, a snapshot is saved; and while Cairn reads all of the file, as it does after a start, and does so beside the
+first image of a backup."""
+import collections
 import os
 import pathlib
 import shutil
@@ -27,10 +29,12 @@ CHURN = 'space: churn at 90 % of the quota'
 UPKEEP = 'space: puts beside upkeep'
 UPKEEP_RATE, UPKEEP_SECS, UPKEEP_MOST, TURN_MS_MOST = 1000, 5, 1.5, 5
 STOLEN_MOST = 2  # hundredths of a second
-JOB_SECS_MOST = 900
-TURNS = 'cairn_loop_stalls_total'
+JOB_SECS_MOST = 1800
+SAVED = 'snapshot.db'
+TURNS, BUSY_TURNS = 'cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'
 JOBS = ('compaction', 'defragmentation', 'snapshot')
-SCRUB, SCRUBBED = 'scrub', 'found the free pages of the database'  # in the log
+# Cairn's own begin with a start, and end with a line of the log.
+OWN_JOBS = {'scrub': 'found the free pages of the database', 'backup': 'an image of the database is in the backup'}
 
 
 class Churn:
@@ -79,9 +83,9 @@ class Upkeep:
     """One server with a store whose keys have two versions each, half of them."""
 
     def __init__(self, bench, tools, server, away):
-        self.bench, self.tools, self.server, self.away = bench, tools, server, away
+        self.bench, self.tools, self.server, self.away = bench, tools, server, pathlib.Path(away)
         self.keys = (bench.args.mib << 20) // (VALUE + 100)
-        self.seconds = self.seconds_stolen = self.scrubs = 0
+        self.seconds = self.seconds_stolen = self.log_from = 0
         self.give_priority()
         bench.fill(server, self.keys, 'up/', VALUE)
         self.load('--count', self.keys // 2, '--streams', 5)
@@ -100,13 +104,14 @@ class Upkeep:
         elif job == 'defragmentation':
             self.ctl('defrag')
         elif job == 'snapshot':
-            # It stays until all is over: taking it away is work, too.
-            self.ctl('snapshot', 'save', f'{self.away}/{self.server.name}.db')
-        elif job == SCRUB:
-            until('all of the file is read', lambda: self.server.log().count(SCRUBBED) > self.scrubs, JOB_SECS_MOST)
+            self.ctl('snapshot', 'save', str(self.away / SAVED))
+        elif job in OWN_JOBS:
+            until(OWN_JOBS[job], lambda: OWN_JOBS[job] in self.server.log()[self.log_from:], JOB_SECS_MOST)
 
-    def restart(self):
-        self.scrubs = self.server.log().count(SCRUBBED)
+    def restart(self, job):
+        self.log_from = len(self.server.log())
+        if job == 'backup':
+            self.server.args += ['--backup-to', f'file://{self.away}']
         self.bench.restart(self.server)
         self.give_priority()
 
@@ -131,6 +136,7 @@ class Upkeep:
             loads.append(self.load('--rate', UPKEEP_RATE, '--secs', 1, '--streams', 5, ok=not job))
             stolen.append(stolen_ticks() - before)
         thread.join()
+        (self.away / SAVED).unlink(missing_ok=True)  # only now: that is work, too
         beside = range(min(len(loads), max(1, round(took[0]))) if job else len(loads))
         own = [i for i in beside if stolen[i] < STOLEN_MOST]
         self.seconds += len(beside)
@@ -144,20 +150,20 @@ def stolen_ticks():
     return int(pathlib.Path('/proc/stat').read_text().split(None, 9)[8])
 
 
-def elsewhere(bench, servers):
+def elsewhere(bench):
     """Where clients save: not on the server's disk, if there is room in memory."""
-    has_room = os.path.isdir(MEMORY) and shutil.disk_usage(MEMORY).free >= 2 * servers * bench.args.mib << 20
+    has_room = os.path.isdir(MEMORY) and shutil.disk_usage(MEMORY).free >= 2 * bench.args.mib << 20
     return tempfile.TemporaryDirectory(dir=MEMORY if has_room else bench.t.dir)
 
 
 def run_upkeep(bench, tools, binaries):
-    with elsewhere(bench, len(binaries)) as away:
+    with elsewhere(bench) as away:
         measure_upkeep(bench, tools, binaries, away)
 
 
 class UpkeepFigures:
     def __init__(self):
-        jobs = (*JOBS, SCRUB)
+        jobs = (*JOBS, *OWN_JOBS)
         self.quiet = Figure('put p99 when it is quiet, us', 0, 0)
         self.p99 = {job: Figure(f'... beside a {job}, of quiet', -1, 2, UPKEEP_MOST) for job in jobs}
         self.longest = {job: Figure(f'longest wait beside a {job}, ms', -1, 0) for job in jobs}
@@ -166,14 +172,14 @@ class UpkeepFigures:
         self.turns, self.stolen = {}, {}
 
     def measure(self, who, upkeep):
-        server, failures, turns, bases, beside = upkeep.server, 0, 0, [], {}
-        for job in (*JOBS, SCRUB) if who == 'cairn' else JOBS:
+        server, failures, turns, bases, beside = upkeep.server, 0, collections.Counter(), [], {}
+        for job in (*JOBS, *OWN_JOBS) if who == 'cairn' else JOBS:
             bases.append(upkeep.beside('')[0])  # the disk is slower at one time than at another
-            if job == SCRUB:
-                upkeep.restart()
-            turns -= metric(server, TURNS)
+            if job in OWN_JOBS:
+                upkeep.restart(job)
+            turns.subtract({name: metric(server, name) for name in (TURNS, BUSY_TURNS)})
             beside[job], wait, secs, errors = upkeep.beside(job)
-            turns += metric(server, TURNS)
+            turns.update({name: metric(server, name) for name in (TURNS, BUSY_TURNS)})
             failures += errors
             self.longest[job].add(who, wait)
             self.took[job].add(who, secs)
@@ -188,7 +194,8 @@ class UpkeepFigures:
     def lines(self):
         figures = (self.quiet, *self.p99.values(), *self.longest.values(), *self.took.values(), self.failed)
         return [*(f.text() for f in figures),
-                f'turns of the main loop above {TURN_MS_MOST} ms beside upkeep: {self.turns["cairn"]:.0f}',
+                f'turns of the main loop above {TURN_MS_MOST} ms beside upkeep: {self.turns["cairn"][TURNS]:.0f}, '
+                f'in {self.turns["cairn"][BUSY_TURNS]:.0f} of them it computed for so long',
                 'seconds in which the host of this machine took cores away: ' + ' / '.join(self.stolen.values())]
 
 
@@ -205,12 +212,7 @@ def measure_upkeep(bench, tools, binaries, away):
         bench.is_rt = True  # the clients' processes: they are on other machines
         figures.measure(who, Upkeep(bench, tools, server, away))
         server.stop()
-    tell(bench, UPKEEP, f'{bench.args.mib} MiB, {UPKEEP_RATE} puts /s', figures.lines())
-
-
-def tell(bench, name, what, lines):
-    print(f'{name} ({what})', *lines, sep='\n  ', flush=True)
-    bench.lines.append(f'| {name} | ' + '<br>'.join(lines) + ' |')
+    bench.tell(UPKEEP, f'{bench.args.mib} MiB, {UPKEEP_RATE} puts /s', figures.lines())
 
 
 def names():
@@ -242,4 +244,4 @@ def run_churn(bench, tools, binaries):
         rate.add(who, sum(r['ops'] for r in churn.loads) / sum(r['ops'] / r['rate'] for r in churn.loads))
         server.stop()
     lines = [f.text() for f in (file, last, stall, p99, rate)]
-    tell(bench, CHURN, 'etcd with a cron job of defrag / Cairn without', lines)
+    bench.tell(CHURN, 'etcd with a cron job of defrag / Cairn without', lines)

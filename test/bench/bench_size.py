@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rows of bench.py about the two ends: a member without any key, and one with ten million."""
+import shutil
+import time
+
+from bench_watch import Figure
+from cairn_test import until
+
+START, START_MS_MOST, START_SHARE_MOST = 'size: start of an empty member', 25, 0.5
+LARGE, LARGE_MOST = 'size: puts on ten million keys', 1.2
+KEYS, KEYS_QUICK, VALUE = 10_000_000, 2_000_000, 256
+BOTH = ('empty', 'full')
+ARGS = ['--quota-backend-bytes', str(64 << 30)]
+REST_S = 1  # what a run has left to do is over then: the last commit, the next segment of the log
+
+
+def names():
+    return [START, LARGE]
+
+
+def run(bench, tools, binaries, chosen):
+    bench.is_rt = False
+    if START in chosen:
+        run_start(bench, tools, binaries)
+    if LARGE in chosen:
+        run_large(bench, tools, binaries['cairn'])
+
+
+def run_start(bench, tools, binaries):
+    """On a new directory, until it says that it is healthy; all threads."""
+    cpu = Figure('CPU, ms', 0, 1, START_MS_MOST)
+    for _ in range(3 * bench.args.pairs):
+        for who, binary in binaries.items():
+            server = bench.t.server(binary=binary, name=f'start-{who}').start()
+            cpu.add(who, tools.cpu_of(server) * 1000)
+            server.stop()
+            shutil.rmtree(server.data_dir)
+    share = Figure("... of etcd's", 0, 2, START_SHARE_MOST)
+    share.add('cairn', cpu.of('cairn') / cpu.of('etcd'))
+    bench.tell(START, 'etcd / Cairn', [cpu.text(), share.text()])
+
+
+def puts(bench, tools, server, keys):
+    """Microseconds a put: of the clock, of the server's CPU."""
+    bench.run_number += 1
+    used = tools.cpu_of(server)
+    r = bench.generate(server, 'put', '--secs', bench.args.secs, '--keys', keys, '--value', VALUE)
+    used = tools.cpu_of(server) - used
+    time.sleep(REST_S)
+    return 1e6 / r['rate'], used * 1e6 / r['ops']
+
+
+def compare(bench, tools, binary, full, keys):
+    """The same load on both; the empty one is a new one each time."""
+    figures = [Figure(f'{what} a put, us', 0, 1, both=BOTH) for what in ('time', 'CPU')]
+    for _ in range(3 * bench.args.pairs):
+        empty = bench.t.server(binary=binary, name='size-empty', args=ARGS).start()
+        time.sleep(REST_S)
+        for who, server in zip(BOTH, (empty, full)):
+            for figure, value in zip(figures, puts(bench, tools, server, keys)):
+                figure.add(who, value)
+        empty.stop()
+        shutil.rmtree(empty.data_dir)
+    for figure in figures:
+        ratio = figure.of('full') / figure.of('empty')
+        yield f'over {keys} keys, {figure.text()}: {ratio:.2f}x [at most {LARGE_MOST}: {"met" if ratio <= LARGE_MOST else "MISSED"}]'
+
+
+def run_large(bench, tools, binary):
+    keys = KEYS_QUICK if bench.args.quick else KEYS
+    full = bench.t.server(binary=binary, name='size-full', args=ARGS).start()
+    bench.fill(full, keys, 'key/', VALUE)
+    until('its index file is written', lambda: not (full.data_dir / 'member/cairn/index-tmp').exists(), tools.HANG_S)
+    lines = [line for spread in (tools.SMALL_KEYS, keys) for line in compare(bench, tools, binary, full, spread)]
+    bench.tell(LARGE, f'empty / with {keys} keys; 20 x 20, {VALUE} B', lines)
+    full.stop()
+    shutil.rmtree(full.data_dir)
