@@ -140,6 +140,7 @@ struct os_turns {
     uint64_t worked_ns; /* of all turns before this one */
     uint64_t cpu_ns;    /* of the loop's thread, when ... */
     uint64_t cpu_at_ns; /* ... it had worked for so long */
+    int polls_left;     /* until the next look at that */
     uint64_t longest_ns;
     const char *longest;        /* piece of this turn */
     struct os_turns_stats all;  /* since the start */

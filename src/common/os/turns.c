@@ -19,9 +19,9 @@
 #include "os/impl.h"
 
 enum { LONG_NS = LIMIT_LOOP_TURN_MS * 1000000 };
-/* The thread's own time costs a system call: it is asked for behind so much work, which a long turn is
- * charged with at most. */
-enum { CPU_LOOK_NS = 1000000 };
+/* The thread's own time costs a system call: it is asked for behind so much work, or so many polls, which
+ * cost something too.  A long turn is charged with that much at most. */
+enum { CPU_LOOK_NS = 1000000, CPU_LOOK_POLLS = 16 };
 
 void os_turn_enter(struct os_env *env)
 {
@@ -66,10 +66,15 @@ static void tell(struct os_turns *t, uint64_t now)
     t->told_ns = now;
 }
 
-/* What the thread has computed since the last look. */
+/* At each poll: what the thread has computed since the last look; 0: it is not time for one.  The first
+ * poll has one: the start is no turn. */
 static uint64_t cpu_look(struct os_turns *t)
 {
     struct timespec ts;
+    if (t->polls_left-- > 0 && t->worked_ns - t->cpu_at_ns < CPU_LOOK_NS) {
+        return 0;
+    }
+    t->polls_left = CPU_LOOK_POLLS;
     ensure(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &ts) == 0);
     uint64_t before = t->cpu_ns;
     t->cpu_ns = (uint64_t)ts.tv_sec * 1000000000 + (uint64_t)ts.tv_nsec;
@@ -94,16 +99,14 @@ static void on_prepare(uv_prepare_t *prepare)
     struct os_env *env = container_of(prepare, struct os_env, turns.prepare);
     struct os_turns *t = &env->turns;
     if (t->began_ns == 0) {
-        if (t->worked_ns == 0) {
-            (void)cpu_look(t); /* the start is no turn */
-        }
+        (void)cpu_look(t);
         return;
     }
     os_turn_spent(env, "other work");
     uint64_t ns = t->since_ns - t->began_ns;
     t->began_ns = 0;
     t->worked_ns += ns;
-    uint64_t computed_ns = t->worked_ns - t->cpu_at_ns < CPU_LOOK_NS ? 0 : u64_min(cpu_look(t), ns);
+    uint64_t computed_ns = u64_min(cpu_look(t), ns);
     if (ns > LONG_NS) {
         count(&t->all, ns, computed_ns, t->longest);
         count(&t->told, ns, computed_ns, t->longest);

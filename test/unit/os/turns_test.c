@@ -17,19 +17,19 @@
 
 enum { WAIT_MS = 200 };
 
-static void spend(const struct env *env, uint64_t ms, const char *on)
+static void compute(uint64_t us)
 {
-    clock_t end = clock() + (clock_t)ms * (CLOCKS_PER_SEC / 1000);
+    clock_t end = clock() + (clock_t)us * (CLOCKS_PER_SEC / 1000000);
     while (clock() < end) {
     }
-    env_spent(env, on);
 }
 
 static void long_turn(void *arg)
 {
     struct env *env = arg;
     env_spent(env, "little");
-    spend(env, 4 * (uint64_t)LIMIT_LOOP_TURN_MS, "much");
+    compute(4000 * (uint64_t)LIMIT_LOOP_TURN_MS);
+    env_spent(env, "much");
     env_spent(env, "little");
     os_loop_stop(env);
 }
@@ -48,11 +48,16 @@ static void stop(void *arg)
     os_loop_stop(arg);
 }
 
-static struct env *behind(void (*turn)(void *arg))
+/* First so many polls between which the thread computes, as the kernel does for it. */
+static struct env *behind(unsigned polls, void (*turn)(void *arg))
 {
     struct env *env;
     assert_int_equal(os_env_create(NULL, &env), 0);
     assert_int_equal(os_turns_stats(env)->long_turns, 0);
+    for (unsigned i = 0; i < polls; i++) {
+        (void)uv_run(&os_env_of(env)->loop, UV_RUN_NOWAIT);
+        compute(100);
+    }
     env->exec->ops->defer(env->exec, turn, env);
     os_loop_run(env);
     env->exec->ops->defer(env->exec, stop, env); /* it is over before the next one sleeps */
@@ -63,7 +68,7 @@ static struct env *behind(void (*turn)(void *arg))
 static void test_long_turn(void **state)
 {
     (void)state;
-    struct env *env = behind(long_turn);
+    struct env *env = behind(0, long_turn);
     const struct os_turns_stats *st = os_turns_stats(env);
     assert_true(st->long_turns >= 1);
     assert_true(st->busy_turns >= 1);
@@ -75,7 +80,7 @@ static void test_long_turn(void **state)
 static void test_waiting_is_not_computing(void **state)
 {
     (void)state;
-    struct env *env = behind(waiting_turn);
+    struct env *env = behind(2000, waiting_turn);
     const struct os_turns_stats *st = os_turns_stats(env);
     assert_true(st->long_turns >= 1);
     assert_true(st->computed_ns + WAIT_MS * UINT64_C(1000000) / 2 < st->longest_ns);
