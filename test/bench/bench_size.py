@@ -70,6 +70,7 @@ def run_large(bench, tools, binary):
     keys = KEYS_QUICK if bench.args.quick else KEYS
     full = bench.t.server(binary=binary, name='size-full', args=ARGS).start()
     bench.fill(full, keys, 'key/', VALUE)
+    time.sleep(REST_S)  # it has begun by then, if one is due
     until('its index file is written', lambda: not (full.data_dir / 'member/cairn/index-tmp').exists(), tools.HANG_S)
     lines = [line for spread in (tools.SMALL_KEYS, keys) for line in compare(bench, tools, binary, full, spread)]
     bench.tell(LARGE, f'empty / with {keys} keys; 20 x 20, {VALUE} B', lines)

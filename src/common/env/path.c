@@ -11,8 +11,6 @@
 #include "base/strs.h"
 
 enum { COPY_BYTES = 1 << 20 };
-/* Up to such steps the disk answers soon enough to be asked for one page after the other. */
-enum { QUICK_STEP_BYTES = 2 * ENV_WAY_STEP_LEAST };
 
 char *env_path_join(const char *a, const char *b)
 {
@@ -202,7 +200,8 @@ int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(v
 
 void env_expect_only(struct env_disk *d, struct env_file *f, uint64_t off, size_t len)
 {
-    if (f->ops->expect != NULL && env_way_step(&d->way) <= QUICK_STEP_BYTES) {
+    /* Syncs of half a millisecond at most: no disk at the end of a network, whose requests are counted. */
+    if (f->ops->expect != NULL && env_way_step(&d->way) == ENV_WAY_STEP_LEAST) {
         f->ops->expect(f, off, len); /* what is on its way is no reason to read ahead */
     }
 }

@@ -60,6 +60,11 @@ void env_way_synced(struct env_way *w, uint64_t bytes, uint64_t ns)
     atomic_store_explicit(&w->step_bytes, (uint32_t)step, memory_order_relaxed);
 }
 
+void env_way_idle(struct env_way *w)
+{
+    atomic_store_explicit(&w->step_bytes, 0, memory_order_relaxed);
+}
+
 size_t env_way_step(const struct env_way *w)
 {
     size_t step = atomic_load_explicit(&w->step_bytes, memory_order_relaxed);

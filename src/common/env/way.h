@@ -12,7 +12,7 @@
  *             syncs. Beside a log that grows fast it is larger, for the next segment must be ready in time.
  * Invariants  W1 who gives way does so for one job of the log: a log that is always at work holds nobody up
  *             for longer than that.
- * Thread      take, leave, synced: the log's lane; give: any other; step: any.
+ * Thread      take, leave, synced, idle: the log's lane; give: any other; step: any.
  * See         bolt/commit.c, mvcc/index_file.c, wal/cut.c, env_read_gently; test/unit/env/way_test.c
  */
 #ifndef ENV_WAY_H
@@ -29,7 +29,7 @@ enum { ENV_WAY_STEP_LEAST = 64 << 10, ENV_WAY_STEP_MOST = 512 << 10 };
 struct env_way {
     _Atomic uint32_t jobs; /* begun and ended: odd, one is under way */
     _Atomic uint32_t waiting;
-    _Atomic uint32_t step_bytes; /* not rounded; 0: the log has not been synced yet */
+    _Atomic uint32_t step_bytes; /* not rounded; 0: no log is at work */
     pthread_mutex_t mutex;
     pthread_cond_t is_free;
 };
@@ -39,6 +39,8 @@ void env_way_leave(struct env_way *w);
 void env_way_give(struct env_way *w);
 /* The log has made so many bytes durable, and its sync took so long. */
 void env_way_synced(struct env_way *w, uint64_t bytes, uint64_t ns);
+/* Until the next sync there is nobody to be careful of: nobody writes, or syncs say nothing of this disk. */
+void env_way_idle(struct env_way *w);
 /* What others ask of the disk at once: a multiple of the least; the most where there is no log. */
 size_t env_way_step(const struct env_way *w);
 

@@ -274,11 +274,10 @@ static void free_slowly(int fd, const struct env_way *way)
     if (fstat(fd, &st) != 0 || st.st_nlink > 0) {
         return;
     }
-    off_t size = st.st_size;
-    off_t step = (off_t)u64_max((uint64_t)size / GENTLE_FREE_STEPS, env_way_step(way));
-    while (size > step) {
+    uint64_t size = (uint64_t)st.st_size, least = size / GENTLE_FREE_STEPS;
+    for (uint64_t step; size > (step = u64_max(least, env_way_step(way)));) {
         size -= step;
-        if (ftruncate(fd, size) != 0 || fsync(fd) != 0) {
+        if (ftruncate(fd, (off_t)size) != 0 || fsync(fd) != 0) {
             return;
         }
     }

@@ -189,6 +189,7 @@ static int spare_need(struct wal *w)
     if (w->spare != NULL || !wal_spare_begin(w, &job)) {
         return w->spare != NULL ? 0 : ERR_BUSY;
     }
+    env_way_idle(&w->disk->way); /* it is the log that waits for it */
     wal_spare_run(&job);
     return wal_spare_end(w, &job);
 }

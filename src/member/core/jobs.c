@@ -118,6 +118,16 @@ static int log_save(struct driver *d, const struct replica_save *s)
     return err;
 }
 
+/* Without bytes it was the look at the disk that an idle member takes. */
+static void way_tell(const struct driver *d, uint64_t bytes, uint64_t sync_ns)
+{
+    if (bytes == 0 || d->is_log_apart || d->config.no_sync) {
+        env_way_idle(&d->env->disk->way);
+    } else {
+        env_way_synced(&d->env->disk->way, bytes, sync_ns);
+    }
+}
+
 static void log_run(struct env_job *job)
 {
     ensure_lane(LANE_LOG);
@@ -151,8 +161,8 @@ static void log_run(struct env_job *job)
     l->write_ns = t1 - t0;
     l->did_sync = must_sync;
     l->sync_ns = t2 - t1;
-    if (must_sync && !d->is_log_apart) {
-        env_way_synced(&d->env->disk->way, wal_bytes_written(d->wal) - bytes_before, l->sync_ns);
+    if (must_sync) {
+        way_tell(d, wal_bytes_written(d->wal) - bytes_before, l->sync_ns);
     }
     l->save_err = l->append_err;
     if (l->save != NULL && l->append_err == 0) {

@@ -89,6 +89,9 @@ static void steps_follow_the_log(void **state)
         (void)step_behind(&w, 4, PUT_BYTES, QUICK_NS);
     }
     assert_int_equal(env_way_step(&w), ENV_WAY_STEP_LEAST);
+    env_way_idle(&w);
+    assert_int_equal(env_way_step(&w), ENV_WAY_STEP_MOST);
+    assert_int_equal(step_behind(&w, 1, PUT_BYTES, QUICK_NS), ENV_WAY_STEP_LEAST);
     assert_int_equal(step_behind(&w, ROUNDS, 100 * (uint64_t)PUT_BYTES, QUICK_NS),
                      ENV_WAY_STEP_MOST);
 }
