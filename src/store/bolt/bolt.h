@@ -164,6 +164,7 @@ struct bolt_damage {
     uint64_t found;    /* ever */
     uint64_t mendable; /* their contents are known, and wait for a sweep */
     uint64_t lost;     /* their contents are not: somebody else may have them (bolt_lost) */
+    bool is_crowded;   /* not many more can be remembered before some are written anew */
 };
 /* Any thread, without a lock. */
 struct bolt_damage bolt_db_damage(const struct bolt_db *db);

@@ -31,7 +31,7 @@ struct bolt_frame *frame_create(uint64_t id, uint64_t page_count, size_t len)
     }
     atomic_init(&f->refs, 1);
     atomic_init(&f->usage, 1);
-    f->is_cached = false;
+    f->is_cached = f->is_held = false;
     f->id = id;
     f->page_count = page_count;
     f->len = len;
@@ -67,6 +67,7 @@ void cache_init(struct cache *c, size_t budget_bytes)
     ensure(pthread_mutex_init(&c->mutex, NULL) == 0);
     map_init(&c->frames);
     list_init(&c->clock);
+    list_init(&c->held);
 }
 
 /* Takes f out; the caller gets the cache's reference and drops it outside of the mutex. */
@@ -75,28 +76,36 @@ static void detach(struct cache *c, struct bolt_frame *f)
     ensure(f->is_cached);
     ensure(map_remove(&c->frames, f->id) == f);
     list_remove(&f->node);
-    f->is_cached = false;
-    ensure(c->bytes >= frame_cost(f));
-    c->bytes -= frame_cost(f);
+    size_t *bytes = f->is_held ? &c->held_bytes : &c->bytes;
+    ensure(*bytes >= frame_cost(f));
+    *bytes -= frame_cost(f);
+    f->is_cached = f->is_held = false;
+}
+
+static bool can_hold(const struct cache *c, const struct bolt_frame *f)
+{
+    return c->held_bytes + frame_cost(f) <= c->budget / CACHE_HELD_PART;
 }
 
 static void attach(struct cache *c, struct bolt_frame *f)
 {
     ensure(!f->is_cached);
     ensure(map_put(&c->frames, f->id, f) == NULL);
-    list_push_back(&c->clock, &f->node);
+    f->is_held = f->is_held && can_hold(c, f);
+    list_push_back(f->is_held ? &c->held : &c->clock, &f->node);
+    *(f->is_held ? &c->held_bytes : &c->bytes) += frame_cost(f);
     f->is_cached = true;
-    c->bytes += frame_cost(f);
 }
 
 void cache_deinit(struct cache *c)
 {
+    list_splice_back(&c->clock, &c->held);
     while (!list_is_empty(&c->clock)) {
         struct bolt_frame *f = LIST_ENTRY(list_first(&c->clock), struct bolt_frame, node);
         detach(c, f);
         frame_unpin(f);
     }
-    ensure(c->bytes == 0);
+    ensure(c->bytes == 0 && c->held_bytes == 0);
     map_deinit(&c->frames);
     (void)pthread_mutex_destroy(&c->mutex);
 }
@@ -131,7 +140,8 @@ static void make_room(struct cache *c, size_t need, struct list *victims)
     size_t found = 0;
     ensure(c->bound <= c->budget);
     most = most < c->steps ? most : c->steps;
-    while (c->bytes + need > c->bound && steps < most && c->frames.len > 0) {
+    size_t bound = (size_t)u64_min(c->bound, c->budget - c->held_bytes);
+    while (c->bytes + need > bound && steps < most && c->bytes > 0) {
         struct bolt_frame *f = clock_step(c);
         if (f != NULL) {
             list_push_back(victims, &f->node);
@@ -268,6 +278,34 @@ void cache_replace(struct cache *c, struct bolt_frame *f)
     victims_free(&victims);
 }
 
+void cache_hold(struct cache *c, struct bolt_frame *f)
+{
+    (void)pthread_mutex_lock(&c->mutex);
+    struct bolt_frame *there = map_get(&c->frames, f->id);
+    f = there != NULL ? there : f;
+    if (!f->is_held && can_hold(c, f)) {
+        if (there != NULL) {
+            detach(c, there);
+        } else {
+            frame_pin(f);
+        }
+        f->is_held = true;
+        attach(c, f);
+    }
+    (void)pthread_mutex_unlock(&c->mutex);
+}
+
+void cache_let_go(struct cache *c, uint64_t id)
+{
+    (void)pthread_mutex_lock(&c->mutex);
+    struct bolt_frame *f = map_get(&c->frames, id);
+    if (f != NULL && f->is_held) {
+        detach(c, f);
+        attach(c, f);
+    }
+    (void)pthread_mutex_unlock(&c->mutex);
+}
+
 /* The mutex is held, and let go.  What nobody uses goes until so much is left (true), as far as so many
  * steps go: the rest with the next pages that come. */
 static bool bound_lower(struct cache *c, size_t bound, size_t left, unsigned steps)
@@ -311,26 +349,34 @@ void cache_settle(struct cache *c)
 void cache_stats(struct cache *c, size_t *out_bytes, uint64_t *out_hits, uint64_t *out_misses)
 {
     (void)pthread_mutex_lock(&c->mutex);
-    *out_bytes = c->bytes;
+    *out_bytes = c->bytes + c->held_bytes;
     *out_hits = c->hits;
     *out_misses = c->misses;
     (void)pthread_mutex_unlock(&c->mutex);
 }
 
-void cache_check(struct cache *c)
+/* How many there are. */
+static size_t list_check_frames(struct cache *c, const struct list *l, size_t want_bytes)
 {
-    (void)pthread_mutex_lock(&c->mutex);
     size_t bytes = 0;
     size_t count = 0;
-    LIST_FOREACH (&c->clock, n) {
+    LIST_FOREACH (l, n) {
         struct bolt_frame *f = LIST_ENTRY(n, struct bolt_frame, node);
         ensure(f->is_cached);
+        ensure(f->is_held == (l == &c->held));
         ensure(atomic_load(&f->refs) >= 1);
         ensure(map_get(&c->frames, f->id) == f);
         bytes += frame_cost(f);
         count++;
     }
-    ensure(bytes == c->bytes);
-    ensure(count == c->frames.len);
+    ensure(bytes == want_bytes);
+    return count;
+}
+
+void cache_check(struct cache *c)
+{
+    (void)pthread_mutex_lock(&c->mutex);
+    size_t count = list_check_frames(c, &c->clock, c->bytes);
+    ensure(count + list_check_frames(c, &c->held, c->held_bytes) == c->frames.len);
     (void)pthread_mutex_unlock(&c->mutex);
 }

@@ -12,10 +12,14 @@
  *             writes does not fill memory with pages that nobody asks for. A page number has one
  *             living content at a time (bolt.h I1, I2), so a written run simply replaces the frame
  *             of that number; who still pins the old one keeps it.
- * Invariants  C1 bytes is the sum over cached frames. C2 every cached frame has refs >= 1.
+ *             Beside the clock, frames are *held* for as long as the newest state has their page: branches, and
+ *             what is not of the records. They are few (a branch for each megabyte), every way down needs
+ *             them, and when the disk loses one, no other member has it.
+ * Invariants  C1 bytes is the sum over the frames of the clock, held_bytes over the others. C2 every cached
+ *             frame has refs >= 1.
  * Ownership   frame_create gives one reference; cache_insert and cache_pin give the caller one.
  * Thread      any. Limits CACHE_BOUND_FIRST_BYTES, budget; exceeded while the hand meets only
- *             pinned or used frames.
+ *             pinned or used frames.  One part in CACHE_HELD_PART may be held; more goes to the clock.
  */
 #ifndef BOLT_CACHE_H
 #define BOLT_CACHE_H
@@ -31,10 +35,11 @@ struct bolt_frame {
     atomic_uint refs;
     atomic_uchar usage;
     bool is_cached;        /* cache's, under its mutex */
+    bool is_held;          /* the same; before it is cached: it is to be */
     uint64_t id;           /* first page */
     uint64_t page_count;   /* of the run */
     size_t len;            /* bytes of the run */
-    struct list_node node; /* clock ring, under the mutex */
+    struct list_node node; /* clock or held, under the mutex */
     _Alignas(16) uint8_t data[];
 };
 
@@ -46,12 +51,14 @@ enum cache_use {
     CACHE_KEEP_MORE, /* it was waited for: the bound rises by as much */
 };
 
-enum { CACHE_BOUND_FIRST_BYTES = 2 << 20 };
+enum { CACHE_BOUND_FIRST_BYTES = 2 << 20, CACHE_HELD_PART = 4 };
 
 struct cache {
     pthread_mutex_t mutex;
     struct map frames;
     struct list clock; /* first: under the hand next */
+    struct list held;
+    size_t held_bytes;
     size_t bytes;
     size_t bound;  /* what bytes is kept below now */
     size_t lent;   /* so much of it until cache_settle */
@@ -91,6 +98,9 @@ struct bolt_frame *cache_take(struct cache *c, struct bolt_frame *f); /* pinned 
 struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cache_use use);
 /* Takes the reference to f: the new content of its page. */
 void cache_replace(struct cache *c, struct bolt_frame *f);
+/* f is pinned, and of the newest state: it stays, until that has the page no more (let_go). */
+void cache_hold(struct cache *c, struct bolt_frame *f);
+void cache_let_go(struct cache *c, uint64_t id);
 /* Gives back what nobody uses, a piece a call, and starts again with little. */
 void cache_shrink(struct cache *c);
 /* Who was lent room needs it no more: what he had read goes, while others have their turn. */

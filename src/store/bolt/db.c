@@ -355,7 +355,10 @@ uint64_t bolt_db_size_bytes(struct bolt_db *db)
 struct bolt_damage bolt_db_damage(const struct bolt_db *db)
 {
     const struct damage *d = &db->damage;
-    return (struct bolt_damage){.found = d->found, .mendable = d->mendable, .lost = d->lost};
+    return (struct bolt_damage){.found = d->found,
+                                .mendable = d->mendable,
+                                .lost = d->lost,
+                                .is_crowded = d->len > DAMAGE_MAX / 2};
 }
 
 uint64_t bolt_db_in_use_bytes(struct bolt_db *db)

@@ -102,6 +102,12 @@ static inline void bucket_root_set(struct bolt_bucket *b, struct page_ref root)
     b->root_pages = root.pages;
 }
 
+/* Other members can give back leaves with records, and nothing else (lost.c); tools have no others. */
+static inline bool db_holds(const struct bolt_db *db, const uint8_t *page, bool is_counted)
+{
+    return db->counted != NULL && !(is_counted && page_is_leaf(page));
+}
+
 struct dirty_list {
     struct bolt_frame **frames;
     size_t len;

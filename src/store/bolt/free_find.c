@@ -89,8 +89,11 @@ static int walk_all(struct bolt_db *db, const struct bolt_items *items)
     const struct bolt_items counted = {.bucket = db->counted, .on_item = count_item, .arg = &r};
     ensure(items == NULL || db->counted == NULL || strcmp(items->bucket, db->counted) == 0);
     bits_reserve(&r.used, db->meta.hwm);
-    const struct walk walk = {
-        .tx = tx, .on_run = mark_run, .arg = &r, .items = db->counted != NULL ? &counted : items};
+    const struct walk walk = {.tx = tx,
+                              .on_run = mark_run,
+                              .arg = &r,
+                              .items = db->counted != NULL ? &counted : items,
+                              .holds = true};
     err = walk_tree(&walk, bucket_root(&tx->root));
     if (err == 0) {
         err = mark_freelist(&r);

@@ -8,7 +8,8 @@
  *             as a commit does it, are the page that was written, to the byte, and the sum that vouches for
  *             it says so. So one answer is enough, and a wrong one cannot pass. But for records that a
  *             compaction has removed elsewhere and could not remove here.
- * Failure     A lost branch has no range of its own that could be asked for: it stays lost.
+ * Failure     A branch cannot be asked for.  The cache holds them all (cache.h); one that was lost before
+ *             the start stays lost.
  */
 #include "bolt/pager.h"
 #include "bolt/tour.h"

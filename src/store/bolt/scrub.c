@@ -21,6 +21,7 @@ struct look {
     uint64_t bytes_max;
     uint64_t bytes;  /* of leaves, in this step */
     struct buf next; /* key to go on with; empty: the bucket is through */
+    bool is_counted; /* the bucket */
     bool is_root;    /* what names the buckets: they have had their turn */
 };
 
@@ -77,6 +78,9 @@ static int look_at(struct look *l, struct page_ref ref, struct slice from, unsig
     if (finds_free && free_search_reach(l->tx, f, !l->is_root) != 0) {
         l->scrub->damaged++;
     }
+    if (finds_free && db_holds(l->tx->db, f->data, l->is_counted)) {
+        cache_hold(&l->tx->db->cache, f); /* as the walk of a start does that reads everything */
+    }
     if (page_is_leaf(f->data)) {
         l->bytes += f->len;
     } else {
@@ -103,6 +107,7 @@ int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max
         buf_clear(&l.next);
         err = tour_bucket(tx, &s->at, &b);
         if (err == 0 && b->root != 0) {
+            l.is_counted = b->is_counted;
             err = look_at(&l, bucket_root(b), buf_slice(&s->at.key), 1);
         }
         if (err == 0 || err == ERR_AGAIN) {
@@ -112,6 +117,7 @@ int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max
     }
     if (err == ERR_END) { /* what names the buckets, last */
         l.is_root = true;
+        l.is_counted = false;
         l.bytes_max = UINT64_MAX;
         err = look_at(&l, bucket_root(&tx->root), SLICE_NULL, 1);
         err = err == 0 ? ERR_END : err;

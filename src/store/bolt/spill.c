@@ -162,6 +162,7 @@ static int write_part(struct bolt_bucket *b, const struct bolt_node *n, uint32_t
     memset(f->data, 0, PAGE_HEADER_BYTES);
     memset(f->data + size, 0, f->len - size);
     node_build(n, lo, hi, f->data, size, id, (uint32_t)(pages - 1));
+    f->is_held = db_holds(tx->db, f->data, b->is_counted);
     tx_dirty_add(tx, f);
     tx_worked(tx, TX_WORK_PAGE);
     struct why why;

@@ -341,6 +341,7 @@ int tx_allocate(struct bolt_tx *tx, uint64_t count, uint64_t *out_id)
 int tx_free_run(struct bolt_tx *tx, uint64_t id, uint64_t count)
 {
     ensure(tx->is_writable);
+    cache_let_go(&tx->db->cache, id);
     int err = freelist_free(&tx->db->freelist, tx->meta.txid, id, count);
     return err == 0 ? 0 : db_report_page(tx, id, "already freed");
 }

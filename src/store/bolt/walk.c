@@ -99,6 +99,9 @@ static int walk_page(const struct walk *w, struct page_ref ref, struct spot at)
     if (err == 0) {
         err = check_range(w->tx, f, &at);
     }
+    if (err == 0 && w->holds && db_holds(w->tx->db, f->data, at.is_told)) {
+        cache_hold(&w->tx->db->cache, f);
+    }
     if (err == 0) {
         err = page_is_leaf(f->data) ? walk_leaf(w, f->data, &at) : walk_branch(w, f->data, at);
     }

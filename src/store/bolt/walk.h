@@ -19,6 +19,7 @@ struct walk {
     int (*on_run)(void *arg, const struct bolt_frame *frame);
     void *arg;
     const struct bolt_items *items; /* may be NULL */
+    bool holds; /* of the newest state, and its items are the counted ones: cache_hold */
 };
 
 MUST_USE int walk_tree(const struct walk *w, struct page_ref root);

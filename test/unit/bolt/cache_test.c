@@ -74,11 +74,50 @@ static void test_what_was_lent_comes_back(void **state)
     cache_deinit(&c);
 }
 
+static bool has(struct cache *c, uint64_t id)
+{
+    struct bolt_frame *f = cache_pin(c, id);
+    frame_unpin(f);
+    return f != NULL;
+}
+
+static void crowd(struct cache *c, uint64_t from)
+{
+    for (uint64_t i = 0; i < MORE; i++) {
+        frame_unpin(insert(c, from + i));
+    }
+    cache_check(c);
+    assert_true(c->bytes + c->held_bytes <= c->budget);
+}
+
+static void test_what_is_held_stays_until_it_is_let_go(void **state)
+{
+    (void)state;
+    struct cache c;
+    cache_init(&c, CACHE_BOUND_FIRST_BYTES);
+    for (uint64_t id = 1; id <= BATCH; id++) { /* at first there is room for a scan's, then not */
+        struct bolt_frame *f = insert_for(&c, id, CACHE_SCAN);
+        cache_hold(&c, f);
+        frame_unpin(f);
+        if (id == 10) {
+            crowd(&c, BATCH + 1);
+        }
+    }
+    size_t most = CACHE_BOUND_FIRST_BYTES / CACHE_HELD_PART;
+    assert_in_range(c.held_bytes, most - 2 * (size_t)PAGE_BYTES, most);
+    cache_let_go(&c, 2);
+    crowd(&c, BATCH + MORE + 1);
+    cache_shrink(&c);
+    assert_true(has(&c, 1) && !has(&c, 2) && has(&c, 11) && !has(&c, BATCH));
+    cache_deinit(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_more_is_pinned_than_there_is_room_for),
         cmocka_unit_test(test_what_was_lent_comes_back),
+        cmocka_unit_test(test_what_is_held_stays_until_it_is_let_go),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -228,12 +228,52 @@ static void test_damage(void **state)
     sim_disk_destroy(d);
 }
 
+static int count_held(void *arg, const struct bolt_frame *f)
+{
+    bool is_records = page_is_leaf(f->data) && page_leaf_flags(f->data, 0) == 0;
+    assert_int_equal(f->is_held, !is_records);
+    *(size_t *)arg += f->is_held ? sizeof(*f) + f->len : 0;
+    return 0;
+}
+
+static void expect_held(struct bolt_db *db)
+{
+    size_t bytes = 0;
+    const struct walk w = {.tx = fixture_begin(db, false), .on_run = count_held, .arg = &bytes};
+    bolt_db_shrink(db);
+    assert_int_equal(walk_tree(&w, bucket_root(&w.tx->root)), 0);
+    assert_true(bytes > 4 * (size_t)PAGE);
+    assert_int_equal(bytes, db->cache.held_bytes); /* nothing of older states */
+    bolt_tx_rollback(w.tx);
+}
+
+/* What no other member could give back stays in memory, however the file was opened. */
+static void test_branches_are_held(void **state)
+{
+    (void)state;
+    struct sim_disk *d = make();
+    const struct bolt_options walked = {.disk = sim_disk_env(d), .path = "db", .counted = "key"};
+    struct bolt_db *db;
+    assert_int_equal(bolt_db_open(&walked, &db), 0);
+    expect_held(db);
+    put(db, KEYS / 8, KEYS / 2, 200);
+    put(db, 0, KEYS / 4, 0);
+    expect_held(db);
+    bolt_db_close(db);
+    db = open_late(d);
+    assert_int_equal(search(db), BOLT_FREE_KNOWN);
+    expect_held(db);
+    bolt_db_close(db);
+    sim_disk_destroy(d);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_free_pages_are_found),
         cmocka_unit_test(test_who_walks),
         cmocka_unit_test(test_damage),
+        cmocka_unit_test(test_branches_are_held),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
