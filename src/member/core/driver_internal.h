@@ -73,7 +73,8 @@ struct scrub_job {
     struct env_timer pause;
     struct bolt_scrub at;
     struct backend_view *view; /* NULL: no step is under way */
-    bool is_old;               /* of a database that was replaced meanwhile */
+    bool is_old;               /* of a way that was given up meanwhile */
+    bool is_alarmed;           /* damage was found: all of the file is read now */
     uint64_t step_bytes;
     uint64_t began_ms;
     uint64_t took_ms;

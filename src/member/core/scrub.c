@@ -12,8 +12,11 @@
  *             pages (bolt_db_free): without pauses but for as long as each step took, so that the disk is
  *             others' for half of the time, and less when upkeep has to yield (base/pace); when much of the
  *             file is free, all the time is taken.
+ *             A disk that has lost one page has often lost more, and a week is long enough for the others'
+ *             to lose them, too: when damage is found, by whomever, one such way begins at once.
  * Invariants  One step runs at a time; a stop waits for it.
  */
+#include "base/bytes.h"
 #include "base/lane.h"
 #include "base/log.h"
 #include "core/driver_internal.h"
@@ -24,8 +27,11 @@ enum {
     PIECE_BYTES = 64 << 10,  /* least of a step */
     FIND_AGAIN_SHARE = 1000, /* of scrub_ms, when damage has hidden some: 10 minutes of a week */
     FIND_AGAIN_MS = 600000,  /* without that */
+    CROWDED_MS = 1000,       /* between two steps, while what is found could not be remembered */
     LOST_TRIES = 150,        /* half a minute */
 };
+
+static void sound_alarm(struct driver *d);
 
 static void tell_damage(struct driver *d)
 {
@@ -41,6 +47,7 @@ static void tell_damage(struct driver *d)
     log_error("the disk does not return the database as it was written",
               LOG_U64("damaged-page-runs", found.found), LOG_U64("of-them-lost", found.lost),
               LOG_STR("last", text));
+    sound_alarm(d);
 }
 
 void driver_scrub_look(struct driver *d)
@@ -92,9 +99,10 @@ static bool pause_of(const struct driver *d, uint64_t *out_ms)
     case BOLT_FREE_FOUND:
     case BOLT_FREE_WRONG: break;
     }
-    uint64_t step =
-        d->scrub.step_bytes != 0 ? d->scrub.step_bytes : STEP_BYTES; /* the last one's */
-    *out_ms = d->config.scrub_ms / (backend_used_bytes(b) / step + 1) + 1;
+    *out_ms = d->config.scrub_ms / (backend_used_bytes(b) / STEP_BYTES + 1) + 1;
+    if (d->scrub.is_alarmed) {
+        *out_ms = u64_min(*out_ms, backend_damage(b).is_crowded ? CROWDED_MS : d->scrub.took_ms);
+    }
     return d->config.scrub_ms > 0;
 }
 
@@ -115,15 +123,45 @@ static void rest(struct driver *d)
     }
 }
 
+static bool finds_free(const struct backend *b)
+{
+    return backend_free(b) == BOLT_FREE_WANTED || backend_free(b) == BOLT_FREE_FAILED;
+}
+
+/* Now, or when the step is over. */
+static void begin_anew_soon(struct driver *d)
+{
+    d->scrub.is_old = d->scrub.view != NULL;
+    if (!d->scrub.is_old) {
+        begin_anew(d);
+    }
+}
+
+/* A way that finds free pages goes on, and that one follows it. */
+static void sound_alarm(struct driver *d)
+{
+    struct scrub_job *s = &d->scrub;
+    if (s->is_alarmed || d->config.scrub_ms == 0) {
+        return;
+    }
+    s->is_alarmed = true;
+    if (!finds_free(core_backend(d->core))) {
+        begin_anew_soon(d);
+    }
+    if (s->pause.is_active) {
+        rest(d);
+    }
+}
+
 static void scrub_done(struct env_job *job)
 {
     struct driver *d = container_of(job, struct driver, scrub.job);
     struct scrub_job *s = &d->scrub;
     ensure(s->view != NULL);
+    tell_damage(d);
     backend_view_unpin(s->view);
     s->view = NULL;
     s->took_ms = env_mono_ms(d->env) - s->began_ms;
-    tell_damage(d);
     tell_free(d);
     if (s->err == ERR_END && s->at.finds_free) {
         log_info("found the free pages of the database", LOG_U64("bytes-read", s->at.bytes),
@@ -132,6 +170,7 @@ static void scrub_done(struct env_job *job)
         log_info("read all of the database to see whether the disk still has it",
                  LOG_U64("bytes", s->at.bytes), LOG_U64("lost-page-runs", s->at.damaged));
         d->stats.scrubbed_ms = env_mono_ms(d->env);
+        s->is_alarmed = s->is_alarmed && s->is_old;
     }
     if (s->err != 0 || s->is_old) {
         begin_anew(d);
@@ -143,20 +182,16 @@ static void scrub_done(struct env_job *job)
     driver_schedule(d);
 }
 
-static bool finds_free(const struct backend *b)
-{
-    return backend_free(b) == BOLT_FREE_WANTED || backend_free(b) == BOLT_FREE_FAILED;
-}
-
 /* 0: others need the disk.  Who only looks whether it is all there does not ask for it: the pauses are long,
  * and shorter steps in them would take longer than the time that was set. */
 static uint64_t step_bytes(struct driver *d)
 {
     const struct backend *b = core_backend(d->core);
-    if (!finds_free(b)) {
+    if (!finds_free(b) && !d->scrub.is_alarmed) {
         return STEP_BYTES;
     }
     uint64_t most = d->config.find_step_bytes != 0 ? d->config.find_step_bytes : FIND_BYTES;
+    most = finds_free(b) ? most : STEP_BYTES;
     uint64_t piece = most < PIECE_BYTES ? most : PIECE_BYTES;
     struct pace *pace = is_urgent(b) ? NULL : &d->pace;
     return pace_take(pace, PACE_SCRUB, most / piece, piece, env_mono_ms(d->env)) * piece;
@@ -189,10 +224,7 @@ void driver_scrub_start(struct driver *d)
 
 void driver_scrub_opened(struct driver *d)
 {
-    if (d->scrub.view == NULL) {
-        begin_anew(d);
-    }
-    d->scrub.is_old = d->scrub.view != NULL;
+    begin_anew_soon(d);
     d->scrub.told = 0;
     tell_damage(d);
 }

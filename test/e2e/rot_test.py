@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The disk of a member that serves turns a thousand bits, and loses, tears and misplaces two hundred writes, in pages of all
+kinds: each is found, nobody is told anything wrong, and in the end the file is whole again."""
+import os
+import pathlib
+import random
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+import bolt_file  # noqa: E402
+from bolt_file import PAGE  # noqa: E402
+from cairn_test import HANG_S, Server, free_port, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+FLIPS, WRITES = 1000, 200
+KEYS, VALUE, LEASES = 40_000, 1000, 60
+DAMAGED = 'cairn_db_damaged_runs_total'
+
+
+def lose(run, other, _):
+    """As if what was there before had stayed: a page that is in order by itself, under this number."""
+    return run[:8] + other[8:PAGE]
+
+
+def tear(run, _, chance):
+    return run[:512] + chance.randbytes(PAGE - 512)
+
+
+def misplace(_, other, __):
+    return other[:PAGE]
+
+
+def flip(run, _, chance):
+    bit, out = chance.randrange(len(run) * 8), bytearray(run)
+    out[bit // 8] ^= 1 << bit % 8
+    return out
+
+
+def has_records(run):
+    return run.bucket == b'key' and not run.is_branch
+
+
+def spoil(path, chance):
+    """Bad writes go to all that is no leaf with records first, which are few; returns what stands in the runs now."""
+    data = path.read_bytes()
+    runs = bolt_file.runs(data)
+    chance.shuffle(runs)
+    runs.sort(key=has_records)
+    assert len(runs) > FLIPS + WRITES and {b'lease', None} <= {r.bucket for r in runs[:WRITES]}, len(runs)
+    ways = [(lose, tear, misplace)[i % 3] for i in range(WRITES)] + [flip] * FLIPS
+    spoiled = {}
+    with open(path, 'r+b') as f:
+        for run, way in zip(runs, ways):
+            other = chance.choice(runs[len(ways):])
+            was = data[run.page * PAGE:(run.page + run.pages) * PAGE]
+            spoiled[run] = way(was, data[other.page * PAGE:(other.page + 1) * PAGE], chance)
+            os.pwrite(f.fileno(), spoiled[run], run.page * PAGE)
+    return spoiled
+
+
+def metric(page, name):
+    return sum(float(line.split()[-1]) for line in page.get('/metrics')[1].splitlines() if line.startswith(name))
+
+
+def is_whole(t, path, spoiled):
+    """The checker finds the trees in order, and none of them has a page as the disk left it."""
+    data, copy = path.read_bytes(), t.dir / 'copy.db'
+    copy.write_bytes(data)
+    return (t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(copy)], ok=False)[2] == 0
+            and not any(r in spoiled and data.startswith(spoiled[r], r.page * PAGE) for r in bolt_file.runs(data)))
+
+
+def test_all_is_mended(t):
+    c = Cluster(t, is_tls=True)
+    m, page = c.members[0], Server(t)
+    m.args = ['--listen-metrics-urls', page.url]
+    c.start()
+    t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', m.endpoint, *c.flags()[:-2], '--op', 'fill',
+           '--keys', str(KEYS), '--value', str(VALUE), '--batch', '10', '--count', str(KEYS // 10), '--streams', '2'])
+    for _ in range(LEASES):  # more than lie inside the page that names the buckets
+        c.ctl('lease', 'grant', '3600')
+    healthy = c.assert_equal()  # and all of it is in the files
+    want = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', members=c.members[1:])[0]
+    path = m.data_dir / 'member/snap/db'
+    spoiled = spoil(path, random.Random(1))
+
+    def is_served():
+        out, _, rc = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', '--consistency', 's', members=[m], ok=False)
+        assert rc != 0 or out == want, 'it has believed its disk'
+        return rc == 0
+    until('all keys are served', is_served, 5 * HANG_S)
+    until('the file is whole', lambda: is_whole(t, path, spoiled), 5 * HANG_S)
+    assert is_served()
+    # Others may be written anew out of memory, with a leaf below them, before anybody has read them.
+    found, leaves = metric(page, DAMAGED), sum(has_records(r) for r in spoiled)
+    assert leaves <= found <= len(spoiled), (leaves, found)
+    assert f'{path}: page ' in m.log()
+    print(f'{len(spoiled)} runs were spoiled, {leaves} of them leaves with records; {found:.0f} were told')
+    assert c.assert_equal() == healthy
+    m.kill()
+    m.start()  # reads all of it, and would refuse
+    c.wait()
+    assert is_served() and metric(page, DAMAGED) == 0
+
+
+if __name__ == '__main__':
+    main(globals())
