@@ -2,6 +2,7 @@
  *
  * base/gotext_num: integers, booleans, floats and sizes.
  */
+#include <float.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -192,11 +193,12 @@ static bool decimal_next(char *text)
 
 /* printf rounds correctly, so the first precision that reads back is the shortest form and the
  * nearest of its length.  But below a power of two the interval that reads back is half as wide:
- * there the neighbour above may be in it when the nearest is not. */
+ * there the neighbour above may be in it when the nearest is not.
+ * What has DBL_DIG digits or fewer always reads back, but for subnormals: it is that with zeros behind it. */
 static void decimal_shortest(double v, struct decimal *d)
 {
     char text[32];
-    for (int digits = 0; digits < FLOAT_DIGITS_MAX; digits++) {
+    for (int digits = isnormal(v) ? DBL_DIG - 1 : 0; digits < FLOAT_DIGITS_MAX; digits++) {
         (void)snprintf(text, sizeof(text), "%.*e", digits, v);
         bool found = strtod(text, NULL) == v;
         if (!found && decimal_next(text)) {

@@ -15,16 +15,15 @@ struct text_family {
 
 static void append_escaped(struct buf *out, const char *s, bool quotes)
 {
-    for (; *s != 0; s++) {
-        if (*s == '\\') {
-            buf_append_cstr(out, "\\\\");
-        } else if (*s == '\n') {
-            buf_append_cstr(out, "\\n");
-        } else if (*s == '"' && quotes) {
-            buf_append_cstr(out, "\\\"");
-        } else {
-            buf_append_byte(out, (uint8_t)*s);
+    for (;; s++) {
+        size_t plain = strcspn(s, quotes ? "\\\n\"" : "\\\n");
+        buf_append(out, s, plain);
+        s += plain;
+        if (*s == 0) {
+            return;
         }
+        buf_append_byte(out, '\\');
+        buf_append_byte(out, *s == '\n' ? 'n' : (uint8_t)*s);
     }
 }
 
