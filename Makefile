@@ -123,7 +123,7 @@ instructions: all
 	@tools/deps.sh build bench
 	@python3 test/bench/instructions.py --build $(BUILD) $(ARGS)
 
-## size     what 1, 10 and 100 million keys and 100 GB cost, at a start and in memory (ARGS="--sizes 1M,10M")
+## size     what 1, 10 and 100 million keys and 100 GB cost, at a start, in memory and at work (ARGS="--sizes 1M,10M")
 size: all
 	@tools/deps.sh build bench
 	@python3 test/bench/starts.py --build $(BUILD) $(ARGS)

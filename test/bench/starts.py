@@ -5,7 +5,8 @@
 A directory is filled for each size (cairn_fill_db), a member serves it for a while, and then programs start on it, cold
 (the kernel has forgotten the files) and warm, after kill -9 and after an etcd ran there: until the first linearizable
 read is answered, seconds, bytes that the disk gave and the program asked for, CPU time, memory a key.  Seconds depend on the
-disk and on who else uses it; bytes and CPU time say what they would be elsewhere.
+disk and on who else uses it; bytes and CPU time say what they would be elsewhere.  Before that, what its work costs
+(size_work.py).
 
 What disk or memory do not allow is skipped, and said.  The size `100G` is a sparse file: 100 GB for whoever looks for free
 pages, moves or checks them, and little on the disk.
@@ -23,7 +24,9 @@ sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE.parent / 'interop'))
 import h2client  # noqa: E402
 import reference  # noqa: E402
-from cairn_test import ROOT, Test  # noqa: E402
+import size_work  # noqa: E402
+from bench import cpu_s  # noqa: E402
+from cairn_test import ROOT, Test, free_port  # noqa: E402
 
 MIB = 1 << 20
 GIB = 1 << 30
@@ -92,9 +95,8 @@ def warm(server):
 
 def spent(pid):
     """Bytes from the disk, bytes asked for, seconds of CPU time."""
-    io = dict(line.split(': ') for line in pathlib.Path(f'/proc/{pid}/io').read_text().splitlines())
-    stat = pathlib.Path(f'/proc/{pid}/stat').read_text().rsplit(')', 1)[1].split()
-    return int(io['read_bytes']), int(io['rchar']), (int(stat[11]) + int(stat[12])) / os.sysconf('SC_CLK_TCK')
+    io = size_work.io_of(pid)
+    return io['read_bytes'], io['rchar'], cpu_s(pid)
 
 
 def read_once(port):
@@ -122,13 +124,17 @@ class Run:
     def __init__(self, t, size, empty_mib):
         self.t, self.size, self.empty_mib = t, size, empty_mib
         self.data = t.dir / f'size-{size.name}'
+        self.peer_port = free_port()  # the database says where a new member finds this one
 
     def server(self, binary=None):
-        return self.t.server(data_dir=self.data, binary=binary, args=ARGS)
+        server = self.t.server(data_dir=self.data, binary=binary, args=ARGS)
+        server.peer_port = self.peer_port
+        return server
 
     def load(self, server, *how):
         self.t.run([str(self.t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', server.endpoint, '--prefix', PREFIX,
-                    '--keys', str(min(self.size.keys, 100_000)), '--value', str(min(self.size.value, 700)), *how])
+                    '--keys', str(min(self.size.keys, 100_000)), '--value', str(min(self.size.value, 700)), *map(str, how)],
+                   timeout=FILL_S)
 
     def fill(self):
         """With an index file that is a little behind, as always."""
@@ -143,7 +149,7 @@ class Run:
               f'({db.st_blocks * 512 / GIB:.1f} on the disk), written in {time.monotonic() - begin:.0f} s\n', flush=True)
 
     def serve(self):
-        """Until there is an index file."""
+        """Until there is an index file, and its work is done."""
         server = self.server()
         first = start(server)
         end = time.monotonic() + INDEX_S
@@ -151,7 +157,8 @@ class Run:
             if time.monotonic() > end:
                 raise SystemExit(f'no index file:\n{server.log()[-2000:]}')
             time.sleep(0.2)
-        self.load(server, '--op', 'put', '--count', str(PUTS))
+        size_work.Work(self, server, forget).all()
+        self.load(server, '--op', 'put', '--count', PUTS)
         server.stop()
         return first
 
