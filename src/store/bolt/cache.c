@@ -129,6 +129,12 @@ static struct bolt_frame *clock_step(struct cache *c)
     return NULL;
 }
 
+/* For what is not held. */
+static size_t room_of(const struct cache *c)
+{
+    return (size_t)u64_min(c->bound, c->budget - c->held_bytes);
+}
+
 /* Makes room for `need` bytes as far as pins allow; collects victims for freeing later.  A write tx
  * pins all that it touches, possibly more than the bound: then a whole round of the hand for each
  * page would be the square of that, under the mutex.  So the hand goes a little way at each call,
@@ -140,8 +146,7 @@ static void make_room(struct cache *c, size_t need, struct list *victims)
     size_t found = 0;
     ensure(c->bound <= c->budget);
     most = most < c->steps ? most : c->steps;
-    size_t bound = (size_t)u64_min(c->bound, c->budget - c->held_bytes);
-    while (c->bytes + need > bound && steps < most && c->bytes > 0) {
+    while (c->bytes + need > room_of(c) && steps < most && c->bytes > 0) {
         struct bolt_frame *f = clock_step(c);
         if (f != NULL) {
             list_push_back(victims, &f->node);
@@ -242,7 +247,7 @@ struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cach
     struct bolt_frame *there = map_get(&c->frames, f->id);
     if (there != NULL) {
         frame_pin(there);
-    } else if (use != CACHE_SCAN || c->bytes + frame_cost(f) <= c->bound) {
+    } else if (use != CACHE_SCAN || c->bytes + frame_cost(f) <= room_of(c)) {
         if (use != CACHE_SCAN) {
             bound_raise(c, frame_cost(f), use);
         }

@@ -112,12 +112,33 @@ static void test_what_is_held_stays_until_it_is_let_go(void **state)
     cache_deinit(&c);
 }
 
+static void test_a_scan_drives_nothing_out(void **state)
+{
+    (void)state;
+    struct cache c;
+    cache_init(&c, CACHE_BOUND_FIRST_BYTES);
+    for (uint64_t id = 1; id <= 10; id++) {
+        struct bolt_frame *f = insert(&c, id);
+        cache_hold(&c, f);
+        frame_unpin(f);
+    }
+    crowd(&c, BATCH);
+    size_t frames = c.frames.len;
+    for (uint64_t i = 0; i < MORE; i++) {
+        frame_unpin(insert_for(&c, BATCH + MORE + i, CACHE_SCAN));
+        assert_null(cache_look(&c, BATCH + MORE + i));
+    }
+    assert_int_equal(c.frames.len, frames);
+    cache_deinit(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_more_is_pinned_than_there_is_room_for),
         cmocka_unit_test(test_what_was_lent_comes_back),
         cmocka_unit_test(test_what_is_held_stays_until_it_is_let_go),
+        cmocka_unit_test(test_a_scan_drives_nothing_out),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
