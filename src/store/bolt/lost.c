@@ -40,24 +40,36 @@ static struct slice end_of(const uint8_t *p, uint32_t i, struct slice hi)
     return i + 1 < page_count(p) ? page_branch_key(p, i + 1) : hi;
 }
 
-/* Children of one branch are of one kind: the first that can be read tells. */
-static void search(struct search *s, const uint8_t *p, struct slice hi, unsigned depth)
+/* Levels below the page.  All leaves lie at one depth, so any that can be read tells, also of a branch
+ * that has lost all of its own.  -1: none can. */
+static int height_of(struct bolt_tx *tx, const uint8_t *p, unsigned depth)
 {
-    uint32_t count = page_count(p);
-    bool are_leaves = false;
-    for (uint32_t i = 0; i < count && !are_leaves && depth < BOLT_DEPTH_MAX; i++) {
-        struct bolt_frame *f;
-        if (pager_pin(s->tx, page_branch_child(p, i), BOLT_READ_SCAN, &f) == 0) {
-            are_leaves = page_is_leaf(f->data);
-            if (!are_leaves) {
-                search(s, f->data, end_of(p, i, hi), depth + 1);
-            }
+    if (page_is_leaf(p)) {
+        return 0;
+    }
+    int below = -1;
+    for (uint32_t i = page_count(p); i-- > 0 && below < 0 && depth < BOLT_DEPTH_MAX;) {
+        struct bolt_frame *f; /* from the end: what was written last is in memory */
+        if (pager_pin(tx, page_branch_child(p, i), BOLT_READ_SCAN, &f) == 0) {
+            below = height_of(tx, f->data, depth + 1);
             frame_unpin(f);
         }
     }
-    for (uint32_t i = 0; i < count && are_leaves && s->count < s->max; i++) {
+    return below < 0 ? -1 : below + 1;
+}
+
+static void search(struct search *s, const uint8_t *p, struct slice hi, int height)
+{
+    if (height <= 0 || page_is_leaf(p)) {
+        return;
+    }
+    for (uint32_t i = 0; i < page_count(p) && s->count < s->max; i++) {
         struct page_ref ref = page_branch_child(p, i);
-        if (ref.pages > 0 && damage_is_lost(&s->tx->db->damage, ref.id)) {
+        struct bolt_frame *f;
+        if (height > 1 && pager_pin(s->tx, ref, BOLT_READ_SCAN, &f) == 0) {
+            search(s, f->data, end_of(p, i, hi), height - 1);
+            frame_unpin(f);
+        } else if (height == 1 && ref.pages > 0 && damage_is_lost(&s->tx->db->damage, ref.id)) {
             note(s, ref, page_branch_key(p, i), end_of(p, i, hi));
         }
     }
@@ -71,9 +83,7 @@ size_t bolt_lost_find(struct bolt_tx *tx, struct bolt_lost *out, size_t max)
     ensure(tx->db->counted != NULL);
     if (bolt_bucket_open(tx, NULL, 0, slice_cstr(tx->db->counted), &b) == 0 && b->root != 0 &&
         pager_pin(tx, bucket_root(b), BOLT_READ_SCAN, &f) == 0) {
-        if (!page_is_leaf(f->data)) {
-            search(&s, f->data, SLICE_NULL, 1);
-        }
+        search(&s, f->data, SLICE_NULL, height_of(tx, f->data, 1));
         frame_unpin(f);
     }
     return s.count;
