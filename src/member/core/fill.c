@@ -26,6 +26,11 @@ static void remember(struct core_fill *f, uint64_t now_ms, uint64_t used)
     }
 }
 
+static const struct core_fill_mark *oldest(const struct core_fill *f)
+{
+    return &f->marks[f->count < CORE_FILL_MARKS ? 0 : f->count % CORE_FILL_MARKS];
+}
+
 uint64_t core_full_in_ms(const struct core *c)
 {
     const struct core_fill *f = &c->fill;
@@ -33,8 +38,7 @@ uint64_t core_full_in_ms(const struct core *c)
     if (c->config.quota_bytes <= 0 || f->count == 0) {
         return UINT64_MAX;
     }
-    const struct core_fill_mark *then =
-        &f->marks[f->count < CORE_FILL_MARKS ? 0 : f->count % CORE_FILL_MARKS];
+    const struct core_fill_mark *then = oldest(f);
     uint64_t took_ms = c->now_ms - then->ms;
     if (took_ms < FILL_RATE_MIN_MS || used <= then->used) {
         return UINT64_MAX;
@@ -65,7 +69,9 @@ static void warn(const struct core *c, uint64_t used)
     struct buf heavy = BUF_INIT, when = BUF_INIT;
     uint64_t left_ms = core_full_in_ms(c), quota = (uint64_t)c->config.quota_bytes;
     heavy_text(c, &heavy);
-    if (left_ms == UINT64_MAX) {
+    if (c->now_ms - oldest(&c->fill)->ms < FILL_RATE_MIN_MS) {
+        buf_append_cstr(&when, "not known yet: this member has just started");
+    } else if (left_ms == UINT64_MAX) {
         buf_append_cstr(&when, "not at the last hour's rate");
     } else {
         buf_printf(&when, "about %llu h", (unsigned long long)(left_ms / 3600000));
