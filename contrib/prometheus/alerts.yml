@@ -153,6 +153,21 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has stood still for {{ $value | humanizeDuration }}"
           description: "Nothing written to {{ $labels.data_dir }} becomes durable. The member goes on by itself when the disk does."
+      - alert: cairnDiskDamages
+        expr: cairn_db_damaged_runs_total > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has damaged {{ $value }} places of the database"
+          description: "The member mends what it can. Replace the disk of {{ $labels.data_dir }} before it loses more."
+      - alert: cairnDatabaseLost
+        expr: cairn_db_lost_runs > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} places of the database of {{ $labels.instance }} are lost and do not come back"
+          description: "Reads of them fail. Stop the member, then cairnctl member replace; the only member needs a backup."
 
   - name: space
     rules:

@@ -109,6 +109,19 @@ tests:
           - {labels: '{alertname="etcdHighNumberOfFailedGRPCRequests", grpc_method="Txn", severity="critical"}', value: 1}
           - {labels: '{alertname="etcdGRPCRequestsSlow", grpc_method="Range", severity="critical"}', value: 1}
 
+  - name: a disk whose damage is mended, and one whose is not
+    interval: 1m
+    input_series:
+      - {series: 'cairn_db_damaged_runs_total{job="cairn", instance="m1"}', values: '3x20'}
+      - {series: 'cairn_db_lost_runs{job="cairn", instance="m1"}', values: '0x8 3 0x10'}
+      - {series: 'cairn_db_lost_runs{job="cairn", instance="m2"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="cairnDiskDamages", instance="m1", severity="warning"}', value: 1}
+          - {labels: '{alertname="cairnDatabaseLost", instance="m2", severity="critical"}', value: 1}
+
   - name: a slow disk, and one that stands still
     interval: 1m
     input_series:

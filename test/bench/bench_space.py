@@ -96,7 +96,8 @@ class Upkeep:
                                    ok=ok)
 
     def ctl(self, *args):
-        self.server.ctl('--command-timeout', f'{JOB_SECS_MOST}s', *args, ok=False, timeout=2 * JOB_SECS_MOST)
+        """Under etcd's name: under ours a snapshot is read once more, which is no work of the server."""
+        self.server.ctl('--command-timeout', f'{JOB_SECS_MOST}s', *args, ctl='etcdctl', ok=False, timeout=2 * JOB_SECS_MOST)
 
     def do(self, job):
         if job == 'compaction':

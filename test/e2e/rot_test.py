@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The disk of a member that serves turns a thousand bits, and loses, tears and misplaces two hundred writes, in pages of all
-kinds: each is found, nobody is told anything wrong, and in the end the file is whole again."""
+kinds: each is found, nobody is told anything wrong, and in the end the file is whole again.  What cannot be mended is told to
+whoever looks, and no snapshot with it is called saved."""
 import os
 import pathlib
 import random
@@ -15,7 +16,7 @@ from cluster import Cluster  # noqa: E402
 
 FLIPS, WRITES = 1000, 200
 KEYS, VALUE, LEASES = 40_000, 1000, 60
-DAMAGED = 'cairn_db_damaged_runs_total'
+DAMAGED, LOST = 'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'
 
 
 def lose(run, other, _):
@@ -71,13 +72,31 @@ def is_whole(t, path, spoiled):
             and not any(r in spoiled and data.startswith(spoiled[r], r.page * PAGE) for r in bolt_file.runs(data)))
 
 
-def test_all_is_mended(t):
+def filled(t, *args):
+    """A cluster, its first member, which has these arguments, and where its pages are."""
     c = Cluster(t, is_tls=True)
     m, page = c.members[0], Server(t)
-    m.args = ['--listen-metrics-urls', page.url]
+    m.args = ['--listen-metrics-urls', page.url, *args]
     c.start()
     t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', m.endpoint, *c.flags()[:-2], '--op', 'fill',
            '--keys', str(KEYS), '--value', str(VALUE), '--batch', '10', '--count', str(KEYS // 10), '--streams', '2'])
+    return c, m, page
+
+
+def oldest_leaves(path):
+    """All of the first branch of the records: the page cache has long given them up."""
+    leaves = [r for r in bolt_file.runs(path.read_bytes()) if has_records(r)]
+    return [r for r in leaves if r.parent == leaves[-1].parent]
+
+
+def wipe(path, pages):
+    with open(path, 'r+b') as f:
+        for page in pages:
+            os.pwrite(f.fileno(), b'\xee' * PAGE, page * PAGE)
+
+
+def test_all_is_mended(t):
+    c, m, page = filled(t)
     for _ in range(LEASES):  # more than lie inside the page that names the buckets
         c.ctl('lease', 'grant', '3600')
     healthy = c.assert_equal()  # and all of it is in the files
@@ -102,6 +121,41 @@ def test_all_is_mended(t):
     m.start()  # reads all of it, and would refuse
     c.wait()
     assert is_served() and metric(page, DAMAGED) == 0
+
+
+def test_all_leaves_of_a_branch_while_nobody_writes(t):
+    c, m, page = filled(t)
+    healthy = c.assert_equal()
+    path, saved = m.data_dir / 'member/snap/db', t.dir / 'saved.db'
+    leaves = oldest_leaves(path)
+    wipe(path, [r.page for r in leaves])
+    _, err, rc = c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)  # the member knows nothing yet
+    assert rc != 0 and 'could not be restored' in err and not list(t.dir.glob('saved.db*')), err
+    c.ctl('endpoint', 'hashkv', members=[m], ok=False)
+    until('all have come back', lambda: metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, HANG_S)
+    until('it can be saved', lambda: c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)[2] == 0, HANG_S)
+    t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
+    assert c.assert_equal() == healthy
+
+
+def test_what_stays_lost_is_told(t):
+    c, m, page = filled(t, '--index-file-mb', '1')
+    c.assert_equal()
+    until('an index file', lambda: any(p.name != 'index-tmp' for p in (m.data_dir / 'member/cairn').glob('index-*')), HANG_S)
+    c.ctl('put', 'a', 'commit names it')
+    m.stop()
+    path, saved = m.data_dir / 'member/snap/db', t.dir / 'saved.db'
+    wipe(path, [oldest_leaves(path)[0].parent])
+    m.start()
+    until('it gives up', lambda: 'cairnctl member replace' in m.log(), 2 * HANG_S)
+    status, text = page.get('/readyz')[:2]
+    assert status == 503 and 'replace this one' in text and page.get('/livez')[0] == 200 and metric(page, LOST) == 1, text
+    assert 'damaged its database' in ''.join(c.ctl('endpoint', 'health', members=[m], ok=False)[:2])
+    assert 'has lost 1 place(s)' in c.ctl('doctor', ok=False)[0]
+    _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
+    assert rc != 0 and 'ask another member' in err and not saved.exists(), err
+    c.ctl('snapshot', 'save', str(saved), ctl='etcdctl')  # of all three
+    t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
 
 
 if __name__ == '__main__':

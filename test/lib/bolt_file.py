@@ -5,23 +5,23 @@ import struct
 PAGE = 4096
 BRANCH, BUCKET = 1, 1
 
-Run = collections.namedtuple('Run', 'page pages is_branch bucket')
+Run = collections.namedtuple('Run', 'page pages is_branch bucket parent')
 
 
 def runs(data):
     """Of all trees; bucket is None for what names the buckets."""
     _, root = max((struct.unpack_from('<Q', data, meta + 64), struct.unpack_from('<Q', data, meta + 32)[0]) for meta in (0, PAGE))
-    out, left = [], [(root, None)]
+    out, left = [], [(root, None, None)]
     while left:
-        page, bucket = left.pop()
+        page, bucket, parent = left.pop()
         _, flags, count, overflow = struct.unpack_from('<QHHI', data, page * PAGE)
-        out.append(Run(page, overflow + 1, flags == BRANCH, bucket))
+        out.append(Run(page, overflow + 1, flags == BRANCH, bucket, parent))
         for at in range(page * PAGE + 16, page * PAGE + 16 * (count + 1), 16):
             if flags == BRANCH:
-                left.append((struct.unpack_from('<Q', data, at + 8)[0], bucket))
+                left.append((struct.unpack_from('<Q', data, at + 8)[0], bucket, page))
                 continue
             kind, pos, key_len, _ = struct.unpack_from('<IIII', data, at)
             inner = struct.unpack_from('<Q', data, at + pos + key_len)[0] if kind == BUCKET else 0
             if inner != 0:
-                left.append((inner, bytes(data[at + pos:at + pos + key_len])))
+                left.append((inner, bytes(data[at + pos:at + pos + key_len]), page))
     return out

@@ -197,7 +197,7 @@ static int read_wal(struct boot *b)
     if (schema_of(b)->consistent_index > last) {
         return refuse(b, ERR_CORRUPT,
                       "the database holds entry %llu but the WAL in %s ends at %llu: WAL files are "
-                      "missing; restore this member from a snapshot or add it anew",
+                      "missing; " EPOCH_BEGIN_ANEW,
                       (unsigned long long)schema_of(b)->consistent_index, d->wal_dir,
                       (unsigned long long)last);
     }

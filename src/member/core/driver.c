@@ -303,6 +303,7 @@ static void on_tick(struct env_timer *t)
     driver_step(d, &ev);
     driver_spare_retry(d);
     driver_commit_retry(d);
+    driver_scrub_look(d);
     struct env_exec *x = d->env->exec;
     x->ops->timer_start(x, &d->tick, d->config.heartbeat_ms);
 }

@@ -189,6 +189,7 @@ struct driver_stats {
     uint64_t wal_bytes;
     uint64_t moved_bytes;  /* of the database, to make its file smaller */
     uint64_t damaged_runs; /* of pages, that the disk did not return as they were written */
+    uint64_t lost_runs;    /* of them, now, whose contents are not known */
     uint64_t scrubbed_ms;  /* env_mono_ms when all of the database file had been read; 0: not yet */
     uint64_t slow_applies;
     uint64_t late_heartbeats; /* a leader's turn came later than two heartbeats after the last */
@@ -196,6 +197,8 @@ struct driver_stats {
 const struct driver_stats *driver_stats(const struct driver *d);
 /* In the last seconds it came to its work less than half of the time. */
 bool driver_starves(const struct driver *d);
+/* Pages of the database are lost, and none has come back for half a minute: it needs a person. */
+bool driver_is_damaged(const struct driver *d);
 /* Called with each duration: metrics histograms.  May be NULL. */
 enum driver_timing {
     DRIVER_WAL_SYNC,

@@ -79,7 +79,9 @@ struct scrub_job {
     uint64_t began_ms;
     uint64_t took_ms;
     int err;
-    uint64_t told; /* of bolt_damage.found */
+    uint64_t told;     /* of bolt_damage.found */
+    uint64_t hope_ms;  /* when nothing was lost, or something came back */
+    bool is_past_hope; /* and that is long ago */
     bool has_told_free;
 };
 

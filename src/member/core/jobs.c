@@ -435,7 +435,6 @@ static void commit_done(struct env_job *job)
     driver_step(d, &ev);
     pace_filled(&d->pace, core_quota_percent(d->core));
     driver_space_told(d);
-    driver_scrub_look(d);
 }
 
 static void commit_submit(struct driver *d)
@@ -756,21 +755,6 @@ static int check_auth(struct bolt_tx *tx)
     return err;
 }
 
-/* Whoever sends it may not know yet what his disk has lost, and the own database is gone when this one is
- * in its place. */
-static int check_pages(struct bolt_tx *tx)
-{
-    struct bolt_scrub s;
-    int err = 0;
-    bolt_scrub_init(&s);
-    while (err == 0) {
-        err = bolt_scrub_step(tx, &s, UINT64_MAX);
-    }
-    err = err == ERR_END && s.damaged > 0 ? ERR_CORRUPT : err;
-    bolt_scrub_deinit(&s);
-    return err == ERR_END ? 0 : err;
-}
-
 int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index index)
 {
     struct bolt_tx *tx;
@@ -792,7 +776,9 @@ int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index in
         err = check_auth(tx);
     }
     if (err == 0) {
-        err = check_pages(tx);
+        /* Whoever sends it may not know yet what his disk has lost, and the own database is gone
+         * when this one is in its place. */
+        err = bolt_scrub_all(tx);
     }
     membership_deinit(&ms);
     schema_boot_deinit(&schema);

@@ -28,7 +28,8 @@ enum {
     FIND_AGAIN_SHARE = 1000, /* of scrub_ms, when damage has hidden some: 10 minutes of a week */
     FIND_AGAIN_MS = 600000,  /* without that */
     CROWDED_MS = 1000,       /* between two steps, while what is found could not be remembered */
-    LOST_TRIES = 150,        /* half a minute */
+    HOPE_MS = 30000,         /* that what is lost comes back from the other members */
+    LOST_TRIES = HOPE_MS / DRIVER_LOST_PAUSE_MS,
 };
 
 static void sound_alarm(struct driver *d);
@@ -50,10 +51,35 @@ static void tell_damage(struct driver *d)
     sound_alarm(d);
 }
 
+static void tell_lost(struct driver *d)
+{
+    struct scrub_job *s = &d->scrub;
+    uint64_t lost = backend_damage(core_backend(d->core)).lost, now = env_mono_ms(d->env);
+    if (d->stats.lost_runs == 0 || lost < d->stats.lost_runs) {
+        s->hope_ms = now;
+    }
+    if (lost == 0 && d->stats.lost_runs > 0) {
+        log_info("nothing of the database is lost any more");
+        s->is_past_hope = false;
+    } else if (!s->is_past_hope && now - s->hope_ms >= HOPE_MS) {
+        log_error("what the disk has lost has not come back: stop this member and put a new one in "
+                  "its place (cairnctl member replace); if it is the only one, restore a backup",
+                  LOG_U64("lost-page-runs", lost));
+        s->is_past_hope = true;
+    }
+    d->stats.lost_runs = lost;
+}
+
 void driver_scrub_look(struct driver *d)
 {
     ensure_lane(LANE_LOOP);
     tell_damage(d);
+    tell_lost(d);
+}
+
+bool driver_is_damaged(const struct driver *d)
+{
+    return d->scrub.is_past_hope;
 }
 
 bool driver_waits_for_page(const struct driver *d, int err, unsigned tries)
@@ -171,6 +197,10 @@ static void scrub_done(struct env_job *job)
                  LOG_U64("bytes", s->at.bytes), LOG_U64("lost-page-runs", s->at.damaged));
         d->stats.scrubbed_ms = env_mono_ms(d->env);
         s->is_alarmed = s->is_alarmed && s->is_old;
+    } else if (s->err != 0) {
+        log_warn("failed to read all of the database to see whether the disk still has it",
+                 LOG_U64("bytes-read", s->at.bytes), LOG_ERR(s->err));
+        s->is_alarmed = false; /* or it would run up to the same place without rest */
     }
     if (s->err != 0 || s->is_old) {
         begin_anew(d);

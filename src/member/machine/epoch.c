@@ -91,8 +91,7 @@ static int open_backend(struct epoch *e, char *text)
                      eo->data_dir, path);
     } else if (err != 0) {
         err = refuse(text, err,
-                     "cannot open the database %s: %s: %s; keep the file, and restore this "
-                     "member from a snapshot or add it anew",
+                     "cannot open the database %s: %s: %s; keep the file, and " EPOCH_BEGIN_ANEW,
                      path, err_text(err), error);
     }
     if (err == 0 && backend_has_lost_records(e->backend)) {
@@ -109,11 +108,10 @@ static int refuse_damaged(const struct epoch *e, char *text, int err, const char
 {
     char error[BOLT_ERROR_TEXT_BYTES] = "";
     backend_error_text(e->backend, error, sizeof(error));
-    return refuse(text, err,
-                  "the database %s/db has a damaged bucket %s: %s%s%s; keep the file, and restore "
-                  "this member "
-                  "from a snapshot or add it anew",
-                  e->options->dir, what, err_text(err), error[0] != 0 ? ": " : "", error);
+    return refuse(
+        text, err,
+        "the database %s/db has a damaged bucket %s: %s%s%s; keep the file, and " EPOCH_BEGIN_ANEW,
+        e->options->dir, what, err_text(err), error[0] != 0 ? ": " : "", error);
 }
 
 static int load_schema(struct epoch *e, char *text)

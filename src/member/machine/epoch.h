@@ -20,6 +20,11 @@
 #include "mvcc/mvcc.h"
 #include "schema/schema.h"
 
+/* What is to be done for a member whose files cannot be used. */
+#define EPOCH_BEGIN_ANEW                                                                           \
+    "put a new member in its place (cairnctl member replace), or restore a snapshot if it is the " \
+    "only one"
+
 enum { EPOCH_TEXT_BYTES = 512 };
 
 /* All of it outlives the epoch. */

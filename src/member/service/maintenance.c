@@ -57,6 +57,9 @@ static void status_errors(struct service *s, const struct core_status *st, struc
     if (core_is_nearly_full(s->core)) {
         wire_append_bytes(out, STATUS_ERRORS, SLICE_LIT(NEARLY_FULL));
     }
+    if (driver_is_damaged(s->driver)) {
+        wire_append_bytes(out, STATUS_ERRORS, slice_cstr(err_text(ERR_RPC_DAMAGED)));
+    }
     if (driver_starves(s->driver)) {
         wire_append_bytes(out, STATUS_ERRORS, slice_cstr(err_text(ERR_RPC_STARVES)));
     }

@@ -13,6 +13,8 @@
  *             While others make requests, each piece is followed by a pause of twice the time that
  *             it took: its digest costs most of a core, and who saves it another one.
  *
+ * Failure     The file goes as the disk has it.  While damage is known it is refused, and damage that is
+ *             found meanwhile ends the stream before its digest: no such file could be restored.
  * Limits      SNAPSHOT_HELD_BYTES a stream, which count as what the client does not take
  *             (http/share.h); a piece that is not taken within LIMIT_PLAN_PIN_MS ends the stream: the
  *             view keeps free pages from being used again, so the file grows meanwhile.
@@ -54,6 +56,7 @@ struct snapshot {
     uint64_t next_ms;  /* not before */
     uint64_t calls;    /* that the service had seen when it was looked at */
     uint64_t calls_ms; /* when there were others */
+    uint64_t damage;   /* found before it began */
     int err;
     bool is_reading;
 };
@@ -194,12 +197,17 @@ static void send_message(struct snapshot *sn, struct slice blob, struct rcbuf *o
 
 static void send_digest(struct snapshot *sn)
 {
+    struct grpc_call *call = sn->call;
+    if (bolt_tx_damage(backend_view_tx(sn->view)).found > sn->damage) {
+        snapshot_end(sn);
+        grpc_call_fail(call, ERR_RPC_DAMAGED, NULL);
+        return;
+    }
     uint8_t digest[SHA256_BYTES];
     sha256_finish(sn->sha, digest);
     sn->sha = NULL;
     send_message(sn, slice_make(digest, sizeof(digest)), NULL, 0);
     log_info("successfully sent database snapshot to client", LOG_U64("total-bytes", sn->total));
-    struct grpc_call *call = sn->call;
     snapshot_end(sn);
     grpc_call_finish(call);
 }
@@ -235,14 +243,26 @@ static bool has_room(const struct service *s, struct grpc_call *call)
     return over == HTTP_SHARE_OK;
 }
 
+/* 0: it may begin, and has its room. */
+static int admit(const struct service_call *sc)
+{
+    const struct bolt_damage damage = bolt_tx_damage(backend_view_tx(sc->view.view));
+    if (damage.lost > 0 || damage.mendable > 0) {
+        return ERR_RPC_DAMAGED;
+    }
+    return has_room(sc->service, sc->call) ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
+}
+
 static void on_view(struct service_call *sc)
 {
     struct grpc_call *call = sc->call;
     struct service *s = sc->service;
     void **user = grpc_call_user(call);
-    if (sc->req.err == 0 && !has_room(s, call)) {
-        backend_view_unpin(sc->view.view);
-        sc->req.err = ERR_RPC_TOO_MANY_REQUESTS;
+    if (sc->req.err == 0) {
+        sc->req.err = admit(sc);
+        if (sc->req.err != 0) {
+            backend_view_unpin(sc->view.view);
+        }
     }
     if (sc->req.err != 0) {
         service_refuse(call, sc->req.err);
@@ -257,6 +277,7 @@ static void on_view(struct service_call *sc)
     sn->slow.fire = on_slow;
     sn->pause.fire = on_pause_over;
     sn->calls = s->calls;
+    sn->damage = bolt_tx_damage(backend_view_tx(sn->view)).found;
     sn->total = bolt_tx_size_bytes(backend_view_tx(sn->view));
     user[0] = NULL;
     user[1] = sn;

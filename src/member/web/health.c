@@ -198,21 +198,32 @@ static void check_probed(void *arg, int err)
     }
 }
 
-/* Why the disk is bad, into run (if there is one); false: it is not.  A full one is no reason to
- * start the member anew: that is for readyz. */
+/* What no new start would mend: that is for readyz only.  0: nothing. */
+static int disk_trouble(const struct page *p)
+{
+    struct driver *driver = p->web->o.driver;
+    if (strcmp(p->type, "readyz") != 0) {
+        return 0;
+    }
+    if (core_disk_is_full(driver_core(driver))) {
+        return ERR_RPC_DISK_FULL;
+    }
+    return driver_is_damaged(driver) ? ERR_RPC_DAMAGED : 0;
+}
+
+/* Why the disk is bad, into run (if there is one); false: it is not. */
 static bool disk_fails(const struct page *p, struct check_run *run)
 {
-    const struct core *core = driver_core(p->web->o.driver);
-    uint64_t hangs_ms = core_disk_hangs_ms(core);
-    bool is_full = core_disk_is_full(core) && strcmp(p->type, "readyz") == 0;
+    uint64_t hangs_ms = core_disk_hangs_ms(driver_core(p->web->o.driver));
+    int trouble = disk_trouble(p);
     if (run != NULL && hangs_ms > 0) {
         (void)snprintf(run->text, sizeof(run->text),
                        "nothing that was written has become durable for %" PRIu64 "s",
                        hangs_ms / 1000);
-    } else if (run != NULL && is_full) {
-        (void)snprintf(run->text, sizeof(run->text), "%s", err_text(ERR_RPC_DISK_FULL));
+    } else if (run != NULL && trouble != 0) {
+        (void)snprintf(run->text, sizeof(run->text), "%s", err_text(trouble));
     }
-    return hangs_ms > 0 || is_full;
+    return hangs_ms > 0 || trouble != 0;
 }
 
 static void check_start(struct check_run *run)

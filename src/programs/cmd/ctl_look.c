@@ -146,6 +146,8 @@ static void judge_page(struct slice page, double now_s, struct doctor_member *m)
     m->trip_s =
         metrics_read_quantile(page, "etcd_network_peer_round_trip_time_seconds", 0.99, TRIPS_MIN);
     m->stalled_s = metrics_read_max(page, "cairn_disk_stalled_seconds");
+    m->damaged_runs = metrics_read_max(page, "cairn_db_damaged_runs_total");
+    m->lost_runs = metrics_read_max(page, "cairn_db_lost_runs");
     m->descriptors_share =
         metrics_read_max(page, "process_open_fds") / metrics_read_max(page, "process_max_fds");
     /* Who has just been started has seen one or two, and that is nothing. */
@@ -230,6 +232,8 @@ static void member_init(struct doctor_member *m, struct ctl_seen *s)
                                 .sync_s = NAN,
                                 .trip_s = NAN,
                                 .stalled_s = NAN,
+                                .damaged_runs = NAN,
+                                .lost_runs = NAN,
                                 .descriptors_share = NAN,
                                 .elections_per_hour = NAN};
     if (s != NULL) {

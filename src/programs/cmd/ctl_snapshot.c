@@ -5,12 +5,13 @@
  * save        FILE.part is written while the stream comes, synced and renamed when the size says
  *             that the checksum is there: FILE appears whole or not at all.
  *             Of several endpoints one is taken that answers, a follower rather than the leader;
- * when it breaks off, the next, from the start.
+ *             when it breaks off, the next, from the start.  Under our own name it is read once more.
  */
 #include <inttypes.h>
 
 #include "base/gotext.h"
 #include "base/log.h"
+#include "bolt/bolt.h"
 #include "cmd/ctl_pick.h"
 #include "cmd/utl.h"
 #include "os/os.h"
@@ -132,6 +133,26 @@ static int fetch(struct save *s, struct client *client)
                                                                  : os_last_text_go());
 }
 
+/* The checksum is of what the member has read, who may not know yet what its disk has lost. */
+static int check_pages(struct save *s)
+{
+    char why[BOLT_ERROR_TEXT_BYTES] = "";
+    struct bolt_tx *tx;
+    int err = bolt_look_begin(s->c->env->disk, s->part, why, &tx);
+    if (err == 0) {
+        err = bolt_scrub_all(tx);
+        bolt_tx_error(tx, why, sizeof(why));
+        bolt_look_end(tx);
+    }
+    if (err != ERR_CORRUPT) {
+        return 0; /* what keeps us from looking says nothing against it */
+    }
+    buf_append_cstr(&s->c->advice, "  Take it from another member, and look at this one's disk.\n");
+    return ctl_fail(&s->c->fail, CTL_RC_INTERRUPTED,
+                    "the database of %s is damaged, and this snapshot could not be restored: %s",
+                    s->endpoint, why);
+}
+
 /* Durable, closed, renamed. */
 static int finish(struct save *s)
 {
@@ -140,6 +161,9 @@ static int finish(struct save *s)
     if (s->size % SECTOR_BYTES != SHA_BYTES) {
         return ctl_fail(&c->fail, CTL_RC_INTERRUPTED,
                         "sha256 checksum not found [bytes: %" PRIu64 "]", s->size);
+    }
+    if (!c->is_etcd_name && check_pages(s) != 0) {
+        return CTL_RC_INTERRUPTED;
     }
     s->is_final = true; /* whatever fails from here on */
     if (s->file->ops->sync(s->file) != 0) {

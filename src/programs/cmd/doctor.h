@@ -51,6 +51,8 @@ struct doctor_member {
     double sync_s;            /* 99 of 100 syncs of its log are faster */
     double trip_s;            /* 99 of 100 round trips to the slowest peer are faster */
     double stalled_s;         /* nothing written has become durable for so long */
+    double damaged_runs;      /* of pages, that its disk did not return, since its start */
+    double lost_runs;         /* of them, that have not come back */
     double descriptors_share; /* open of allowed */
     double elections_per_hour;
     bool has_page; /* its /metrics could be read */

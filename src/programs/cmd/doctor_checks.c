@@ -144,6 +144,18 @@ static double stalled_s(const struct doctor_state *s, const struct doctor_member
     return m->stalled_s;
 }
 
+static double damaged_runs(const struct doctor_state *s, const struct doctor_member *m)
+{
+    (void)s;
+    return m->damaged_runs;
+}
+
+static double lost_runs(const struct doctor_state *s, const struct doctor_member *m)
+{
+    (void)s;
+    return m->lost_runs;
+}
+
 static double sync_s(const struct doctor_state *s, const struct doctor_member *m)
 {
     (void)s;
@@ -246,9 +258,9 @@ static double backup_proof_s(const struct doctor_state *s)
 /* ---- the table ---- */
 
 #define ROOM                                                                                       \
-    "Delete what nobody needs, and forget old revisions (`cairnctl compaction REVISION`): the "    \
-    "room "                                                                                        \
-    "comes back by itself. Or allow more: `cairnctl quota --set 16GiB`."
+    "Delete what nobody needs, and forget old revisions (`cairnctl compaction REVISION`; "         \
+    "`get x -w fields` tells the newest): the room comes back by itself. Or allow more: "          \
+    "`cairnctl quota --set 16GiB`."
 #define REPLACE "`cairnctl member replace $N` puts a new one in its place."
 #define RENEW                                                                                      \
     "Renew the files of --cert-file and --key-file there; they are read again by themselves."
@@ -276,14 +288,20 @@ const struct doctor_check doctor_checks[] = {
      .mend = ROOM " The alarm goes then; that of an etcd after `cairnctl defrag --cluster` and "
                   "`cairnctl alarm disarm`."},
     {"quota", DOCTOR_CRITICAL, .of_member = quota_share, .limit = 0.95, .unit = DOCTOR_SHARE,
-     .what = "$V of its quota is used; at 100 % writes are refused", .mend = ROOM},
+     .what = "$V of its quota is used; writes are refused a little before 100 %", .mend = ROOM},
     {"quota", DOCTOR_WARNING, .of_member = quota_share, .limit = 0.80, .unit = DOCTOR_SHARE,
-     .what = "$V of its quota is used; at 100 % writes are refused", .mend = ROOM},
+     .what = "$V of its quota is used; writes are refused a little before 100 %", .mend = ROOM},
     {"space", DOCTOR_NOTE, .of_member = unused_share, .limit = 0.50, .unit = DOCTOR_SHARE,
      .what = "$V of its database file is empty", .mend = "`cairnctl --endpoints=$E defrag`"},
     {"stall", DOCTOR_CRITICAL, .of_member = stalled_s, .limit = 1, .unit = DOCTOR_SECONDS,
      .what = "its disk has stood still for $V",
      .mend = "Look at the disk (`dmesg`), or move the member."},
+    {"damage", DOCTOR_CRITICAL, .of_member = lost_runs, .unit = DOCTOR_COUNT,
+     .what = "its disk has lost $V place(s) of the database, which have not come back",
+     .mend = "If that stays so for a minute, stop it: " REPLACE " The only member needs a backup."},
+    {"damage", DOCTOR_WARNING, .of_member = damaged_runs, .unit = DOCTOR_COUNT,
+     .what = "its disk has damaged $V place(s) of the database; they were mended",
+     .mend = "Replace the disk before it loses more."},
     {"disk", DOCTOR_WARNING, .of_member = sync_s, .limit = 0.1, .unit = DOCTOR_SECONDS,
      .what = "one sync of its log in a hundred takes longer than $V", .mend = SLOW_DISK},
     {"network", DOCTOR_WARNING, .of_member = trip_s, .limit = 0.15, .unit = DOCTOR_SECONDS,

@@ -109,6 +109,7 @@ static void collect_scrub(const struct server *s, struct metrics *m)
     const char *labels[] = {s->config.member.driver.data_dir};
     if (st->damaged_runs > 0) {
         metric_set(metrics_with(m, METRIC_DB_DAMAGED_RUNS_TOTAL, labels), (double)st->damaged_runs);
+        metric_set(metrics_with(m, METRIC_DB_LOST_RUNS, labels), (double)st->lost_runs);
     }
     if (st->scrubbed_ms > 0) {
         uint64_t age_ms = env_mono_ms(driver_env(s->parts->driver)) - st->scrubbed_ms;

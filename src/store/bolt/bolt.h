@@ -222,6 +222,8 @@ struct bolt_records bolt_tx_records(const struct bolt_tx *tx);
 void bolt_tx_index_set(struct bolt_tx *tx, const struct bolt_index *index);
 /* hwm * page size of the state that the tx shows. */
 uint64_t bolt_tx_size_bytes(const struct bolt_tx *tx);
+/* Of its file. */
+struct bolt_damage bolt_tx_damage(const struct bolt_tx *tx);
 /* As bolt_db_error, of this tx. */
 void bolt_tx_error(struct bolt_tx *tx, char *out, size_t size);
 
@@ -378,6 +380,8 @@ void bolt_scrub_init(struct bolt_scrub *s);
 void bolt_scrub_deinit(struct bolt_scrub *s);
 /* Goes on for about bytes_max bytes.  ERR_END: it is through.  Any thread that may wait. */
 MUST_USE int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max);
+/* All steps at once.  ERR_CORRUPT: something is lost, and bolt_tx_error says what. */
+MUST_USE int bolt_scrub_all(struct bolt_tx *tx);
 
 /* A leaf of the counted bucket whose contents are lost: it held what there was in a range of keys. */
 struct bolt_lost {

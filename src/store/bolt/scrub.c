@@ -130,3 +130,16 @@ int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max
     buf_deinit(&l.next);
     return err;
 }
+
+int bolt_scrub_all(struct bolt_tx *tx)
+{
+    struct bolt_scrub s;
+    int err = 0;
+    bolt_scrub_init(&s);
+    while (err == 0) {
+        err = bolt_scrub_step(tx, &s, UINT64_MAX);
+    }
+    err = err == ERR_END && s.damaged > 0 ? ERR_CORRUPT : err;
+    bolt_scrub_deinit(&s);
+    return err == ERR_END ? 0 : err;
+}

@@ -308,6 +308,11 @@ uint64_t bolt_tx_size_bytes(const struct bolt_tx *tx)
     return tx->meta.hwm * tx->db->page_size;
 }
 
+struct bolt_damage bolt_tx_damage(const struct bolt_tx *tx)
+{
+    return bolt_db_damage(tx->db);
+}
+
 void bolt_tx_error(struct bolt_tx *tx, char *out, size_t size)
 {
     (void)pthread_mutex_lock(&tx->mutex);

@@ -170,6 +170,16 @@ static void slowness(void **s)
     expect("note metrics m3\n", 0);
 }
 
+static void damage(void **s)
+{
+    (void)s;
+    make_well();
+    members[0].damaged_runs = 3;
+    expect("warning damage m1\n", 1);
+    members[0].lost_runs = 1;
+    expect("critical damage m1\n", 2);
+}
+
 static void versions(void **s)
 {
     (void)s;
@@ -255,11 +265,11 @@ static void all_texts(void **s)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(well),      cmocka_unit_test(members_that_are_away),
-        cmocka_unit_test(space),     cmocka_unit_test(time_and_trust),
-        cmocka_unit_test(slowness),  cmocka_unit_test(versions),
-        cmocka_unit_test(backups),   cmocka_unit_test(texts),
-        cmocka_unit_test(all_texts),
+        cmocka_unit_test(well),     cmocka_unit_test(members_that_are_away),
+        cmocka_unit_test(space),    cmocka_unit_test(time_and_trust),
+        cmocka_unit_test(slowness), cmocka_unit_test(damage),
+        cmocka_unit_test(versions), cmocka_unit_test(backups),
+        cmocka_unit_test(texts),    cmocka_unit_test(all_texts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -326,6 +326,12 @@ void driver_cancel(struct driver *d, struct core_request *r)
     fake.canceled++;
 }
 
+bool driver_is_damaged(const struct driver *d)
+{
+    (void)d;
+    return false;
+}
+
 bool driver_starves(const struct driver *d)
 {
     (void)d;
