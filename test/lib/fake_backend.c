@@ -156,8 +156,9 @@ void backend_part_end(struct backend *b)
     (void)b;
 }
 
-void backend_record_remove(struct backend *b, struct backend_rev rev)
+void backend_record_remove(struct backend *b, struct backend_rev rev, uint64_t leaf_bytes)
 {
+    (void)leaf_bytes;
     struct record *r = record_find(b, rev);
     ensure(r != NULL && r->rev.is_tombstone == rev.is_tombstone);
     mem_free(r->bytes);

@@ -153,7 +153,7 @@ uint8_t *backend_record_add(struct backend *b, struct backend_rev rev, size_t le
     return p;
 }
 
-void backend_record_remove(struct backend *b, struct backend_rev rev)
+void backend_record_remove(struct backend *b, struct backend_rev rev, uint64_t leaf_bytes)
 {
     struct tail_op *op = tail_ring_push(&b->tail.ops);
     const struct index_names *n = &b->names;
@@ -161,6 +161,7 @@ void backend_record_remove(struct backend *b, struct backend_rev rev)
     ensure(n->now.rev == 0 || rev.main <= n->now.rev || (n->has_next && n->next.rev == 0));
     ensure(rev.main >= 0); /* 0: no etcd writes it, but a file may hold it, and be compacted */
     *op = (struct tail_op){.kind = TAIL_REMOVE_RECORD, .bucket = BACKEND_BUCKET_KEY, .rev = rev};
+    b->tail.leaves += leaf_bytes;
 }
 
 void backend_put(struct backend *b, unsigned bucket, struct slice key, struct slice value)
@@ -204,7 +205,8 @@ static struct tail_mark tail_end(const struct tail *t)
     return (struct tail_mark){.record_end = t->records.end,
                               .op_end = t->ops.end,
                               .slab_end = t->slabs.end,
-                              .byte_end = t->written};
+                              .byte_end = t->written,
+                              .leaf_end = t->leaves};
 }
 
 void backend_part_begin(struct backend *b)
@@ -288,7 +290,8 @@ bool backend_is_full(const struct backend *b)
 
 bool backend_upkeep_waits(const struct backend *b)
 {
-    return is_filled(b, LIMIT_TAIL_UPKEEP_PART);
+    return is_filled(b, LIMIT_TAIL_UPKEEP_PART) ||
+           b->tail.leaves - b->tail.leaves_dropped >= LIMIT_TAIL_LEAVES_BYTES;
 }
 
 size_t backend_tail_bytes(const struct backend *b)

@@ -92,8 +92,8 @@ void backend_close(struct backend *b);
 
 /* A record of len bytes at rev, to be filled by the caller at once; rev above all earlier ones. */
 uint8_t *backend_record_add(struct backend *b, struct backend_rev rev, size_t len);
-/* Physical removal by compaction. */
-void backend_record_remove(struct backend *b, struct backend_rev rev);
+/* Physical removal by compaction.  leaf_bytes: what the commit has to read for it, and for none before. */
+void backend_record_remove(struct backend *b, struct backend_rev rev, uint64_t leaf_bytes);
 void backend_put(struct backend *b, unsigned bucket, struct slice key, struct slice value);
 void backend_delete(struct backend *b, unsigned bucket, struct slice key);
 void backend_batch_put(struct backend_batch *batch, unsigned bucket, struct slice key,
@@ -109,7 +109,8 @@ void backend_part_end(struct backend *b);
 
 /* True when apply must wait: LIMIT_TAIL_BYTES or LIMIT_TAIL_BATCHES reached. */
 bool backend_is_full(const struct backend *b);
-/* True when a compaction must wait: the rest is for clients, who would wait for its commits. */
+/* True when a compaction must wait: the rest is for clients, who would wait for its commits; or
+ * LIMIT_TAIL_LEAVES_BYTES are reached. */
 bool backend_upkeep_waits(const struct backend *b);
 /* Memory is short: the page cache gives way. */
 void backend_shrink(struct backend *b);

@@ -206,6 +206,7 @@ void tail_drop(struct tail *t, const struct tail_mark *upto)
     ring_drop(&t->records, m.record_end);
     ring_drop(&t->ops, m.op_end);
     t->dropped = m.byte_end > t->dropped ? m.byte_end : t->dropped; /* a batch that only moves: 0 */
+    t->leaves_dropped = m.leaf_end > t->leaves_dropped ? m.leaf_end : t->leaves_dropped;
     ensure(t->dropped <= t->written);
     while (t->marks.first < t->marks.end) {
         const struct tail_mark *front = tail_ring_at(&t->marks, t->marks.first);

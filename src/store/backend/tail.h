@@ -45,6 +45,7 @@ struct tail_mark {
     uint64_t op_end;
     uint64_t slab_end;
     uint64_t byte_end;
+    uint64_t leaf_end;
 };
 
 /* Elements of one size addressed by sequence number: [first, end), in a ring of pieces. */
@@ -78,6 +79,8 @@ struct tail {
     size_t bytes;     /* in all slabs, used part: also what was dropped and lies beside others */
     uint64_t written; /* bytes ever */
     uint64_t dropped; /* of those */
+    uint64_t leaves;  /* bytes of the file that records were to be removed from, ever */
+    uint64_t leaves_dropped;
 };
 
 void tail_init(struct tail *t);

@@ -17,10 +17,12 @@
  *             and no effect of their own.
  * Invariants  I1 removal starts when no pin lies below the target; later none can come there. I2
  *             the slice that puts finishedCompactRev comes after all removals.
- * Limits      MVCC_STEP_KEYS looked at, LIMIT_COMPACTION_BATCH removed in one step; GARBAGE_MAX.
+ * Limits      MVCC_STEP_KEYS looked at, LIMIT_COMPACTION_BATCH removed from MVCC_STEP_BYTES in one
+ *             step; GARBAGE_MAX.
  * See         storage-formats 6.4, 8 (C1-C4).
  */
 #include "base/array.h"
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/lane.h"
@@ -230,22 +232,26 @@ static uint64_t leaf_enter(struct mvcc_store *s, struct backend_rev rev)
     if (l->len == 0) {
         l->next[l->len++] = (struct backend_leaf){rev.main + NEAR_REVS, MVCC_LEAF_BYTES};
     }
-    uint64_t bytes = l->next[l->at].bytes;
-    return bytes < MVCC_LEAF_BYTES ? bytes : MVCC_LEAF_BYTES;
+    return l->next[l->at].bytes;
 }
 
 /* A leaf is written anew for the first record that it loses, but for what it loses.  How far revisions are
- * apart says nothing of that: where most are gone those that are left lie side by side. */
-static void leaf_pay(struct mvcc_store *s, struct backend_rev rev, uint64_t len, uint64_t *bytes)
+ * apart says nothing of that: where most are gone those that are left lie side by side.  Returns the bytes
+ * that are read for this record. */
+static uint64_t leaf_pay(struct mvcc_store *s, struct backend_rev rev, uint64_t len,
+                         uint64_t *bytes)
 {
     struct mvcc_leaves *l = &s->compaction.leaves;
+    uint64_t leaf = 0;
     if (l->at == l->len || rev.main >= l->next[l->at].end) {
-        l->left = leaf_enter(s, rev);
+        leaf = leaf_enter(s, rev);
+        l->left = u64_min(leaf, MVCC_LEAF_BYTES);
         *bytes -= l->left;
     }
-    uint64_t gone = len < l->left ? len : l->left;
+    uint64_t gone = u64_min(len, l->left);
     l->left -= gone;
     *bytes += gone;
+    return len > MVCC_LEAF_BYTES ? u64_max(leaf, len) : leaf; /* not every leaf's size is known */
 }
 
 static size_t remove_some(struct mvcc_store *s, size_t records_max, uint64_t *bytes)
@@ -253,8 +259,10 @@ static size_t remove_some(struct mvcc_store *s, size_t records_max, uint64_t *by
     struct mvcc_compaction *c = &s->compaction;
     struct keyrev r;
     size_t removed = 0;
+    uint64_t read = 0;
     ensure(c->is_collected);
-    for (; removed < records_max && *bytes >= MVCC_LEAF_BYTES; removed++) {
+    for (; removed < records_max && *bytes >= MVCC_LEAF_BYTES && read < MVCC_STEP_BYTES;
+         removed++) {
         if (!garbage_take(&c->garbage, &r)) {
             c->is_collected = false;
             if (c->is_walk_over) {
@@ -263,8 +271,9 @@ static size_t remove_some(struct mvcc_store *s, size_t records_max, uint64_t *by
             break;
         }
         struct backend_rev rev = {r.main, keyrev_sub(&r), keyrev_is_tombstone(&r)};
-        leaf_pay(s, rev, r.len, bytes);
-        backend_record_remove(s->opts.backend, rev);
+        uint64_t leaf = leaf_pay(s, rev, r.len, bytes);
+        backend_record_remove(s->opts.backend, rev, leaf);
+        read += leaf;
     }
     return removed;
 }
@@ -277,7 +286,7 @@ void mvcc_record_back(struct mvcc_store *s, struct slice key, struct slice value
     if (backend_rev_decode(key, &rev) == 0 && rev.main <= s->compact_rev &&
         wire_kv_decode(value, &kv) == 0 &&
         !keyindex_has_rev(&s->index, kv.key, rev.main, rev.sub)) {
-        backend_record_remove(s->opts.backend, rev);
+        backend_record_remove(s->opts.backend, rev, value.len);
     }
 }
 

@@ -49,9 +49,10 @@ enum {
     MVCC_REFILL_ITEMS = 1024,
     MVCC_STREAM_CHUNK_FIRST = 10, /* client-api 2.1.2 */
     MVCC_STREAM_ITEMS_MAX = 1 << 17,
-    MVCC_STEP_KEYS = 4096,  /* keys looked at in one compaction step */
-    MVCC_WRITE_KEYS = 2048, /* keys that a write deletes in one step: 2 ms */
-    MVCC_WARM_MAX = 8,      /* keys looked up together: more of them push each other out again */
+    MVCC_STEP_KEYS = 4096,     /* keys looked at in one compaction step */
+    MVCC_STEP_BYTES = 8 << 20, /* of leaves that it removes records from, and one more */
+    MVCC_WRITE_KEYS = 2048,    /* keys that a write deletes in one step: 2 ms */
+    MVCC_WARM_MAX = 8,         /* keys looked up together: more of them push each other out again */
     MVCC_LEAF_BYTES =
         16 << 10, /* at most, of the leaves that a compaction has the file write anew */
 };

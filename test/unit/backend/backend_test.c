@@ -117,7 +117,7 @@ static void from_tail_and_from_file(void **state)
     expect(f, 2, "two");
     expect(f, 3, "three");
     expect(f, 4, NULL);
-    backend_record_remove(f->b, rev(2));
+    backend_record_remove(f->b, rev(2), 0);
     backend_seal(f->b, 6, 1, 100);
     assert_int_equal(commit(f, 6, 100), 0);
     expect(f, 2, NULL);
@@ -158,7 +158,7 @@ static void where_records_lie(void **state)
 static void record_of_revision_0_is_removed(void **state)
 {
     struct fixture *f = *state;
-    backend_record_remove(f->b, rev(0));
+    backend_record_remove(f->b, rev(0), 0);
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
     expect(f, 0, NULL);
@@ -229,7 +229,7 @@ static void a_view_stays_as_it_was(void **state)
     assert_true(backend_is_read(f->b)); /* also the newest */
     for (int64_t i = 3; i < 40; i++) {
         record(f, i, "later");
-        backend_record_remove(f->b, rev(i - 1));
+        backend_record_remove(f->b, rev(i - 1), 0);
         backend_seal(f->b, (uint64_t)i, 1, 1);
         assert_int_equal(commit(f, (uint64_t)i, 1), 0);
     }
@@ -296,6 +296,28 @@ static void a_compaction_leaves_room_for_clients(void **state)
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
     assert_false(backend_upkeep_waits(f->b));
+}
+
+/* A commit has all leaves in memory that it removes something from: 5,000 of a megabyte once. */
+static void few_large_records_are_enough_for_a_commit(void **state)
+{
+    enum { LEAF = 1 << 20, MOST = LIMIT_TAIL_LEAVES_BYTES / LEAF };
+    struct fixture *f = *state;
+    for (int64_t i = 2; i < 2 + 2 * MOST; i++) {
+        record(f, i, "x");
+    }
+    backend_seal(f->b, 1, 1, 1);
+    assert_int_equal(commit(f, 1, 1), 0);
+    for (int64_t round = 0; round < 2; round++) {
+        for (int64_t i = 0; i < MOST; i++) {
+            assert_false(backend_upkeep_waits(f->b));
+            backend_record_remove(f->b, rev(2 + round * MOST + i), LEAF);
+        }
+        assert_true(backend_upkeep_waits(f->b));
+        assert_false(backend_is_full(f->b));
+        backend_seal(f->b, 1, 1, 1);
+        assert_int_equal(commit(f, 1, 1), 0);
+    }
 }
 
 static void full_by_bytes(void **state)
@@ -453,6 +475,7 @@ int main(void)
         TEST(other_buckets),
         TEST(full_by_operations),
         TEST(a_compaction_leaves_room_for_clients),
+        TEST(few_large_records_are_enough_for_a_commit),
         TEST(full_by_bytes),
         TEST(empty_steps_do_not_carry_changes_along),
         TEST(a_failed_commit_is_final),

@@ -125,7 +125,7 @@ static void remove_record(struct world *w)
     }
     int64_t rev = (int64_t)prng_below(&w->prng, (uint64_t)w->rev) + 1;
     change_add(w, REMOVE)->rev = rev;
-    backend_record_remove(w->b, rev_of(rev));
+    backend_record_remove(w->b, rev_of(rev), 0);
 }
 
 static struct slice key_of(unsigned key, char out[8])

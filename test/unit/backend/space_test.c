@@ -94,7 +94,7 @@ static void empty(struct fixture *f, int64_t from, int64_t count)
 {
     for (int64_t i = from; i < from + count - 20; i++) {
         if (i % 10 != 0) {
-            backend_record_remove(f->b, rev(i));
+            backend_record_remove(f->b, rev(i), 0);
         }
     }
     commit(f);

@@ -233,6 +233,25 @@ static void test_leaves(void **state)
     assert_true(bytes > MVCC_LEAF_BYTES);
 }
 
+/* They cost the file nothing to write, but it reads them. */
+static void test_large_records(void **state)
+{
+    (void)state;
+    enum { VALUE = 1 << 20, MOST = MVCC_STEP_BYTES / VALUE };
+    struct world w;
+    world_init(&w, 1);
+    uint8_t *value = mem_zalloc(VALUE);
+    struct wire_put_req put = {.key = SLICE_LIT("k"), .value = slice_make(value, VALUE)};
+    for (int i = 0; i < 3 * MOST; i++) {
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+    }
+    assert_int_equal(mvcc_compact(w.store, 3 * MOST), 0);
+    mvcc_compact_hash_skip(w.store);
+    assert_int_equal(mvcc_compact_step(w.store, 1000, NULL), MOST);
+    mem_free(value);
+    world_deinit(&w);
+}
+
 static void test_pins(void **state)
 {
     (void)state;
@@ -284,7 +303,7 @@ int main(void)
         cmocka_unit_test(test_random),  cmocka_unit_test(test_restart_in_the_middle),
         cmocka_unit_test(test_hot_key), cmocka_unit_test(test_pins),
         cmocka_unit_test(test_leaves),  cmocka_unit_test(test_bounds),
-        cmocka_unit_test(test_history),
+        cmocka_unit_test(test_history), cmocka_unit_test(test_large_records),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
