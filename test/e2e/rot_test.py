@@ -138,6 +138,17 @@ def test_all_leaves_of_a_branch_while_nobody_writes(t):
     assert c.assert_equal() == healthy
 
 
+def test_a_list_waits_for_what_is_lost(t):
+    c, m, page = filled(t)
+    c.assert_equal()
+    everything = ('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', '--consistency', 's')
+    want = c.ctl(*everything, members=c.members[1:])[0]
+    path = m.data_dir / 'member/snap/db'
+    wipe(path, [r.page for r in oldest_leaves(path)[:3]])
+    assert c.ctl(*everything, members=[m])[0] == want
+    assert metric(page, DAMAGED) == 3
+
+
 def test_what_stays_lost_is_told(t):
     c, m, page = filled(t, '--index-file-mb', '1')
     c.assert_equal()

@@ -199,6 +199,10 @@ const struct driver_stats *driver_stats(const struct driver *d);
 bool driver_starves(const struct driver *d);
 /* Pages of the database are lost, and none has come back for half a minute: it needs a person. */
 bool driver_is_damaged(const struct driver *d);
+enum { DRIVER_LOST_PAUSE_MS = 200 };
+/* A job has met a page that the disk has lost, and that another member may have: is it to be run again,
+ * after DRIVER_LOST_PAUSE_MS? */
+bool driver_waits_for_page(const struct driver *d, int err, unsigned tries);
 /* Called with each duration: metrics histograms.  May be NULL. */
 enum driver_timing {
     DRIVER_WAL_SYNC,

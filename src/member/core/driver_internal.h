@@ -11,7 +11,7 @@
 #include "mvcc/watch.h"
 #include "wal/wal.h"
 
-enum { DRIVER_CURSORS_MAX = 2 * RAFT_MEMBERS_MAX, DRIVER_LOST_PAUSE_MS = 200 };
+enum { DRIVER_CURSORS_MAX = 2 * RAFT_MEMBERS_MAX };
 
 /* The one job of the log lane: appends in order, one sync, then a raft snapshot if there is one. */
 struct log_job {
@@ -222,9 +222,6 @@ void driver_scrub_start(struct driver *d);
 void driver_scrub_end(struct driver *d);
 void driver_scrub_opened(struct driver *d);
 void driver_scrub_look(struct driver *d);
-/* A job has met a page that the disk has lost, and that another member may have: is it to be run again,
- * after DRIVER_LOST_PAUSE_MS? */
-bool driver_waits_for_page(const struct driver *d, int err, unsigned tries);
 /* Each turn. */
 void driver_compaction_turn(struct driver *d, uint64_t turn_ns);
 void driver_install_start(struct driver *d, struct replica_install *in);

@@ -8,7 +8,8 @@
  *
  *               source: [header bytes][plan_next ... ERR_COLD -> slice job -> its bytes ...]
  *
- *             RangeStream is the same source, cut into messages by mvcc_plan_chunk.
+ *             RangeStream is the same source, cut into messages by mvcc_plan_chunk.  A piece with a page
+ *             that the disk has lost is read again until another member has sent its records.
  * Limits      LIMIT_PLAN_CHUNK_BYTES a slice, which counts as what the client does not take
  *             (http/share.h): the first ones are small, so that very many answers of which a byte is
  *             taken cost little; LIMIT_PLAN_PIN_MS without progress: the stream is reset, so that a
@@ -39,7 +40,9 @@ struct range_source {
     struct backend_view *view;
     struct env_job job;
     struct env_timer pin_timer;
-    int job_err;
+    struct env_timer again;
+    unsigned tries; /* of this slice */
+    int job_err;    /* ERR_AGAIN: it is read again */
     bool is_reading;
     bool has_source; /* grpc has it, close will follow */
     bool is_ended;   /* the plan is given back */
@@ -83,6 +86,7 @@ static void range_source_free(struct range_source *rs)
 {
     struct env_exec *x = driver_env(rs->sc->service->driver)->exec;
     x->ops->timer_stop(x, &rs->pin_timer);
+    x->ops->timer_stop(x, &rs->again);
     if (rs->slice != NULL) {
         mvcc_slice_destroy(rs->slice);
     }
@@ -104,15 +108,35 @@ static void slice_done(struct env_job *job)
     if (rs->call == NULL) {
         ensure(!rs->has_source); /* closed with the call that is gone */
         range_source_free(rs);
+    } else if (driver_waits_for_page(s->driver, rs->job_err, rs->tries++)) {
+        struct env_exec *x = driver_env(s->driver)->exec;
+        rs->job_err = ERR_AGAIN;
+        x->ops->timer_start(x, &rs->again, DRIVER_LOST_PAUSE_MS);
     } else {
         grpc_call_resume(rs->call);
     }
     service_job_over(s);
 }
 
+static void slice_submit(struct range_source *rs)
+{
+    rs->view = backend_view_pin(mvcc_plan_backend(&rs->sc->plan));
+    rs->is_reading = true;
+    rs->job.run = slice_run;
+    rs->job.done = slice_done;
+    service_job_start(rs->sc->service, &rs->job);
+}
+
+static void slice_again(struct env_timer *t)
+{
+    struct range_source *rs = container_of(t, struct range_source, again);
+    if (!rs->is_ended) {
+        slice_submit(rs);
+    }
+}
+
 static int slice_start(struct range_source *rs)
 {
-    struct service *s = rs->sc->service;
     int err = count(rs) ? mvcc_plan_slice(&rs->sc->plan, rs->slice_max, &rs->slice)
                         : ERR_RPC_TOO_MANY_REQUESTS;
     if (err != 0) {
@@ -120,11 +144,8 @@ static int slice_start(struct range_source *rs)
     }
     rs->slice_max = rs->slice_max < LIMIT_PLAN_CHUNK_BYTES ? 2 * rs->slice_max : rs->slice_max;
     rs->slice_at = 0;
-    rs->view = backend_view_pin(mvcc_plan_backend(&rs->sc->plan));
-    rs->is_reading = true;
-    rs->job.run = slice_run;
-    rs->job.done = slice_done;
-    service_job_start(s, &rs->job);
+    rs->tries = 0;
+    slice_submit(rs);
     return ERR_AGAIN;
 }
 
@@ -214,6 +235,7 @@ static struct range_source *source_new(struct service_call *sc, const struct grp
     rs->call = sc->call;
     rs->slice_max = SLICE_FIRST_BYTES;
     rs->pin_timer.fire = on_pin_timer;
+    rs->again.fire = slice_again;
     return rs;
 }
 

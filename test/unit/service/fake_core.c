@@ -332,6 +332,14 @@ bool driver_is_damaged(const struct driver *d)
     return false;
 }
 
+bool driver_waits_for_page(const struct driver *d, int err, unsigned tries)
+{
+    (void)d;
+    (void)err;
+    (void)tries;
+    return false;
+}
+
 bool driver_starves(const struct driver *d)
 {
     (void)d;
