@@ -23,7 +23,7 @@
 #define LIMIT_BATCH_OPS 10000
 #define LIMIT_TAIL_BYTES (64u << 20) /* applied but not committed to the file */
 #define LIMIT_TAIL_BATCHES 4
-#define LIMIT_TAIL_UPKEEP_PART 8            /* so little of both may be a compaction's */
+#define LIMIT_TAIL_UPKEEP_PART 8            /* so little of those may be a compaction's */
 #define LIMIT_TAIL_LEAVES_BYTES (32u << 20) /* that a commit has in memory to remove records */
 #define LIMIT_SPACE_MEMORY_MS 3600000 /* the file has room for the most in use in that time, */
 #define LIMIT_SPACE_SPARE_BYTES (16u << 20) /* and this */

@@ -268,8 +268,7 @@ void backend_shrink(struct backend *b)
     bolt_db_shrink(b->file->db);
 }
 
-/* A half, a third ... of what may wait does. */
-static bool is_filled(const struct backend *b, uint64_t divisor)
+bool backend_is_full(const struct backend *b)
 {
     const struct tail *t = &b->tail;
     uint64_t waiting = (t->records.end - t->records.first) + (t->ops.end - t->ops.first);
@@ -279,19 +278,16 @@ static bool is_filled(const struct backend *b, uint64_t divisor)
         uint64_t part = overlap(t->dropped, b->part.byte_end, b->part_end.byte_end);
         bytes -= part < bytes ? part : bytes;
     }
-    return bytes > LIMIT_TAIL_BYTES / divisor ||
-           waiting > (uint64_t)b->batch_ops * LIMIT_TAIL_BATCHES / divisor;
+    return bytes > LIMIT_TAIL_BYTES || waiting > (uint64_t)b->batch_ops * LIMIT_TAIL_BATCHES;
 }
 
-bool backend_is_full(const struct backend *b)
-{
-    return is_filled(b, 1);
-}
-
+/* Records of clients do not count: who writes much would keep from the compaction that he needs most. */
 bool backend_upkeep_waits(const struct backend *b)
 {
-    return is_filled(b, LIMIT_TAIL_UPKEEP_PART) ||
-           b->tail.leaves - b->tail.leaves_dropped >= LIMIT_TAIL_LEAVES_BYTES;
+    const struct tail *t = &b->tail;
+    uint64_t ops_max = (uint64_t)b->batch_ops * LIMIT_TAIL_BATCHES / LIMIT_TAIL_UPKEEP_PART;
+    return t->ops.end - t->ops.first > ops_max ||
+           t->leaves - t->leaves_dropped >= LIMIT_TAIL_LEAVES_BYTES;
 }
 
 size_t backend_tail_bytes(const struct backend *b)

@@ -287,7 +287,7 @@ static void a_compaction_leaves_room_for_clients(void **state)
     int64_t i = 2;
     for (; !backend_upkeep_waits(f->b); i++) {
         assert_true(i < (int64_t)LIMIT_BATCH_OPS * LIMIT_TAIL_BATCHES / 4);
-        record(f, i, "x");
+        backend_record_remove(f->b, rev(i), 0);
     }
     for (int64_t end = i + (int64_t)LIMIT_BATCH_OPS * LIMIT_TAIL_BATCHES / 2; i < end; i++) {
         record(f, i, "x");
@@ -295,6 +295,15 @@ static void a_compaction_leaves_room_for_clients(void **state)
     assert_false(backend_is_full(f->b));
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
+    assert_false(backend_upkeep_waits(f->b));
+}
+
+static void clients_leave_room_for_a_compaction(void **state)
+{
+    struct fixture *f = *state;
+    for (int64_t i = 2; !backend_is_full(f->b); i++) {
+        record(f, i, "x");
+    }
     assert_false(backend_upkeep_waits(f->b));
 }
 
@@ -475,6 +484,7 @@ int main(void)
         TEST(other_buckets),
         TEST(full_by_operations),
         TEST(a_compaction_leaves_room_for_clients),
+        TEST(clients_leave_room_for_a_compaction),
         TEST(few_large_records_are_enough_for_a_commit),
         TEST(full_by_bytes),
         TEST(empty_steps_do_not_carry_changes_along),
