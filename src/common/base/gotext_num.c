@@ -175,6 +175,22 @@ static void decimal_from_text(const char *text, struct decimal *d)
     d->exponent = (int)strtol(e + 1, NULL, 10);
 }
 
+/* n, which is not 0, with so many of its digits behind the point. */
+static void decimal_from_whole(uint64_t n, int places, struct decimal *d)
+{
+    d->count = 0;
+    for (; n % 10 == 0; n /= 10) {
+        places--;
+    }
+    for (uint64_t rest = n; rest > 0; rest /= 10) {
+        d->count++;
+    }
+    for (int i = d->count; i-- > 0; n /= 10) {
+        d->digits[i] = (char)('0' + n % 10);
+    }
+    d->exponent = d->count - 1 - places;
+}
+
 /* The digits at text one unit further from zero; false when that needs a longer number. */
 static bool decimal_next(char *text)
 {
@@ -191,6 +207,23 @@ static bool decimal_next(char *text)
     return false;
 }
 
+/* Counts, and what people have written, without printf: a page of metrics has thousands.  A whole number of
+ * DBL_DIG digits and a power of ten are exact, so their quotient is rounded as strtod would. */
+static bool decimal_of_few_digits(double v, struct decimal *d)
+{
+    enum { PLACES_MAX = 22 }; /* 1e23 is not exact */
+    double scale = 1;
+    for (int places = 0; places <= PLACES_MAX && v * scale < 1e15; places++) {
+        uint64_t n = (uint64_t)(v * scale + 0.5);
+        if ((double)n / scale == v) {
+            decimal_from_whole(n, places, d);
+            return true;
+        }
+        scale *= 10;
+    }
+    return false;
+}
+
 /* printf rounds correctly, so the first precision that reads back is the shortest form and the
  * nearest of its length.  But below a power of two the interval that reads back is half as wide:
  * there the neighbour above may be in it when the nearest is not.
@@ -198,6 +231,9 @@ static bool decimal_next(char *text)
 static void decimal_shortest(double v, struct decimal *d)
 {
     char text[32];
+    if (decimal_of_few_digits(v, d)) {
+        return;
+    }
     for (int digits = isnormal(v) ? DBL_DIG - 1 : 0; digits < FLOAT_DIGITS_MAX; digits++) {
         (void)snprintf(text, sizeof(text), "%.*e", digits, v);
         bool found = strtod(text, NULL) == v;
