@@ -395,12 +395,22 @@ static int run(struct program *p, int argc, char **argv)
     return server_run(&p->run);
 }
 
-int main(int argc, char **argv)
+static void heap_init(void)
 {
-    struct program p = {.error = BUF_INIT};
+    enum { KEPT_BYTES = 32 << 20, APART_BYTES = 6 << 20 };
     /* One heap for all threads: what the lanes allocate the main loop frees, and an arena a thread
      * keeps that for itself (measured: 8 of 43 MB under load). */
     (void)mallopt(M_ARENA_MAX, 1);
+    /* Everybody waits while it grows, 4 ms for a large page of a virtual machine.  So it does not give back
+     * what it will need again in a moment, and what is large lies elsewhere. */
+    (void)mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
+    (void)mallopt(M_MMAP_THRESHOLD, APART_BYTES);
+}
+
+int main(int argc, char **argv)
+{
+    struct program p = {.error = BUF_INIT};
+    heap_init();
     if (proxy_is_asked(argc, argv)) {
         return proxy_main(argc, argv);
     }
