@@ -28,6 +28,7 @@ FILE_MOST, STALL_MS_MOST = 1.3, 100
 CHURN = 'space: churn at 90 % of the quota'
 UPKEEP = 'space: puts beside upkeep'
 UPKEEP_RATE, UPKEEP_SECS, UPKEEP_MOST, TURN_MS_MOST = 1000, 5, 1.5, 5
+QUIET_SECS = 12  # before each job
 STOLEN_MOST = 2  # hundredths of a second
 JOB_SECS_MOST = 1800
 SAVED = 'snapshot.db'
@@ -35,6 +36,7 @@ TURNS, BUSY_TURNS = 'cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'
 JOBS = ('compaction', 'defragmentation', 'snapshot')
 # Cairn's own begin with a start, and end with a line of the log.
 OWN_JOBS = {'scrub': 'found the free pages of the database', 'backup': 'an image of the database is in the backup'}
+Second = collections.namedtuple('Second', 'puts stolen turns busy_turns')
 
 
 class Churn:
@@ -82,10 +84,10 @@ class Churn:
 class Upkeep:
     """One server with a store whose keys have two versions each, half of them."""
 
-    def __init__(self, bench, tools, server, away):
+    def __init__(self, bench, tools, server, away, is_cairn):
         self.bench, self.tools, self.server, self.away = bench, tools, server, pathlib.Path(away)
         self.keys = (bench.args.mib << 20) // (VALUE + 100)
-        self.seconds = self.seconds_stolen = self.log_from = 0
+        self.is_cairn, self.log_from, self.turns_seen = is_cairn, 0, None
         self.give_priority()
         bench.fill(server, self.keys, 'up/', VALUE)
         self.load('--count', self.keys // 2, '--streams', 5)
@@ -121,30 +123,40 @@ class Upkeep:
             self.tools.set_priority(self.server.process.pid, True)
 
     def beside(self, job):
-        """The puts of the time that the job takes; p99 of the median second, the longest wait, the job's seconds, puts that failed.
-        Seconds of which the machine's host took cores away say nothing of the server, if there are others."""
+        """The seconds that the job takes; the same and those behind it, up to UPKEEP_SECS; how long it took."""
         took = []
 
         def work():
             begin = time.monotonic()
             self.do(job)
             took.append(time.monotonic() - begin)
-        thread = threading.Thread(target=work)
+        thread, self.turns_seen = threading.Thread(target=work), self.turns()
         thread.start()
-        loads, stolen = [], []
-        while len(loads) < UPKEEP_SECS or thread.is_alive():
-            before = stolen_ticks()
-            loads.append(self.load('--rate', UPKEEP_RATE, '--secs', 1, '--streams', 5, ok=not job))
-            stolen.append(stolen_ticks() - before)
+        seconds = []
+        while len(seconds) < (UPKEEP_SECS if job else QUIET_SECS) or thread.is_alive():
+            seconds.append(self.second(ok=not job))
         thread.join()
         (self.away / SAVED).unlink(missing_ok=True)  # only now: that is work, too
-        beside = range(min(len(loads), max(1, round(took[0]))) if job else len(loads))
-        own = [i for i in beside if stolen[i] < STOLEN_MOST]
-        self.seconds += len(beside)
-        self.seconds_stolen += len(beside) - len(own)
-        beside = [loads[i] for i in own or beside]
-        return (statistics.median(r['p99_us'] for r in beside), max(r['max_us'] for r in loads) / 1000, took[0],
-                sum(r['errors'] for r in loads))
+        return (seconds[:max(1, round(took[0]))] if job else seconds), seconds, took[0]
+
+    def second(self, ok):
+        turns, stolen = self.turns_seen, stolen_ticks()
+        puts = self.load('--rate', UPKEEP_RATE, '--secs', 1, '--streams', 5, ok=ok)
+        self.turns_seen = self.turns()
+        return Second(puts, stolen_ticks() - stolen, *(now - before for now, before in zip(self.turns_seen, turns)))
+
+    def turns(self):
+        page = self.server.get('/metrics', timeout=60)[1].splitlines() if self.is_cairn else []
+        return [sum(float(line.split()[-1]) for line in page if line.startswith(name)) for name in (TURNS, BUSY_TURNS)]
+
+
+def left_alone(seconds):
+    return [s for s in seconds if s.stolen < STOLEN_MOST]
+
+
+def p99_of(seconds):
+    """Of the median second.  Those of which the machine's host took cores away say nothing of the server, if there are others."""
+    return statistics.median(s.puts['p99_us'] for s in left_alone(seconds) or seconds)
 
 
 def stolen_ticks():
@@ -170,34 +182,38 @@ class UpkeepFigures:
         self.longest = {job: Figure(f'longest wait beside a {job}, ms', -1, 0) for job in jobs}
         self.took = {job: Figure(f'{job}, s', 0, 1) for job in jobs}
         self.failed = Figure('puts that timed out', -1, 0, 0)
-        self.turns, self.stolen = {}, {}
+        self.seconds = {}
 
     def measure(self, who, upkeep):
-        server, failures, turns, bases, beside = upkeep.server, 0, collections.Counter(), [], {}
+        quiet, beside, everything = [], {}, []
         for job in (*JOBS, *OWN_JOBS) if who == 'cairn' else JOBS:
-            bases.append(upkeep.beside('')[0])  # the disk is slower at one time than at another
+            quiet += upkeep.beside('')[0]  # the disk is slower at one time than at another
             if job in OWN_JOBS:
                 upkeep.restart(job)
-            turns.subtract({name: metric(server, name) for name in (TURNS, BUSY_TURNS)})
-            beside[job], wait, secs, errors = upkeep.beside(job)
-            turns.update({name: metric(server, name) for name in (TURNS, BUSY_TURNS)})
-            failures += errors
-            self.longest[job].add(who, wait)
-            self.took[job].add(who, secs)
-        base = statistics.median(bases)
-        self.quiet.add(who, base)
-        for job, p in beside.items():
-            self.p99[job].add(who, p / base)
-        self.failed.add(who, failures)
-        self.turns[who] = turns
-        self.stolen[who] = f'{upkeep.seconds_stolen} of {upkeep.seconds}'
+            beside[job], seconds, took = upkeep.beside(job)
+            everything += seconds
+            self.longest[job].add(who, max(s.puts['max_us'] for s in seconds) / 1000)
+            self.took[job].add(who, took)
+        self.quiet.add(who, p99_of(quiet))
+        for job, seconds in beside.items():
+            self.p99[job].add(who, p99_of(seconds) / p99_of(quiet))
+        self.failed.add(who, sum(s.puts['errors'] for s in everything))
+        self.seconds[who] = {'quiet': quiet, **beside}
+
+    def turns(self, when, seconds):
+        alone = left_alone(seconds)
+        return (f'turns of the main loop above {TURN_MS_MOST} ms {when}: {sum(s.turns for s in seconds):.0f} in {len(seconds)} s, '
+                f'in {sum(s.busy_turns for s in seconds):.0f} of them it computed for so long; '
+                f'{sum(s.turns for s in alone):.0f} in the {len(alone)} s that were left alone')
 
     def lines(self):
         figures = (self.quiet, *self.p99.values(), *self.longest.values(), *self.took.values(), self.failed)
+        ours = self.seconds['cairn']
         return [*(f.text() for f in figures),
-                f'turns of the main loop above {TURN_MS_MOST} ms beside upkeep: {self.turns["cairn"][TURNS]:.0f}, '
-                f'in {self.turns["cairn"][BUSY_TURNS]:.0f} of them it computed for so long',
-                'seconds in which the host of this machine took cores away: ' + ' / '.join(self.stolen.values())]
+                self.turns('beside upkeep', [s for job in (*JOBS, *OWN_JOBS) for s in ours[job]]),
+                self.turns('when it is quiet', ours['quiet']),
+                *(f'seconds of {who} in which the host of this machine took no cores away: ' +
+                  ', '.join(f'{job} {len(left_alone(s))} of {len(s)}' for job, s in jobs.items()) for who, jobs in self.seconds.items())]
 
 
 def measure_upkeep(bench, tools, binaries, away):
@@ -211,7 +227,7 @@ def measure_upkeep(bench, tools, binaries, away):
             server.env = {'LD_PRELOAD': str(bench.t.build / 'test' / 'bench' / 'libcairn_slow_disk.so')}
         server.start()
         bench.is_rt = True  # the clients' processes: they are on other machines
-        figures.measure(who, Upkeep(bench, tools, server, away))
+        figures.measure(who, Upkeep(bench, tools, server, away, who == 'cairn'))
         server.stop()
     bench.tell(UPKEEP, f'{bench.args.mib} MiB, {UPKEEP_RATE} puts /s', figures.lines())
 
