@@ -15,7 +15,6 @@
 enum {
     CORE_APPLY_BURST = 4096,   /* entries applied in one take, then the loop breathes */
     CORE_KINDS_MAX = 64,       /* kinds of requests, well and badly ended; there are 31 */
-    CORE_COLLECT_KEYS = 16384, /* keys of a hash's keep set in one take */
     CORE_READ_RETRY_TICKS = 5, /* a refused read round is asked again */
     CORE_REQUEST_TIMEOUT_MS = 5000,
     CORE_SLAB_BYTES = 64 * 1024,

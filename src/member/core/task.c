@@ -54,7 +54,7 @@ static void begin(struct core *c, struct core_request *r)
 static void run_hash_kv(struct core *c, struct core_hash *h)
 {
     ensure(h->run != NULL);
-    if (mvcc_hash_collect(h->run, CORE_COLLECT_KEYS) == ERR_AGAIN) {
+    if (mvcc_hash_collect(h->run, MVCC_HASH_STEP_KEYS) == ERR_AGAIN) {
         c->tasks.has_more = true;
     } else if (machine_is_in_file(c->machine, h->req.wait)) {
         struct core_job *job = core_job_push(c, CORE_JOB_HASH, &h->req);

@@ -19,9 +19,8 @@
 #include "machine/internal.h"
 
 enum {
-    MACHINE_COLLECT_KEYS = 16384, /* keys of the hash's keep set in one step */
-    MACHINE_SLICE_LEAVES = 64,    /* written anew for one slice, at most */
-    MACHINE_SLICE_RECORDS = 256,  /* a request that comes meanwhile waits for them */
+    MACHINE_SLICE_LEAVES = 64,   /* written anew for one slice, at most */
+    MACHINE_SLICE_RECORDS = 256, /* a request that comes meanwhile waits for them */
 };
 
 static void hash_end(struct machine *m, bool is_good)
@@ -59,7 +58,7 @@ static bool hash_step(struct machine *m, struct mvcc_hash **out_hash)
         c->stage = MACHINE_HASH_COLLECTS;
         return true;
     case MACHINE_HASH_COLLECTS:
-        if (mvcc_hash_collect(c->hash, MACHINE_COLLECT_KEYS) != ERR_AGAIN) {
+        if (mvcc_hash_collect(c->hash, MVCC_HASH_STEP_KEYS) != ERR_AGAIN) {
             c->stage = MACHINE_HASH_WAITS;
         }
         return true;

@@ -4,67 +4,20 @@
  */
 #include "mvcc/hash.h"
 
-#include <stdlib.h>
-
-#include "base/array.h"
 #include "base/err.h"
 #include "base/hash.h"
 #include "base/lane.h"
+#include "mvcc/revset.h"
 #include "mvcc/store.h"
-
-enum { KEEP_MIN = 64 };
-
-/* ---- the rule, record by record ---- */
-
-void mvcc_hasher_init(struct mvcc_hasher *h, int64_t rev, int64_t compact_rev,
-                      const struct mvcc_item *keep, size_t keep_len)
-{
-    ensure(keep_len == 0 || keep != NULL);
-    *h = (struct mvcc_hasher){crc32c(0, "key", 3), rev, compact_rev, keep, keep_len, 0};
-}
-
-/* Records and keep ascend together. */
-static bool is_kept(struct mvcc_hasher *h, const struct backend_rev *rev)
-{
-    ensure(h->keep_at <= h->keep_len);
-    while (h->keep_at < h->keep_len) {
-        const struct mvcc_item *k = &h->keep[h->keep_at];
-        if (k->main > rev->main || (k->main == rev->main && k->sub >= rev->sub)) {
-            return k->main == rev->main && k->sub == rev->sub;
-        }
-        h->keep_at++;
-    }
-    return false;
-}
-
-int mvcc_hasher_add(struct mvcc_hasher *h, struct slice key, struct slice value)
-{
-    struct backend_rev rev;
-    int err = backend_rev_decode(key, &rev);
-    if (err != 0) {
-        return err;
-    }
-    bool is_skipped = rev.main > h->rev || (rev.main <= h->compact_rev && !is_kept(h, &rev)) ||
-                      (rev.main == h->compact_rev && rev.is_tombstone);
-    if (!is_skipped) {
-        h->crc = crc32c(h->crc, key.data, key.len);
-        h->crc = crc32c(h->crc, value.data, value.len);
-    }
-    return 0;
-}
-
-/* ---- one hash under way ---- */
 
 struct mvcc_hash {
     struct mvcc_store *store;
     struct mvcc_pin pin;
-    struct mvcc_hasher hasher;
+    uint32_t crc;
     int64_t rev;
     int64_t compact_rev;
-    struct mvcc_item *keep;
-    size_t keep_len;
-    size_t keep_cap;
-    struct buf key; /* the walk goes on here */
+    struct revset keep; /* main <= compact_rev only: others are not tested against it */
+    struct buf key;     /* the walk goes on here */
     bool is_compaction;
     bool is_keep_empty; /* the whole set, also what lies above compact_rev */
     bool has_live;      /* a key lives at rev */
@@ -78,6 +31,7 @@ static struct mvcc_hash *hash_create(struct mvcc_store *s, int64_t rev, int64_t 
 {
     struct mvcc_hash *h = mem_zalloc(sizeof(*h));
     h->store = s;
+    h->crc = crc32c(0, "key", 3);
     h->rev = rev;
     h->compact_rev = compact_rev;
     h->is_keep_empty = true;
@@ -124,13 +78,6 @@ struct mvcc_hash *mvcc_compact_hash_begin(struct mvcc_store *s)
     return h;
 }
 
-static void keep_add(struct mvcc_hash *h, const struct keyrev *rev)
-{
-    ensure(rev->main <= h->compact_rev); /* others are not tested against the set */
-    ARRAY_ROOM(h->keep, h->keep_len, h->keep_cap, KEEP_MIN);
-    h->keep[h->keep_len++] = (struct mvcc_item){rev->main, (uint32_t)keyrev_sub(rev), rev->len};
-}
-
 /* etcd skips what is not in the keep set, unless that is empty: then it hashes every record that is
  * there, with those that a compaction under way has not removed yet.  Here it is always what a
  * finished compaction leaves: as long as no key lives at rev, those that lived at compact_rev are
@@ -144,13 +91,13 @@ static void key_collect(struct mvcc_hash *h, const struct keyview *key)
     h->has_live = h->has_live || is_in;
     if (h->is_keep_empty && (is_in || (any && h->is_compaction))) {
         h->is_keep_empty = false;
-        h->keep_len = 0;
+        revset_deinit(&h->keep);
     }
     if (h->is_keep_empty) {
         is_in = keyview_keep(key, h->compact_rev, &rev, &any);
     }
     if (is_in && rev.main <= h->compact_rev) {
-        keep_add(h, &rev);
+        revset_add(&h->keep, rev.main, keyrev_sub(&rev));
     }
 }
 
@@ -183,32 +130,29 @@ void mvcc_hash_attach(struct mvcc_hash *h)
     h->store->holds--;
 }
 
-static int keep_order(const void *x, const void *y)
+/* Records come in order.  ERR_MALFORMED: not a revision key. */
+static int record_add(struct mvcc_hash *h, struct slice key, struct slice value)
 {
-    const struct mvcc_item *a = x;
-    const struct mvcc_item *b = y;
-    if (a->main != b->main) {
-        return a->main < b->main ? -1 : 1;
+    struct backend_rev rev;
+    int err = backend_rev_decode(key, &rev);
+    if (err != 0) {
+        return err;
     }
-    return a->sub < b->sub ? -1 : (a->sub > b->sub ? 1 : 0);
-}
-
-static void run_begin(struct mvcc_hash *h)
-{
-    ensure(h->is_collected);
-    if (h->keep_len > 0) {
-        qsort(h->keep, h->keep_len, sizeof(*h->keep), keep_order);
+    bool is_skipped = rev.main > h->rev ||
+                      (rev.main <= h->compact_rev && !revset_has(&h->keep, rev.main, rev.sub)) ||
+                      (rev.main == h->compact_rev && rev.is_tombstone);
+    if (!is_skipped) {
+        h->crc = crc32c(h->crc, key.data, key.len);
+        h->crc = crc32c(h->crc, value.data, value.len);
     }
-    mvcc_hasher_init(&h->hasher, h->rev, h->compact_rev, h->keep, h->keep_len);
-    h->is_running = true;
+    return 0;
 }
 
 int mvcc_hash_run(struct mvcc_hash *h, const struct mvcc_source *records, size_t records_max)
 {
     ensure(!h->is_done);
-    if (!h->is_running) {
-        run_begin(h);
-    }
+    ensure(h->is_collected);
+    h->is_running = true;
     for (size_t i = 0; i < records_max; i++) {
         struct slice key;
         struct slice value;
@@ -217,7 +161,7 @@ int mvcc_hash_run(struct mvcc_hash *h, const struct mvcc_source *records, size_t
             h->is_done = true;
             return 0;
         }
-        err = err != 0 ? err : mvcc_hasher_add(&h->hasher, key, value);
+        err = err != 0 ? err : record_add(h, key, value);
         if (err != 0) {
             return err;
         }
@@ -227,7 +171,7 @@ int mvcc_hash_run(struct mvcc_hash *h, const struct mvcc_source *records, size_t
 
 struct mvcc_hash_value mvcc_hash_result(const struct mvcc_hash *h)
 {
-    return (struct mvcc_hash_value){.hash = h->hasher.crc,
+    return (struct mvcc_hash_value){.hash = h->crc,
                                     .compact_rev = h->compact_rev,
                                     .rev = h->rev,
                                     .is_by_progress = h->compact_rev > 0 && !h->has_live};
@@ -280,7 +224,7 @@ void mvcc_hash_end(struct mvcc_hash *h, bool is_ok)
             hashes_add(s, mvcc_hash_result(h));
         }
     }
-    mem_free(h->keep);
+    revset_deinit(&h->keep);
     buf_deinit(&h->key);
     mem_free(h);
 }

@@ -6,7 +6,7 @@
  *             their own pace; it reads the whole key bucket, so it must leave the main loop.
  * Design      begin (main loop) fixes revision R and compact revision K; collect (main loop,
  *             slices) takes the keep set: only records with main <= K are tested against it, so
- *             only keys whose newest revision <= R lies at or below K are in it (16 bytes a key);
+ *             only keys whose newest revision <= R lies at or below K are in it (mvcc/revset);
  *             run (any thread, slices) streams the records of a transaction; end (main loop).
  *
  *               begin -> collect... -> [seal, wait for the commit, pin a view] -> attach
@@ -37,6 +37,8 @@ struct mvcc_hash_value {
 
 struct mvcc_hash;
 
+enum { MVCC_HASH_STEP_KEYS = 2048 }; /* collected in a turn of the main loop: half a millisecond */
+
 /* HashKV(rev), 0 = current.  1: *cached is the answer (a compaction hash), nothing was
  * started.  0: *out was started.  ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV. */
 MUST_USE int mvcc_hash_begin(struct mvcc_store *s, int64_t rev, struct mvcc_hash_value *cached,
@@ -62,21 +64,6 @@ void mvcc_compact_hash_skip(struct mvcc_store *s);
 
 /* Cached compaction hashes, oldest first (compaction hash check). Returns the count. */
 size_t mvcc_hash_cached(const struct mvcc_store *s, struct mvcc_hash_value out[MVCC_HASHES_MAX]);
-
-/* HashKV with plain numbers over any source with keep as an array sorted by revision: for tools. */
-struct mvcc_hasher {
-    uint32_t crc;
-    int64_t rev;
-    int64_t compact_rev;
-    const struct mvcc_item *keep; /* main <= compact_rev only, ascending */
-    size_t keep_len;
-    size_t keep_at;
-};
-
-void mvcc_hasher_init(struct mvcc_hasher *h, int64_t rev, int64_t compact_rev,
-                      const struct mvcc_item *keep, size_t keep_len);
-/* Records in order. ERR_MALFORMED: not a revision key. */
-MUST_USE int mvcc_hasher_add(struct mvcc_hasher *h, struct slice key, struct slice value);
 
 /* HashKV of a file that nobody serves (cairnutl hashkv): rev 0 = newest; ERR_RPC_COMPACTED,
  * ERR_RPC_FUTURE_REV.  As of a member that has compacted up to compact_rev, or up to where the file

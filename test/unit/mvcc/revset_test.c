@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * mvcc/revset against a table of flags: below one run, at the edges of runs, with the largest numbers.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/array.h"
+#include "base/buf.h"
+#include "base/prng.h"
+#include "mvcc/revset.h"
+
+enum { MAINS = 20000, SUBS = 3, ALL = MAINS * SUBS };
+
+/* One in `asked` is asked for: a hash does not ask for what is missing in a file. */
+static void round_trip(struct prng *prng, size_t count, uint64_t asked)
+{
+    struct revset s = {.open = NULL};
+    bool *has = mem_zalloc(ALL * sizeof(*has));
+    for (size_t i = 0; i < count; i++) {
+        int64_t at = (int64_t)prng_below(prng, ALL);
+        has[at] = true;
+        revset_add(&s, at / SUBS, at % SUBS);
+    }
+    for (int64_t at = 0; at < ALL; at += 1 + (int64_t)prng_below(prng, asked)) {
+        assert_int_equal(revset_has(&s, at / SUBS, at % SUBS), has[at]);
+    }
+    revset_deinit(&s);
+    mem_free(has);
+}
+
+static void test_members(void **state)
+{
+    (void)state;
+    static const size_t counts[] = {0, 1, 100, REVSET_RUN - 1, REVSET_RUN, REVSET_RUN + 1, ALL};
+    struct prng prng;
+    prng_init(&prng, 7);
+    for (size_t i = 0; i < ARRAY_LEN(counts); i++) {
+        round_trip(&prng, counts[i], 1);
+        round_trip(&prng, counts[i], 50);
+    }
+}
+
+static void test_edges(void **state)
+{
+    (void)state;
+    struct revset s = {.open = NULL};
+    revset_add(&s, INT64_MAX, INT64_MAX);
+    revset_add(&s, 0, 0);
+    assert_false(revset_has(&s, -1, 0));
+    assert_true(revset_has(&s, 0, 0));
+    assert_false(revset_has(&s, INT64_MAX, 0));
+    assert_true(revset_has(&s, INT64_MAX, INT64_MAX));
+    revset_deinit(&s);
+}
+
+static void test_thrown_away(void **state)
+{
+    (void)state;
+    struct revset s = {.open = NULL};
+    for (int64_t i = 0; i < ALL; i++) {
+        revset_add(&s, i, 0);
+    }
+    revset_deinit(&s);
+    revset_add(&s, 2, 0);
+    assert_false(revset_has(&s, 1, 0));
+    assert_true(revset_has(&s, 2, 0));
+    revset_deinit(&s);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_members),
+        cmocka_unit_test(test_edges),
+        cmocka_unit_test(test_thrown_away),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
