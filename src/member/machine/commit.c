@@ -75,7 +75,7 @@ void machine_commit_maybe(struct machine *m, raft_index durable, bool is_wanted)
         f->batch = backend_batch_move(m->epoch->backend, m->now_ms);
     }
     f->running = f->batch;
-    f->began_ms = m->now_ms;
+    f->began_ms = f->batch != NULL ? m->now_ms : f->began_ms;
     f->is_wanted = false;
 }
 

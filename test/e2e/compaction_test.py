@@ -1,0 +1,35 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A compaction that needs several commits asks for them, however long the file may be left alone."""
+import pathlib
+import sys
+import threading
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from cairn_test import HANG_S, main  # noqa: E402
+
+VALUES, VALUE = 100, 1 << 20  # three times LIMIT_TAIL_LEAVES_BYTES
+
+
+def test_large_values_beside_readers(t):
+    s = t.server(args=['--backend-batch-interval', '1h']).start()
+    t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', s.endpoint, '--op', 'put', '--keys', '1', '--value', str(VALUE),
+           '--count', str(VALUES), '--connections', '1', '--streams', '1'])
+    is_over = threading.Event()
+
+    def read():
+        while not is_over.is_set():
+            s.get('/health')
+            time.sleep(0.005)
+    reader = threading.Thread(target=read)
+    reader.start()
+    try:
+        s.ctl('--command-timeout', f'{HANG_S}s', 'compact', str(VALUES), '--physical')
+    finally:
+        is_over.set()
+        reader.join()
+
+
+if __name__ == '__main__':
+    main(globals())
