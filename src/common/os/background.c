@@ -10,6 +10,7 @@
 #include <link.h>
 #include <linux/ioprio.h>
 #include <malloc.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +22,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "os/impl.h"
 
 enum { TEXT_BYTES = 4096, PATH_BYTES = 4200 };
@@ -152,6 +154,28 @@ void os_memory_give_back(void)
 {
     (void)malloc_trim(0);
     os_code_give_back();
+}
+
+/* Who moves the end of the heap touches what is new while all others wait for the allocator: seldom, then. */
+static void heap_grows_in_large_steps(void)
+{
+    enum { STEP_BYTES = 64 << 20 };
+    (void)mallopt(M_TOP_PAD, STEP_BYTES);
+}
+
+void os_memory_fetch_ahead(void)
+{
+    enum { PROBE_BYTES = 1 << 20, AHEAD_BYTES = 6 << 20 };
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&once, heap_grows_in_large_steps);
+    /* It lies where the used part ends; or in a hole, which others will fill before they need more. */
+    void *probe = mem_try_alloc(PROBE_BYTES);
+    uintptr_t from = (uintptr_t)probe / (uintptr_t)getpagesize() * (uintptr_t)getpagesize();
+    uintptr_t end = (uintptr_t)sbrk(0);
+    mem_free(probe);
+    if (from != 0 && from < end) {
+        (void)madvise((void *)from, u64_min(AHEAD_BYTES, end - from), MADV_POPULATE_WRITE);
+    }
 }
 
 void os_memory_bound(uint64_t bytes)

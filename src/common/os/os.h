@@ -167,6 +167,9 @@ void os_memory_give_back(void);
 /* Of that only the program's own pages and its libraries': what a start needs once is a third of a
  * small member's memory. */
 void os_code_give_back(void);
+/* The next megabytes of the heap are fetched from the system now, so that nobody waits when they are
+ * needed: a large page takes 4 ms on a virtual machine.  Linux 5.14; before, nothing.  A work thread. */
+void os_memory_fetch_ahead(void);
 /* Processor time of this process. */
 uint64_t os_cpu_ns(void);
 /* Whoever asks for more is ended. */

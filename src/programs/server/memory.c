@@ -13,6 +13,7 @@ enum {
     LOOK_MS = 1000,
     GROWN_BYTES = 4 << 20,             /* since the last time: worth to give back */
     QUIET_NS = LOOK_MS * 1000000 / 20, /* of processor time between two looks */
+    LARGE_BYTES = 64 << 20,            /* a few megabytes ahead are little beside that */
     TELL_MS = 60000,
 };
 
@@ -48,19 +49,31 @@ static void judge(struct server_memory *m, uint64_t own)
 
 static void job_run(struct env_job *job)
 {
-    (void)job;
-    os_memory_give_back();
+    if (container_of(job, struct server_memory, job)->is_fetching) {
+        os_memory_fetch_ahead();
+    } else {
+        os_memory_give_back();
+    }
 }
 
 static void job_done(struct env_job *job)
 {
     struct server_memory *m = container_of(job, struct server_memory, job);
     m->is_running = false;
-    m->is_tried = true;
-    m->least = os_memory_own();
+    if (!m->is_fetching) {
+        m->is_tried = true;
+        m->least = os_memory_own();
+    }
     if (m->on_stopped != NULL) {
         m->on_stopped(m->arg);
     }
+}
+
+static void job_start(struct server_memory *m, bool is_fetching)
+{
+    m->is_running = true;
+    m->is_fetching = is_fetching;
+    m->env->exec->ops->submit(m->env->exec, ENV_LANE_WORK, &m->job);
 }
 
 static void on_timer(struct env_timer *t)
@@ -72,10 +85,12 @@ static void on_timer(struct env_timer *t)
     m->least = own < m->least ? own : m->least;
     bool has_grown = own > m->least + GROWN_BYTES, is_high = own > m->limit;
     if (!m->is_running && ((has_grown && (is_quiet || is_high)) || (is_high && !m->is_tried))) {
-        m->is_running = true;
-        m->env->exec->ops->submit(m->env->exec, ENV_LANE_WORK, &m->job);
+        job_start(m, false);
     } else if (!m->is_running) {
         judge(m, own);
+        if (!is_quiet && own > LARGE_BYTES && own < m->limit / 2) {
+            job_start(m, true);
+        }
     }
     m->env->exec->ops->timer_start(m->env->exec, &m->timer, LOOK_MS);
 }

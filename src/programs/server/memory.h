@@ -7,12 +7,13 @@
  * Design      What all clients may hold together is a part of the limit from the start
  *             (http/share.h).  Once a second the process looks at itself:
  *               - it has grown, and has little to do: free memory goes back to the system;
+ *               - it is large, busy and far from the limit: what it will need next is fetched ahead;
  *               - it is above the limit: free memory goes back at once.  If that is not enough, the
  *                 page cache goes, and until there is room again clients that hold much get no
  *                 more: new watches and large answers are refused to them, and who does not read
  *                 what he has asked for is closed, the greediest first.
  *             Keys, their index and what was not written to the file yet never give way.
- * Thread      main loop; giving back: a work thread.
+ * Thread      main loop; giving back and fetching: a work thread.
  * Limits      --memory-limit; 0: three quarters of what the machine or the control group has.
  * See         docs/operations.md, Memory; test/e2e/memory_test.py
  */
@@ -27,13 +28,14 @@ struct server_memory {
     struct env *env; /* NULL: not started */
     const struct assembly_parts *parts;
     struct env_timer timer;
-    struct env_job job; /* giving back */
+    struct env_job job;
     uint64_t limit;
     uint64_t least;  /* bytes of the process, since memory was given back last */
     uint64_t cpu_ns; /* at the last look */
     uint64_t told_ms;
-    bool is_running; /* job */
-    bool is_tried;   /* giving back was not enough */
+    bool is_running;  /* job */
+    bool is_fetching; /* it does not give back */
+    bool is_tried;    /* giving back was not enough */
     bool is_pressed;
     void (*on_stopped)(void *arg); /* NULL: it goes on */
     void *arg;
