@@ -14,8 +14,8 @@ VALUES, VALUE = 100, 1 << 20  # three times LIMIT_TAIL_LEAVES_BYTES
 
 def test_large_values_beside_readers(t):
     s = t.server(args=['--backend-batch-interval', '1h']).start()
-    t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', s.endpoint, '--op', 'put', '--keys', '1', '--value', str(VALUE),
-           '--count', str(VALUES), '--connections', '1', '--streams', '1'])
+    for _ in range(VALUES):
+        s.ctl('put', 'k', input='x' * VALUE)
     is_over = threading.Event()
 
     def read():
