@@ -206,7 +206,7 @@ MUTANTS = [
     ('hash-of-unfinished', 'our bug 14: with no key alive, HashKV shows how far a compaction has come',
      'members-compare-hashes',
      [('src/store/mvcc/hash.c', '(rev.main <= h->compact_rev && !revset_has(&h->keep, rev.main, rev.sub))',
-       '(rev.main <= h->compact_rev && h->keep_len > 0 && !revset_has(&h->keep, rev.main, rev.sub))'),
+       '(rev.main <= h->compact_rev && !h->is_keep_empty && !revset_has(&h->keep, rev.main, rev.sub))'),
       ('src/store/mvcc/hash.c', 'h->compact_rev > 0 && !h->has_live', 'false')]),
     ('hash-of-tombstones', 'our bug 15: members compare a hash that HashKV does not give before the compaction',
      'members-compare-hashes',
