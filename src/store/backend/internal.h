@@ -57,7 +57,7 @@ struct space {
     uint64_t now_ms;
     uint64_t began_ms;
     uint64_t joined_ms;  /* the last batch */
-    bool is_paced;       /* it could not move all that it might have */
+    bool is_paced;       /* it could not move or cut all that it might have */
     uint64_t next_ms;    /* no sweep by itself before */
     uint64_t mend_ms;    /* nor one for what is damaged */
     uint64_t mendable;   /* as of bolt_damage */

@@ -192,6 +192,15 @@ static void hear(struct backend *b)
     b->space.free = bolt_db_free(b->file->db);
 }
 
+static uint64_t take_pages(struct backend *b, uint64_t want)
+{
+    struct space *s = &b->space;
+    struct pace *pace = s->is_alone && is_squeezing(s) ? NULL : b->pace;
+    uint64_t got = pace_take(pace, PACE_MOVER, want, s->now.page_size, s->now_ms);
+    s->is_paced = got < want;
+    return got;
+}
+
 void space_join(struct backend *b, struct space_work *w, uint64_t now_ms)
 {
     struct space *s = &b->space;
@@ -209,12 +218,14 @@ void space_join(struct backend *b, struct space_work *w, uint64_t now_ms)
     } else if (room < UINT64_MAX / s->now.page_size) {
         w->keep_bytes = room * s->now.page_size;
     }
+    s->is_paced = false;
     if (s->stage == SPACE_MOVES) {
-        struct pace *pace = s->is_alone && is_squeezing(s) ? NULL : b->pace;
-        w->pages_max = pace_take(pace, PACE_MOVER, MOVE_PAGES, s->now.page_size, s->now_ms);
+        w->pages_max = take_pages(b, MOVE_PAGES);
         w->sweep = w->pages_max > 0 ? &s->sweep : NULL;
+    } else if (is_squeezing(s) && s->now.file_bytes > s->now.size_bytes + BOLT_CUT_STEP_BYTES) {
+        /* Each commit cuts; the budget says only whether the next one follows at once. */
+        (void)take_pages(b, BOLT_CUT_STEP_BYTES / s->now.page_size);
     }
-    s->is_paced = w->pages_max < MOVE_PAGES && s->stage == SPACE_MOVES;
 }
 
 /* Where etcd's tests let a defragmentation die, wait or fail. */

@@ -332,6 +332,10 @@ size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_l
 
 /* ---- giving back space ---- */
 
+/* So much of the file goes with one commit: the next one waits for it, a millisecond where the file system
+ * tells the disk what is free (discard). */
+#define BOLT_CUT_STEP_BYTES (UINT64_C(512) << 10)
+
 /* Free pages at the end leave the state with each commit (bolt_numbers.size_bytes falls).  The file
  * itself gets shorter only when a write tx allows it, never below keep_bytes: who grows back to a
  * size again and again should keep it. */

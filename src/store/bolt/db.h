@@ -36,10 +36,6 @@ struct free_search {
     bool has_damage;     /* which may hide some */
 };
 
-/* So much of the file goes with one commit: the next one waits for it, a millisecond where the file system
- * tells the disk what is free (discard). */
-#define BOLT_CUT_STEP_BYTES (UINT64_C(512) << 10)
-
 struct bolt_db {
     struct env_disk *disk;
     char *path;

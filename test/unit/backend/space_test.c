@@ -239,6 +239,29 @@ static void at_once_when_asked(void **state)
     assert_int_equal(backend_size_bytes(f->b), after);
 }
 
+/* To tell a disk what is free costs it as much as to write there. */
+static void the_cut_keeps_to_the_budget(void **state)
+{
+    struct fixture *f = *state;
+    enum { MOST = 10 << 20, MOST_A_TURN = MOST / (1000 / TURN_MS) };
+    fill(f, 1, RECORDS);
+    empty(f, 1, RECORDS);
+    pace_init(&f->pace, MOST);
+    uint64_t number = backend_squeeze(f->b, false), first = file_bytes(f);
+    for (unsigned turns = 0; backend_is_squeezing(f->b); turns++, f->now_ms += TURN_MS) {
+        uint64_t before = file_bytes(f);
+        struct backend_batch *batch;
+        assert_true(turns < 100);
+        while ((batch = backend_batch_move(f->b, f->now_ms)) != NULL) {
+            assert_int_equal(backend_batch_done(f->b, batch, backend_batch_commit(batch)), 0);
+        }
+        assert_true(file_bytes(f) + MOST_A_TURN + BOLT_CUT_STEP_BYTES >= before);
+    }
+    assert_int_equal(backend_squeezed(f->b, number), 0);
+    assert_true(file_bytes(f) <= first / 4);
+    expect_newest(f, 1, RECORDS);
+}
+
 static void a_reader_keeps_its_state(void **state)
 {
     struct fixture *f = *state;
@@ -324,6 +347,7 @@ int main(void)
         TEST(falls_an_hour_behind_a_mass_deletion),
         TEST(what_is_needed_again_stays),
         TEST(at_once_when_asked),
+        TEST(the_cut_keeps_to_the_budget),
         TEST(a_reader_keeps_its_state),
         TEST(a_page_that_cannot_be_read_ends_the_sweep_only),
         TEST(turned_bits_are_mended),
