@@ -70,7 +70,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct http_pool *pool = http_pool_create();
+    struct pool *pool = pool_create();
     pulls = 0;
     struct h2_options opts = {0};
     struct http_out out;
@@ -94,6 +94,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     h2_session_destroy(session);
     ensure(open_streams == 0);
     http_out_deinit(&out);
-    http_pool_destroy(pool);
+    pool_destroy(pool);
     return 0;
 }

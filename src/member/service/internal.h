@@ -68,6 +68,7 @@ struct service {
     struct driver *driver;
     struct core *core;
     struct buf scratch; /* of the answer being written */
+    struct pool *pool;  /* of calls */
     struct service_call *free;
     size_t free_count;
     uint64_t calls;           /* begun, ever */

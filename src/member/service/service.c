@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "service/service.h"
 
+#include "base/pool.h"
 #include "http/share.h"
 #include "service/internal.h"
 #include "service/lease_list.h"
@@ -9,6 +10,7 @@ struct service *service_create(const struct service_options *opts)
 {
     struct service *s = mem_zalloc(sizeof(*s));
     s->o = *opts;
+    s->pool = pool_create();
     s->driver = opts->driver;
     s->core = driver_core(opts->driver);
     list_init(&s->promotions);
@@ -33,7 +35,7 @@ static void call_free(struct service_call *sc)
     if (sc->has_arena) {
         arena_deinit(&sc->arena);
     }
-    mem_free(sc);
+    pool_free(sc->service->pool, sc);
 }
 
 void service_destroy(struct service *s)
@@ -52,6 +54,7 @@ void service_destroy(struct service *s)
         s->free = sc->next_free;
         call_free(sc);
     }
+    pool_destroy(s->pool);
     buf_deinit(&s->scratch);
     mem_free(s);
 }
@@ -112,7 +115,8 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
         s->free = sc->next_free;
         s->free_count--;
     } else {
-        sc = mem_zalloc(sizeof(*sc));
+        sc = pool_zalloc(s->pool, sizeof(*sc));
+        ensure(sc != NULL);
     }
     service_call_becomes(sc, kind);
     sc->service = s;

@@ -134,7 +134,7 @@ enum { GRPC_ROUTE_BUCKETS = 256 };
 struct grpc_server {
     struct env *env;
     struct grpc_server_options opts;
-    struct http_pool *pool;
+    struct pool *pool;
     struct grpc_entry **entries;
     size_t entry_count;
     size_t routes[GRPC_ROUTE_BUCKETS]; /* index + 1 of the chain's first entry */

@@ -25,7 +25,7 @@ enum {
 
 struct grpc_client {
     struct env *env;
-    struct http_pool *pool;
+    struct pool *pool;
     struct grpc_client_options opts;
     char *authority;
     char *user_agent;
@@ -84,7 +84,7 @@ static void call_free(struct grpc_client_call *call)
     buf_deinit(&call->out);
     buf_deinit(&call->held);
     buf_deinit(&call->message);
-    http_pool_free(call->client->pool, call);
+    pool_free(call->client->pool, call);
 }
 
 static void out_drop(struct grpc_client_call *call)
@@ -404,7 +404,7 @@ struct grpc_client_call *grpc_client_start(struct grpc_client *c,
                                            const struct grpc_client_call_options *opts)
 {
     ensure(opts->ops->on_done != NULL);
-    struct grpc_client_call *call = http_pool_zalloc(c->pool, sizeof(*call));
+    struct grpc_client_call *call = pool_zalloc(c->pool, sizeof(*call));
     ensure(call != NULL);
     call->client = c;
     call->ops = opts->ops;
@@ -525,9 +525,8 @@ static void on_goaway(void *arg, int32_t last_id, uint32_t code, struct slice de
 
 static const struct h2_session_ops session_ops = {.on_begin = on_begin, .on_goaway = on_goaway};
 
-int grpc_client_create(struct env *env, struct http_pool *pool,
-                       const struct grpc_client_options *opts, const struct grpc_client_ops *ops,
-                       void *arg, struct grpc_client **out)
+int grpc_client_create(struct env *env, struct pool *pool, const struct grpc_client_options *opts,
+                       const struct grpc_client_ops *ops, void *arg, struct grpc_client **out)
 {
     struct grpc_client *c = mem_zalloc(sizeof(*c));
     c->env = env;

@@ -15,7 +15,7 @@
 #include "base/err.h"
 #include "env/env.h"
 #include "http/out.h"
-#include "http/pool.h"
+#include "base/pool.h"
 
 struct grpc_client;
 struct grpc_client_call;
@@ -85,9 +85,8 @@ struct grpc_client_ops {
     void (*on_goaway)(void *arg, uint32_t code, struct slice debug);
 };
 
-int grpc_client_create(struct env *env, struct http_pool *pool,
-                       const struct grpc_client_options *opts, const struct grpc_client_ops *ops,
-                       void *arg, struct grpc_client **out);
+int grpc_client_create(struct env *env, struct pool *pool, const struct grpc_client_options *opts,
+                       const struct grpc_client_ops *ops, void *arg, struct grpc_client **out);
 /* Ends every call with UNAVAILABLE and this text. Not from inside a callback. */
 void grpc_client_destroy(struct grpc_client *c, const char *text);
 MUST_USE int grpc_client_recv(struct grpc_client *c, struct slice bytes);

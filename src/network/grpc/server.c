@@ -34,7 +34,7 @@ struct grpc_server *grpc_server_create(struct env *env, const struct grpc_server
     s->opts.ping_timeout_ms = or_default(opts->ping_timeout_ms, 20000);
     s->opts.response_bytes_max =
         (size_t)or_default(opts->response_bytes_max, LIMIT_RESPONSE_BUFFER_BYTES);
-    s->pool = http_pool_create();
+    s->pool = pool_create();
     list_init(&s->free_calls);
     grpc_deadlines_init(&s->deadlines, env, deadline_due, s);
     grpc_stalls_init(&s->stalls, env);
@@ -42,13 +42,13 @@ struct grpc_server *grpc_server_create(struct env *env, const struct grpc_server
     return s;
 }
 
-static void call_free(struct grpc_call *call)
+static void call_free(struct grpc_server *s, struct grpc_call *call)
 {
     buf_deinit(&call->head.meta);
     buf_deinit(&call->held);
     buf_deinit(&call->copy);
     buf_deinit(&call->message_text);
-    mem_free(call);
+    pool_free(s->pool, call);
 }
 
 void grpc_server_destroy(struct grpc_server *s)
@@ -61,7 +61,7 @@ void grpc_server_destroy(struct grpc_server *s)
         struct grpc_call *call =
             LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node);
         list_remove(&call->free_node);
-        call_free(call);
+        call_free(s, call);
     }
     for (size_t i = 0; i < s->entry_count; i++) {
         mem_free((void *)(uintptr_t)s->entries[i]->path.data);
@@ -71,7 +71,7 @@ void grpc_server_destroy(struct grpc_server *s)
     grpc_deadlines_deinit(&s->deadlines);
     grpc_stalls_deinit(&s->stalls);
     grpc_unpacks_deinit(&s->unpacks);
-    http_pool_destroy(s->pool);
+    pool_destroy(s->pool);
     mem_free(s);
 }
 
@@ -157,9 +157,10 @@ const struct grpc_server_stats *grpc_server_stats(const struct grpc_server *s)
 
 /* ---- calls ---- */
 
-static struct grpc_call *call_fresh(void)
+static struct grpc_call *call_fresh(struct grpc_server *s)
 {
-    struct grpc_call *call = mem_zalloc(sizeof(*call));
+    struct grpc_call *call = pool_zalloc(s->pool, sizeof(*call));
+    ensure(call != NULL);
     list_node_init(&call->free_node);
     return call;
 }
@@ -200,7 +201,7 @@ struct grpc_call *grpc_server_call_get(struct grpc_server *s)
 {
     struct grpc_call *call;
     if (list_is_empty(&s->free_calls)) {
-        call = call_fresh();
+        call = call_fresh(s);
     } else {
         call = LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node);
         list_remove(&call->free_node);
@@ -243,7 +244,7 @@ void grpc_server_call_put(struct grpc_server *s, struct grpc_call *call)
 {
     grpc_server_call_end(s, call);
     if (s->free_count >= GRPC_CALLS_KEPT) {
-        call_free(call);
+        call_free(s, call);
         return;
     }
     list_push_front(&s->free_calls, &call->free_node);

@@ -15,7 +15,7 @@
 #include "grpc/grpc.h"
 #include "http/h2.h"
 #include "http/out.h"
-#include "http/pool.h"
+#include "base/pool.h"
 
 struct grpc_conn;
 struct grpc_error;

@@ -26,7 +26,7 @@
 
 #include "base/rcbuf.h"
 #include "http/out.h"
-#include "http/pool.h"
+#include "base/pool.h"
 #include "http/share.h"
 
 struct h2_session;
@@ -111,7 +111,7 @@ struct h2_header {
         SLICE_LIT(n), SLICE_LIT(v), true                                                           \
     }
 
-int h2_session_create(const struct h2_options *opts, struct http_pool *pool,
+int h2_session_create(const struct h2_options *opts, struct pool *pool,
                       const struct h2_session_ops *ops, void *arg, struct h2_session **out);
 /* Closes all streams first (on_close with H2_CANCEL). */
 void h2_session_destroy(struct h2_session *s);

@@ -121,7 +121,7 @@ struct h2_slot {
 };
 
 struct h2_session {
-    struct http_pool *pool;
+    struct pool *pool;
     const struct h2_session_ops *ops;
     void *arg;
     struct http_share *share; /* may be NULL */

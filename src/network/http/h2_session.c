@@ -18,10 +18,10 @@ static uint32_t or_default(uint32_t v, uint32_t otherwise)
     return v != 0 ? v : otherwise;
 }
 
-int h2_session_create(const struct h2_options *opts, struct http_pool *pool,
+int h2_session_create(const struct h2_options *opts, struct pool *pool,
                       const struct h2_session_ops *ops, void *arg, struct h2_session **out)
 {
-    struct h2_session *s = http_pool_zalloc(pool, sizeof(*s));
+    struct h2_session *s = pool_zalloc(pool, sizeof(*s));
     if (s == NULL) {
         return ERR_NOMEM;
     }
@@ -71,7 +71,7 @@ void h2_session_destroy(struct h2_session *s)
     hpack_encoder_deinit(&s->encoder);
     buf_deinit(&s->control);
     mem_free(s->slots);
-    http_pool_free(s->pool, s);
+    pool_free(s->pool, s);
 }
 
 /* ---- requests of a client ---- */
@@ -121,7 +121,7 @@ static int request_wait(struct h2_stream *st, const struct h2_header *headers, s
     for (size_t i = 0; i < count; i++) {
         bytes += headers[i].is_static ? 0 : headers[i].name.len + headers[i].value.len;
     }
-    st->request = http_pool_alloc(s->pool, bytes);
+    st->request = pool_alloc(s->pool, bytes);
     if (st->request == NULL) {
         return ERR_NOMEM;
     }
@@ -174,7 +174,7 @@ static void requests_go_on(struct h2_session *s)
         st->request = NULL;
         list_remove(&st->queue_node);
         request_open(st, r->headers, r->count, r->has_body);
-        http_pool_free(s->pool, r);
+        pool_free(s->pool, r);
     }
 }
 

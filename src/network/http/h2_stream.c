@@ -88,7 +88,7 @@ static void slot_remove(struct h2_session *s, int32_t id)
 
 struct h2_stream *h2_stream_create(struct h2_session *s, int32_t id)
 {
-    struct h2_stream *st = http_pool_zalloc(s->pool, sizeof(*st));
+    struct h2_stream *st = pool_zalloc(s->pool, sizeof(*st));
     if (st == NULL) {
         return NULL;
     }
@@ -132,8 +132,8 @@ void h2_stream_close(struct h2_stream *st, uint32_t code)
     ensure(s->stream_count > 0);
     s->stream_count--;
     http_share_give(s->share, HTTP_SHARE_STREAMS, 1);
-    http_pool_free(s->pool, st->request);
-    http_pool_free(s->pool, st);
+    pool_free(s->pool, st->request);
+    pool_free(s->pool, st);
 }
 
 void h2_stream_set_ops(struct h2_stream *st, const struct h2_stream_ops *ops, void *user)

@@ -7,7 +7,7 @@
  * deferred call has run.
  */
 #include "base/limits.h"
-#include "http/pool.h"
+#include "base/pool.h"
 #include "net/link.h"
 #include "net/channel.h"
 
@@ -24,7 +24,7 @@ struct net_channel {
     struct env *env;
     const struct net_channel_events *events;
     void *arg;
-    struct http_pool *pool;
+    struct pool *pool;
     struct grpc_client *client; /* NULL: down or destroyed */
     char *addr;
     uint64_t connect_timeout_ms;
@@ -45,7 +45,7 @@ static void shell_free(struct net_channel *ch)
         return;
     }
     net_scratch_deinit(&ch->scratch);
-    http_pool_destroy(ch->pool);
+    pool_destroy(ch->pool);
     mem_free(ch->addr);
     mem_free(ch);
 }
@@ -323,7 +323,7 @@ int net_channel_open(const struct net_channel_options *o, struct net_channel **o
     ch->env = o->env;
     ch->events = o->events;
     ch->arg = o->arg;
-    ch->pool = http_pool_create();
+    ch->pool = pool_create();
     ch->addr = mem_strdup(o->addr);
     ch->connect_timeout_ms =
         o->connect_timeout_ms != 0 ? o->connect_timeout_ms : CHANNEL_CONNECT_MS;

@@ -209,7 +209,7 @@ void bed_make_shared(struct bed *b, size_t step, const struct grpc_server_option
     the_source.fail_after = -1;
     b->step = step;
     b->f = fake_env_create();
-    b->pool = http_pool_create();
+    b->pool = pool_create();
     b->server = grpc_server_create(&b->f->env, opts);
     grpc_server_add(b->server, bed_methods, BED_METHODS, &b->svc);
     struct grpc_conn_options co = {.peer = "1.2.3.4:5", .share = share};
@@ -234,7 +234,7 @@ void bed_free(struct bed *b)
     grpc_client_destroy(b->client, "closing");
     grpc_conn_destroy(b->conn);
     grpc_server_destroy(b->server);
-    http_pool_destroy(b->pool);
+    pool_destroy(b->pool);
     buf_deinit(&b->svc.log);
     fake_env_destroy(b->f);
 }

@@ -41,7 +41,7 @@ struct bed {
     struct fake_env *f;
     struct svc svc;
     struct grpc_server *server;
-    struct http_pool *pool;
+    struct pool *pool;
     struct grpc_conn *conn;
     struct grpc_client *client;
     size_t step;

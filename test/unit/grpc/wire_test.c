@@ -23,7 +23,7 @@ struct bare {
     struct svc svc;
     struct grpc_server *server;
     struct grpc_conn *conn;
-    struct http_pool *pool;
+    struct pool *pool;
     struct h2_session *h2;
     struct h2_stream *st;
     struct buf log, out;
@@ -108,7 +108,7 @@ static void bare_make(struct bare *x)
     grpc_server_add(x->server, bed_methods, BED_METHODS, &x->svc);
     struct grpc_conn_options co = {.peer = "p"};
     assert_int_equal(grpc_conn_create(x->server, &co, &bed_conn_ops, x, &x->conn), 0);
-    x->pool = http_pool_create();
+    x->pool = pool_create();
     struct h2_options o = {0};
     assert_int_equal(h2_session_create(&o, x->pool, &x_session, x, &x->h2), 0);
 }
@@ -118,7 +118,7 @@ static void bare_free(struct bare *x)
     h2_session_destroy(x->h2);
     grpc_conn_destroy(x->conn);
     grpc_server_destroy(x->server);
-    http_pool_destroy(x->pool);
+    pool_destroy(x->pool);
     buf_deinit(&x->log);
     buf_deinit(&x->out);
     buf_deinit(&x->svc.log);

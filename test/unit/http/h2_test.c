@@ -139,7 +139,7 @@ static void e_goaway(void *arg, int32_t last_id, uint32_t code, struct slice deb
 static const struct h2_session_ops session_ops = {e_begin, e_ping, e_goaway, NULL};
 
 struct pair {
-    struct http_pool *pool;
+    struct pool *pool;
     struct end c, s;
     size_t step;
 };
@@ -148,7 +148,7 @@ static void pair_make(struct pair *p, size_t step, struct h2_options server)
 {
     memset(p, 0, sizeof(*p));
     p->step = step;
-    p->pool = http_pool_create();
+    p->pool = pool_create();
     p->s.is_server = server.is_server = true;
     struct h2_options client = {0};
     assert_int_equal(h2_session_create(&server, p->pool, &session_ops, &p->s, &p->s.s), 0);
@@ -168,7 +168,7 @@ static void pair_free(struct pair *p)
 {
     end_free(&p->c);
     end_free(&p->s);
-    http_pool_destroy(p->pool);
+    pool_destroy(p->pool);
 }
 
 /* Moves what `from` has to say; returns the bytes moved. */

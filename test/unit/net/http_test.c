@@ -489,7 +489,7 @@ static void pages_over_http2(void **state)
     fake_client_send(&c, SLICE_LIT("\x16hello"));
     assert_memory_equal(c.got.data, "HELLO", 5);
     buf_consume(&c.got, 5);
-    struct http_pool *pool = http_pool_create();
+    struct pool *pool = pool_create();
     struct h2_session *h2;
     struct h2_options o = {0};
     assert_int_equal(h2_session_create(&o, pool, &x_session, NULL, &h2), 0);
@@ -512,7 +512,7 @@ static void pages_over_http2(void **state)
     }
     answer_the_held_one(&b, &c, h2, &logs[ARRAY_LEN(h2_rows) - 1]);
     h2_session_destroy(h2);
-    http_pool_destroy(pool);
+    pool_destroy(pool);
     for (size_t i = 0; i < ARRAY_LEN(h2_rows); i++) {
         buf_deinit(&logs[i]);
     }

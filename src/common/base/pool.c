@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * base/pool: see pool.h.
+ *
+ * Every block has a 16-byte head that names its class; blocks above POOL_BLOCK_MAX have class
+ * POOL_NO_CLASS and come from malloc each time.
+ */
+#include "base/pool.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buf.h"
+
+enum {
+    POOL_STEP = 64,
+    POOL_SMALL_MAX = 1024,
+    POOL_SMALL_CLASSES = POOL_SMALL_MAX / POOL_STEP,
+    POOL_CLASSES = POOL_SMALL_CLASSES + 5, /* 2, 4, 8, 16, 32 KiB */
+    POOL_NO_CLASS = 255,
+    POOL_SLAB_BYTES = 64 << 10,
+};
+
+struct pool_head {
+    struct pool_head *next; /* while free; a slab begins with one, too: the slab before */
+    uint32_t class;
+    bool is_near; /* it lies in a slab */
+};
+
+_Static_assert(sizeof(struct pool_head) == 16, "keeps malloc's alignment");
+_Static_assert((POOL_SMALL_MAX << (POOL_CLASSES - POOL_SMALL_CLASSES)) == POOL_BLOCK_MAX,
+               "classes end at the largest block");
+
+struct pool {
+    struct pool_head *free[POOL_CLASSES];
+    size_t kept_bytes;
+    size_t live;
+    struct pool_head *slabs; /* the newest */
+    size_t slab_left;        /* bytes of it */
+    size_t near_bytes;       /* of all */
+};
+
+static size_t class_of(size_t size)
+{
+    if (size <= POOL_SMALL_MAX) {
+        return size == 0 ? 0 : (size - 1) / POOL_STEP;
+    }
+    size_t class = POOL_SMALL_CLASSES;
+    for (size_t cap = 2 * POOL_SMALL_MAX; class < POOL_CLASSES; class ++, cap *= 2) {
+        if (size <= cap) {
+            return class;
+        }
+    }
+    return POOL_NO_CLASS;
+}
+
+static size_t class_bytes(size_t class)
+{
+    if (class < POOL_SMALL_CLASSES) {
+        return (class + 1) * POOL_STEP;
+    }
+    return (size_t)POOL_SMALL_MAX << (class - POOL_SMALL_CLASSES + 1);
+}
+
+struct pool *pool_create(void)
+{
+    return mem_zalloc(sizeof(struct pool));
+}
+
+void pool_destroy(struct pool *p)
+{
+    if (p == NULL) {
+        return;
+    }
+    ensure(p->live == 0);
+    for (size_t i = 0; i < POOL_CLASSES; i++) {
+        while (p->free[i] != NULL) {
+            struct pool_head *h = p->free[i];
+            p->free[i] = h->next;
+            if (!h->is_near) {
+                free(h);
+            }
+        }
+    }
+    while (p->slabs != NULL) {
+        struct pool_head *slab = p->slabs;
+        p->slabs = slab->next;
+        mem_free(slab);
+    }
+    mem_free(p);
+}
+
+/* bytes: with the head.  NULL: the slabs are used up. */
+static struct pool_head *cut_near(struct pool *p, size_t bytes)
+{
+    if (p->slab_left < bytes) {
+        if (p->near_bytes + POOL_SLAB_BYTES > POOL_NEAR_BYTES) {
+            return NULL;
+        }
+        struct pool_head *slab = mem_alloc(POOL_SLAB_BYTES);
+        slab->next = p->slabs;
+        p->slabs = slab;
+        p->near_bytes += POOL_SLAB_BYTES;
+        p->slab_left = POOL_SLAB_BYTES - sizeof(*slab);
+    }
+    struct pool_head *h = p->slabs + (POOL_SLAB_BYTES - p->slab_left) / sizeof(*h);
+    p->slab_left -= bytes;
+    return h;
+}
+
+static struct pool_head *block_create(struct pool *p, size_t class, size_t size)
+{
+    if (size > SIZE_MAX - sizeof(struct pool_head)) {
+        return NULL;
+    }
+    size_t bytes = sizeof(struct pool_head) + (class == POOL_NO_CLASS ? size : class_bytes(class));
+    struct pool_head *near = class < POOL_SMALL_CLASSES ? cut_near(p, bytes) : NULL;
+    struct pool_head *h = near != NULL ? near : malloc(bytes);
+    if (h != NULL) {
+        *h = (struct pool_head){.class = (uint32_t) class, .is_near = near != NULL};
+    }
+    return h;
+}
+
+void *pool_alloc(struct pool *p, size_t size)
+{
+    size_t class = class_of(size);
+    struct pool_head *h = class == POOL_NO_CLASS ? NULL : p->free[class];
+    if (h != NULL) {
+        p->free[class] = h->next;
+        p->kept_bytes -= class_bytes(class);
+    } else if ((h = block_create(p, class, size)) == NULL) {
+        return NULL;
+    }
+    p->live++;
+    return h + 1;
+}
+
+void *pool_zalloc(struct pool *p, size_t size)
+{
+    void *ptr = pool_alloc(p, size);
+    if (ptr != NULL) {
+        memset(ptr, 0, size);
+    }
+    return ptr;
+}
+
+void pool_free(struct pool *p, void *ptr)
+{
+    if (ptr == NULL) {
+        return;
+    }
+    struct pool_head *h = (struct pool_head *)ptr - 1;
+    ensure(p->live > 0);
+    p->live--;
+    if (!h->is_near &&
+        (h->class == POOL_NO_CLASS || p->kept_bytes + class_bytes(h->class) > POOL_KEEP_BYTES)) {
+        free(h);
+        return;
+    }
+    ensure(h->class < POOL_CLASSES);
+    h->next = p->free[h->class];
+    p->free[h->class] = h;
+    p->kept_bytes += class_bytes(h->class);
+}
