@@ -44,6 +44,8 @@ def test_nobody_is_needed(t):
     rev = s.json('get', 'compact_rev_key')['header']['revision']
     s.ctl('compaction', str(rev), '--physical')
     s.ctl('put', '/registry/events/default/new', BIG[:100000])
+    until('the log says that it is over', lambda: 'writes are no longer refused' in s.log())
+    assert s.log().count('writes are refused for lack of space') == 1
 
 
 def test_another_quota(t):
@@ -57,6 +59,8 @@ def test_another_quota(t):
     s.stop()
     s.start()
     assert ' of 134 MB used' in s.ctl('quota')[0]
+    told = [x for x in s.log().splitlines() if 'enabled backend quota' in x]
+    assert str(128 * MIB) in told[-1], told
 
 
 def test_hangup_reads_the_quota_again(t):

@@ -103,6 +103,7 @@ struct core_quota {
     struct list refused; /* bound: LIMIT_PENDING_REQUESTS */
     bool is_proposed;    /* the own alarm, on or off */
     uint64_t room_ms;    /* there is room under the own alarm since then; 0: none */
+    uint64_t refusals;   /* since there was room */
     bool is_kept;        /* a new quota is being written down */
 };
 

@@ -175,10 +175,21 @@ void core_raise_nospace(struct core *c)
     propose(c, c->member_id, true, raised);
 }
 
+/* Near the quota there is no alarm that would tell of it. */
+static void count_refusal(struct core *c)
+{
+    if (c->quota.refusals++ == 0) {
+        log_warn("writes are refused for lack of space", LOG_U64("used-bytes", core_used_bytes(c)),
+                 LOG_I64("quota-bytes", c->config.quota_bytes),
+                 LOG_STR("next", "delete keys and compact, or `cairnctl quota --set`"));
+    }
+}
+
 void core_refuse_for_space(struct core *c, struct core_request *r)
 {
     ensure(r->kind == CORE_PROPOSE);
     ensure(!list_node_is_linked(&r->node));
+    count_refusal(c);
     if (has_nospace(c) || !core_is_over_quota(c, core_proposal_of(r)->quota_cost)) {
         core_reply(c, r, ERR_RPC_NO_SPACE); /* the latter: only nearly full */
         return;
@@ -211,6 +222,11 @@ static bool has_room(const struct core *c)
 static void room_look(struct core *c)
 {
     struct schema_alarm alarm;
+    if (c->quota.refusals > 0 && has_room(c) && !has_nospace(c) && !core_is_nearly_full(c)) {
+        log_info("writes are no longer refused for lack of space",
+                 LOG_U64("refused", c->quota.refusals), LOG_U64("used-bytes", core_used_bytes(c)));
+        c->quota.refusals = 0;
+    }
     if (c->quota.is_proposed || !find_alarm(c, 0, &alarm) || !has_room(c)) {
         c->quota.room_ms = 0;
     } else if (c->quota.room_ms == 0) {

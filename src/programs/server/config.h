@@ -75,7 +75,8 @@ void config_infer_local_address(struct config *c);
 /* The lines before the listeners are bound, "starting an etcd server" and "now serving ...". */
 void config_log_listeners(const struct config *c);
 void config_log_starting(const struct config *c, bool is_initialized);
-void config_log_serving(const struct config *c, uint64_t member_id);
+/* quota_bytes: the one that rules, which `cairnctl quota --set` may have put above the flag. */
+void config_log_serving(const struct config *c, uint64_t member_id, int64_t quota_bytes);
 /* "closing etcd server", "closed etcd server". */
 void config_log_closing(const struct config *c, const char *msg);
 

@@ -207,9 +207,11 @@ static void log_quota(int64_t quota)
     buf_deinit(&size);
 }
 
-void config_log_serving(const struct config *c, uint64_t member_id)
+void config_log_serving(const struct config *c, uint64_t member_id, int64_t quota_bytes)
 {
-    log_quota(flag_int(c->flags, FLAG_ID_QUOTA_BACKEND_BYTES));
+    bool is_default = flag_int(c->flags, FLAG_ID_QUOTA_BACKEND_BYTES) == 0 &&
+                      quota_bytes == LIMIT_QUOTA_BYTES_DEFAULT;
+    log_quota(is_default ? 0 : quota_bytes);
     log_info("now serving peer/client/metrics", LOG_HEX("local-member-id", member_id),
              LOG_STRS("initial-advertise-peer-urls", c->advertise_peer_urls.items,
                       c->advertise_peer_urls.count),

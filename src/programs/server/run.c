@@ -278,7 +278,7 @@ static int open_member(struct server_run *r)
     if (err != 0) {
         return bootstrap_failed(r, text);
     }
-    config_log_serving(&r->config, server_member_id(r->server));
+    config_log_serving(&r->config, server_member_id(r->server), server_quota_bytes(r->server));
     return SERVER_RUN_GO_ON;
 }
 

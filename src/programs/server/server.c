@@ -189,6 +189,13 @@ void server_quota_reload(struct server *s, int64_t quota_bytes)
     driver_submit(d, &s->quota.req);
 }
 
+int64_t server_quota_bytes(const struct server *s)
+{
+    struct core_status st;
+    core_status(driver_core(s->parts->driver), &st);
+    return st.quota;
+}
+
 uint64_t server_member_id(const struct server *s)
 {
     return core_member_id(driver_core(s->parts->driver));

@@ -40,6 +40,8 @@ void server_stop(struct server *s);
 void server_reload(struct server *s);
 /* The flag of the quota says something else now, perhaps. */
 void server_quota_reload(struct server *s, int64_t quota_bytes);
+/* The one that rules; < 0: none. */
+int64_t server_quota_bytes(const struct server *s);
 uint64_t server_member_id(const struct server *s);
 void server_destroy(struct server *s);
 
