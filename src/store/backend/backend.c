@@ -328,7 +328,9 @@ uint64_t backend_committed_position(const struct backend *b)
 
 uint64_t backend_due_ms(const struct backend *b)
 {
-    return b->first_seal_ms == 0 ? UINT64_MAX : b->first_seal_ms - 1 + b->batch_interval_ms;
+    uint64_t due = b->first_seal_ms == 0 ? UINT64_MAX : b->first_seal_ms - 1 + b->batch_interval_ms;
+    uint64_t move = space_due_ms(b);
+    return move < due ? move : due;
 }
 
 uint64_t backend_committed_index(const struct backend *b)

@@ -119,7 +119,7 @@ size_t backend_tail_bytes(const struct backend *b);
  * when backend_committed_position() >= p. */
 uint64_t backend_position(const struct backend *b);
 uint64_t backend_committed_position(const struct backend *b);
-/* When the batch that waits becomes due by its interval; UINT64_MAX: nothing waits. */
+/* When the batch that waits becomes due by its interval, or the next one that moves pages; UINT64_MAX: nothing waits. */
 uint64_t backend_due_ms(const struct backend *b);
 /* Operations and index movement not yet handed over. */
 bool backend_is_dirty(const struct backend *b);

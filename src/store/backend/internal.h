@@ -175,6 +175,8 @@ void space_init(struct backend *b, const struct backend_options *o);
 void space_deinit(struct backend *b);
 /* Is there to be a batch, if nothing else needs one? */
 bool space_wants_batch(struct backend *b, uint64_t now_ms);
+/* Of its next batch at the latest; UINT64_MAX: it rests. */
+uint64_t space_due_ms(const struct backend *b);
 /* A batch that is being taken gets its part; backend lane: last before its commit; when it is done.
  */
 void space_join(struct backend *b, struct space_work *w, uint64_t now_ms);

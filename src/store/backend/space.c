@@ -26,6 +26,7 @@
  * See         architecture.md, Storage; test/unit/backend/space_test.c
  */
 #include "backend/internal.h"
+#include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/lane.h"
 #include "base/limits.h"
@@ -284,6 +285,14 @@ void space_done(struct backend *b, const struct space_work *w)
     }
 }
 
+/* The budget holds a step's worth: who waited for a longer interval of batches would lose the rest. */
+uint64_t space_due_ms(const struct backend *b)
+{
+    const struct space *s = &b->space;
+    return s->stage == SPACE_RESTS ? UINT64_MAX
+                                   : s->joined_ms + u64_min(b->batch_interval_ms, PACE_STEP_MS);
+}
+
 /* Asked at each turn of the core.  Numbers change with commits only: while it rests one look each
  * interval does. */
 bool space_wants_batch(struct backend *b, uint64_t now_ms)
@@ -300,7 +309,7 @@ bool space_wants_batch(struct backend *b, uint64_t now_ms)
     bool may_be_free =
         s->now.held_pages > 0 && s->now_ms >= s->joined_ms + s->memory_ms / SPACE_SLOTS;
     return (is_squeezing(s) && !s->is_paced) || may_be_free || s->free == BOLT_FREE_FOUND ||
-           (s->stage != SPACE_RESTS && s->now_ms >= s->joined_ms + b->batch_interval_ms);
+           s->now_ms >= space_due_ms(b);
 }
 
 /* ---- life, and what is told ---- */

@@ -47,6 +47,7 @@ static int setup(void **state)
         .bucket_names = buckets,
         .bucket_count = 2,
         .space_spare_bytes = SPARE_BYTES,
+        .batch_interval_ms = MINUTE_MS, /* of what clients write: upkeep does not wait for it */
         .page_cache_bytes = 256 << 10,
         .pace = &f->pace,
     };
@@ -255,6 +256,7 @@ static void the_cut_keeps_to_the_budget(void **state)
         while ((batch = backend_batch_move(f->b, f->now_ms)) != NULL) {
             assert_int_equal(backend_batch_done(f->b, batch, backend_batch_commit(batch)), 0);
         }
+        assert_true(!backend_is_squeezing(f->b) || backend_due_ms(f->b) == f->now_ms + TURN_MS);
         assert_true(file_bytes(f) + MOST_A_TURN + BOLT_CUT_STEP_BYTES >= before);
     }
     assert_int_equal(backend_squeezed(f->b, number), 0);
