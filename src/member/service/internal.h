@@ -85,6 +85,7 @@ struct service {
     struct list health_watches; /* of "" */
     unsigned defrags;
     size_t jobs;                 /* of the work lane, that read for calls */
+    size_t open_calls;           /* begun, not ended */
     void (*on_ended)(void *arg); /* service_end has been called */
     void *ended_arg;
     struct compactor *compactor; /* NULL: off */

@@ -78,6 +78,15 @@ void service_register(struct service *s, struct grpc_server *server)
 
 /* ---- calls ---- */
 
+static void ended_maybe(struct service *s)
+{
+    void (*on_ended)(void *arg) = s->on_ended;
+    if (on_ended != NULL && s->jobs == 0 && s->open_calls == 0) {
+        s->on_ended = NULL;
+        on_ended(s->ended_arg);
+    }
+}
+
 static void on_core_reply(struct core_request *r)
 {
     struct service_call *sc = container_of(r, struct service_call, req);
@@ -111,6 +120,7 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
 {
     struct service_call *sc = s->free;
     s->calls++;
+    s->open_calls++;
     if (sc != NULL) {
         s->free = sc->next_free;
         s->free_count--;
@@ -133,15 +143,8 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
     return sc;
 }
 
-void service_call_end(struct service_call *sc)
+static void call_keep(struct service *s, struct service_call *sc)
 {
-    struct service *s = sc->service;
-    rcbuf_unref(sc->msg);
-    sc->msg = NULL;
-    strs_deinit(&sc->urls);
-    if (sc->has_arena) {
-        arena_reset(&sc->arena);
-    }
     if (s->free_count >= SERVICE_POOL_MAX) {
         call_free(sc);
         return;
@@ -157,6 +160,21 @@ void service_call_end(struct service_call *sc)
     s->free_count++;
 }
 
+void service_call_end(struct service_call *sc)
+{
+    struct service *s = sc->service;
+    ensure(s->open_calls > 0);
+    rcbuf_unref(sc->msg);
+    sc->msg = NULL;
+    strs_deinit(&sc->urls);
+    if (sc->has_arena) {
+        arena_reset(&sc->arena);
+    }
+    call_keep(s, sc);
+    s->open_calls--;
+    ended_maybe(s);
+}
+
 struct slice service_call_keep(struct service_call *sc, struct slice msg)
 {
     (void)msg;
@@ -169,13 +187,6 @@ void service_job_start(struct service *s, struct env_job *job)
     struct env_exec *exec = driver_env(s->driver)->exec;
     s->jobs++;
     exec->ops->submit(exec, ENV_LANE_WORK, job);
-}
-
-static void ended_maybe(struct service *s)
-{
-    if (s->jobs == 0 && s->on_ended != NULL) {
-        s->on_ended(s->ended_arg);
-    }
 }
 
 void service_job_over(struct service *s)

@@ -109,8 +109,9 @@ bool service_admit(void *arg, struct grpc_call *call, struct slice msg);
 void service_start(struct service *s);
 /* No new question is asked and the open ones are given up; before driver_stop. */
 void service_stop(struct service *s);
-/* After the last call: jobs that read for calls that are gone still use the driver.  on_ended once,
- * perhaps from inside; then driver and service may go. */
+/* After the last call: jobs that read for calls that are gone still use the driver, and it may
+ * owe them replies.  on_ended once, perhaps from inside this or a turn of the driver; behind that, driver and
+ * service may go. */
 void service_end(struct service *s, void (*on_ended)(void *arg), void *arg);
 
 /* The leader compares all members' hashes as soon as it can, as it does with --corrupt-check-time. */

@@ -94,12 +94,34 @@ static void an_empty_end_follows_the_level(void **state)
     }
 }
 
+static void count_end(void *arg)
+{
+    ++*(unsigned *)arg;
+}
+
+/* The last client asks and goes in one breath: its reply needs a turn of the driver, and the service. */
+static void the_end_waits_for_a_reply_that_is_owed(void **state)
+{
+    (void)state;
+    unsigned ends = 0;
+    ask_bytes(KV "Put", (struct bytes)B("\x0a\x01k"));
+    struct core_request *r = fake_take(CORE_PROPOSE);
+    grpc_client_call_cancel(sb.call);
+    settle(&sb.bed);
+    service_end(sb.service, count_end, &ends);
+    assert_int_equal(ends, 0);
+    answered(r, ERR_RPC_STOPPED);
+    assert_int_equal(ends, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(writes_are_in_etcds_form, service_bed_setup,
                                         service_bed_teardown),
         cmocka_unit_test_setup_teardown(an_empty_end_follows_the_level, service_bed_setup,
+                                        service_bed_teardown),
+        cmocka_unit_test_setup_teardown(the_end_waits_for_a_reply_that_is_owed, service_bed_setup,
                                         service_bed_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
