@@ -440,8 +440,9 @@ void keyleaf_save_long(const struct keyrec *rec, struct buf *out)
     keyrec_save_head(rec, 0, out);
 }
 
-/* The next key comes into the leaf as it stands in the file. */
-static size_t entry_load(struct keyleaf *l, struct slice *in)
+/* The next key comes into the leaf as it stands in the file; *out_tail: its name behind what is shared.  An entry is
+ * looked at in the file where it can be (packed P1): who reads what he has just copied waits for the copy. */
+static size_t entry_load(struct keyleaf *l, struct slice *in, struct slice *out_tail)
 {
     uint8_t *out = l->data + l->used;
     size_t room = (size_t)l->cap - l->used;
@@ -457,29 +458,36 @@ static size_t entry_load(struct keyleaf *l, struct slice *in)
             return 0;
         }
         record_put(rec, out);
+        *out_tail = slice_skip(keyrec_key(rec), l->node.skip);
         return RECORD_BYTES;
     }
     if (len > room || len > in->len) {
         return 0;
     }
+    const uint8_t *entry = in->len - len >= PACKED_SPARE ? in->data : out;
     memcpy(out, in->data, len);
     *in = slice_skip(*in, len);
-    return packed_is_valid(slice_make(out, len), l->node.skip) ? len : 0;
+    if (!packed_is_valid(slice_make(entry, len), l->node.skip)) {
+        return 0;
+    }
+    *out_tail = slice_make(entry, len - packed_fields_bytes(entry + len));
+    return len;
 }
 
-static bool key_load(struct keyleaf *l, struct slice *in)
+/* *last: the tail of the key before, then this one's. */
+static bool key_load(struct keyleaf *l, struct slice *in, struct slice *last)
 {
-    size_t len = entry_load(l, in);
+    struct slice before = *last;
+    size_t len = entry_load(l, in, last);
     if (len == 0) {
         return false;
     }
     unsigned i = l->node.count++;
     l->at[i] = l->used;
     l->used = (uint16_t)(l->used + len);
-    struct slice tail = tail_at(l, i);
-    uint32_t head = keyhead_of(tail, 0);
+    uint32_t head = keyhead_of(*last, 0);
     l->node.heads[i] = head;
-    return i == 0 || l->node.heads[i - 1] < head || slice_compare(tail_at(l, i - 1), tail) < 0;
+    return i == 0 || l->node.heads[i - 1] < head || slice_compare(before, *last) < 0;
 }
 
 struct keyleaf *keyleaf_load(struct slice *in)
@@ -496,8 +504,9 @@ struct keyleaf *keyleaf_load(struct slice *in)
     }
     struct keyleaf *l = leaf_for(slice_make(in->data + SAVED_HEAD, skip), SLICE_NULL, skip, bytes);
     *in = slice_skip(*in, SAVED_HEAD + skip);
+    struct slice last = SLICE_NULL;
     for (unsigned i = 0; i < count; i++) {
-        if (!key_load(l, in)) {
+        if (!key_load(l, in, &last)) {
             keyleaf_destroy(l);
             return NULL;
         }

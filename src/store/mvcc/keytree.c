@@ -407,24 +407,26 @@ static void root_grow(struct keytree *t, struct slice sep, struct keynode *right
     t->height++;
 }
 
-/* right comes in behind the child that path took, level by level. */
+/* right comes in behind the child that path took, level by level.  sum is its own: the sums along path
+ * hold that already. */
 static void split_up(struct keytree *t, struct keytree_path *path, struct slice sep,
-                     struct keynode *right)
+                     struct keynode *right, struct keysum sum)
 {
     ensure(right->count > 0);
     for (unsigned i = t->height; i > 0; i--) {
         struct keyinner *n = inner_of(path->inner[i - 1]);
         unsigned at = path->child[i - 1] + 1u;
-        n->sums[at - 1] = node_sum(n->children[at - 1]);
+        n->sums[at - 1].count -= sum.count;
+        n->sums[at - 1].bytes -= sum.bytes;
         if (n->node.count < FANOUT) {
-            inner_put(n, at, sep, right, node_sum(right));
+            inner_put(n, at, sep, right, sum);
             return;
         }
         if (at == FANOUT) {
             /* Keys in order: the full node stays full. */
             struct keyinner *r = inner_create();
             r->children[0] = right;
-            r->sums[0] = node_sum(right);
+            r->sums[0] = sum;
             r->seps[0] = SLICE_NULL;
             r->node.count = 1;
             right = &r->node;
@@ -433,12 +435,13 @@ static void split_up(struct keytree *t, struct keytree_path *path, struct slice 
         struct slice up;
         struct keyinner *r = inner_split(n, FANOUT / 2, &up);
         if (at <= FANOUT / 2) {
-            inner_put(n, at, sep, right, node_sum(right));
+            inner_put(n, at, sep, right, sum);
         } else {
-            inner_put(r, at - FANOUT / 2, sep, right, node_sum(right));
+            inner_put(r, at - FANOUT / 2, sep, right, sum);
         }
         sep = up;
         right = &r->node;
+        sum = node_sum(right);
     }
     root_grow(t, sep, right);
 }
@@ -463,7 +466,7 @@ void keytree_insert(struct keytree *t, struct keytree_path *path, struct keyview
         r = keyleaf_insert(r, at - half, v);
     }
     leaf_moved(t, path, l);
-    split_up(t, path, sep_between(l, r), &r->node);
+    split_up(t, path, sep_between(l, r), &r->node, node_sum(&r->node));
 }
 
 static bool is_behind(const struct keyleaf *left, const struct keyleaf *right)
@@ -493,12 +496,13 @@ bool keytree_append(struct keytree *t, struct keyleaf *leaf)
         return false;
     }
     t->key_count += leaf->node.count;
-    sums_change(t, &path, (struct keysum){0, 0}, keyleaf_sum(leaf, leaf->node.count));
+    struct keysum sum = node_sum(&leaf->node);
+    sums_change(t, &path, (struct keysum){0, 0}, sum);
     if (n->count == 0) { /* only the root is so */
         keyleaf_destroy(path.leaf);
         leaf_moved(t, &path, leaf);
     } else {
-        split_up(t, &path, sep_between(path.leaf, leaf), &leaf->node);
+        split_up(t, &path, sep_between(path.leaf, leaf), &leaf->node, sum);
     }
     return true;
 }
