@@ -58,6 +58,7 @@ struct space {
     uint64_t began_ms;
     uint64_t joined_ms;  /* the last batch */
     bool is_paced;       /* it could not move or cut all that it might have */
+    uint64_t writers_ms; /* until then clients are taken to write */
     uint64_t next_ms;    /* no sweep by itself before */
     uint64_t mend_ms;    /* nor one for what is damaged */
     uint64_t mendable;   /* as of bolt_damage */

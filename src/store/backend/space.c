@@ -37,6 +37,7 @@ enum {
     PASSES_MAX = 3,
     IDLE_COMMITS = 3, /* that gave little back: old copies are free after one, cut after two */
     LITTLE_PAGES = 64,
+    WRITERS_MS = 2 * PACE_STEP_MS,
     MEND_AGAIN_MS = 10000,    /* between two sweeps for what is damaged */
     SQUEEZED_BYTES = 1 << 20, /* so much, and a tenth, may be left: no further way for it */
 };
@@ -193,6 +194,13 @@ static void hear(struct backend *b)
     b->space.free = bolt_db_free(b->file->db);
 }
 
+/* Where nobody writes it need not yield: who has asked for it waits, and etcdctl for five seconds only. */
+static bool is_cut_felt(const struct space *s)
+{
+    return is_squeezing(s) && s->now.file_bytes > s->now.size_bytes + BOLT_CUT_STEP_BYTES &&
+           s->now_ms < s->writers_ms;
+}
+
 static uint64_t take_pages(struct backend *b, uint64_t want)
 {
     struct space *s = &b->space;
@@ -209,6 +217,9 @@ void space_join(struct backend *b, struct space_work *w, uint64_t now_ms)
     look(s, now_ms);
     uint64_t room = room_of(s);
     s->joined_ms = s->now_ms;
+    if (b->tail.records.end > b->taken_records) {
+        s->writers_ms = s->now_ms + WRITERS_MS;
+    }
     *w = (struct space_work){.keep_bytes = UINT64_MAX,
                              .is_urgent = pace_is_urgent(b->pace),
                              .is_disk_quick = pace_is_disk_quick(b->pace)};
@@ -223,7 +234,7 @@ void space_join(struct backend *b, struct space_work *w, uint64_t now_ms)
     if (s->stage == SPACE_MOVES) {
         w->pages_max = take_pages(b, MOVE_PAGES);
         w->sweep = w->pages_max > 0 ? &s->sweep : NULL;
-    } else if (is_squeezing(s) && s->now.file_bytes > s->now.size_bytes + BOLT_CUT_STEP_BYTES) {
+    } else if (is_cut_felt(s)) {
         /* Each commit cuts; the budget says only whether the next one follows at once. */
         (void)take_pages(b, BOLT_CUT_STEP_BYTES / s->now.page_size);
     }

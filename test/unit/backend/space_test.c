@@ -240,6 +240,14 @@ static void at_once_when_asked(void **state)
     assert_int_equal(backend_size_bytes(f->b), after);
 }
 
+static void move_all_that_is_due(struct fixture *f)
+{
+    struct backend_batch *batch;
+    while ((batch = backend_batch_move(f->b, f->now_ms)) != NULL) {
+        assert_int_equal(backend_batch_done(f->b, batch, backend_batch_commit(batch)), 0);
+    }
+}
+
 /* To tell a disk what is free costs it as much as to write there. */
 static void the_cut_keeps_to_the_budget(void **state)
 {
@@ -251,17 +259,33 @@ static void the_cut_keeps_to_the_budget(void **state)
     uint64_t number = backend_squeeze(f->b, false), first = file_bytes(f);
     for (unsigned turns = 0; backend_is_squeezing(f->b); turns++, f->now_ms += TURN_MS) {
         uint64_t before = file_bytes(f);
-        struct backend_batch *batch;
         assert_true(turns < 100);
-        while ((batch = backend_batch_move(f->b, f->now_ms)) != NULL) {
-            assert_int_equal(backend_batch_done(f->b, batch, backend_batch_commit(batch)), 0);
-        }
+        fill(f, RECORDS + 1 + turns, 1); /* a client writes */
+        move_all_that_is_due(f);
         assert_true(!backend_is_squeezing(f->b) || backend_due_ms(f->b) == f->now_ms + TURN_MS);
         assert_true(file_bytes(f) + MOST_A_TURN + BOLT_CUT_STEP_BYTES >= before);
     }
     assert_int_equal(backend_squeezed(f->b, number), 0);
     assert_true(file_bytes(f) <= first / 4);
     expect_newest(f, 1, RECORDS);
+}
+
+static void the_cut_does_not_wait_where_nobody_writes(void **state)
+{
+    struct fixture *f = *state;
+    fill(f, 1, RECORDS);
+    empty(f, 1, RECORDS);
+    uint64_t first = file_bytes(f), most_at_once = 0;
+    pace_init(&f->pace, PACE_LEAST_BYTES);
+    (void)backend_squeeze(f->b, false);
+    for (unsigned turns = 0; backend_is_squeezing(f->b); turns++, f->now_ms += TURN_MS) {
+        uint64_t before = file_bytes(f);
+        assert_true(turns < 100);
+        move_all_that_is_due(f);
+        most_at_once =
+            before > file_bytes(f) + most_at_once ? before - file_bytes(f) : most_at_once;
+    }
+    assert_true(most_at_once > first / 2);
 }
 
 static void a_reader_keeps_its_state(void **state)
@@ -350,6 +374,7 @@ int main(void)
         TEST(what_is_needed_again_stays),
         TEST(at_once_when_asked),
         TEST(the_cut_keeps_to_the_budget),
+        TEST(the_cut_does_not_wait_where_nobody_writes),
         TEST(a_reader_keeps_its_state),
         TEST(a_page_that_cannot_be_read_ends_the_sweep_only),
         TEST(turned_bits_are_mended),
