@@ -143,7 +143,7 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
     return sc;
 }
 
-static void call_keep(struct service *s, struct service_call *sc)
+static void call_put(struct service *s, struct service_call *sc)
 {
     if (s->free_count >= SERVICE_POOL_MAX) {
         call_free(sc);
@@ -170,7 +170,7 @@ void service_call_end(struct service_call *sc)
     if (sc->has_arena) {
         arena_reset(&sc->arena);
     }
-    call_keep(s, sc);
+    call_put(s, sc);
     s->open_calls--;
     ended_maybe(s);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "backend/internal.h"
+#include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/lane.h"
 #include "base/limits.h"
@@ -329,8 +330,7 @@ uint64_t backend_committed_position(const struct backend *b)
 uint64_t backend_due_ms(const struct backend *b)
 {
     uint64_t due = b->first_seal_ms == 0 ? UINT64_MAX : b->first_seal_ms - 1 + b->batch_interval_ms;
-    uint64_t move = space_due_ms(b);
-    return move < due ? move : due;
+    return u64_min(due, space_due_ms(b));
 }
 
 uint64_t backend_committed_index(const struct backend *b)

@@ -69,7 +69,7 @@ static void reuses_the_same_block(void **state)
     pool_destroy(p);
 }
 
-/* Twice what the slabs hold, with others' memory in between; then more than is kept comes back. */
+/* More than the slabs hold, with others' memory in between; then twice what is kept comes back. */
 static void small_blocks_lie_side_by_side(void **state)
 {
     (void)state;
