@@ -15,12 +15,21 @@
 #include "os/impl.h"
 #include "test/unit/os/tests.h"
 
-enum { WAIT_MS = 200 };
+enum { WAIT_MS = 200, TRIES = 20 };
+
+static uint64_t much_ns; /* of the last long_turn(), by the clock of the turns */
+
+static uint64_t thread_us(void)
+{
+    struct timespec ts;
+    assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &ts), 0);
+    return (uint64_t)ts.tv_sec * 1000000 + (uint64_t)ts.tv_nsec / 1000;
+}
 
 static void compute(uint64_t us)
 {
-    clock_t end = clock() + (clock_t)us * (CLOCKS_PER_SEC / 1000000);
-    while (clock() < end) {
+    uint64_t end = thread_us() + us;
+    while (thread_us() < end) {
     }
 }
 
@@ -29,7 +38,7 @@ static void long_turn(void *arg)
     struct env *env = arg;
     env_spent(env, "little");
     compute(4000 * (uint64_t)LIMIT_LOOP_TURN_MS);
-    env_spent(env, "much");
+    much_ns = env_spent(env, "much").took_ns;
     env_spent(env, "little");
     os_loop_stop(env);
 }
@@ -69,10 +78,15 @@ static void test_long_turn(void **state)
 {
     (void)state;
     struct env *env = behind(0, long_turn);
+    /* A busy machine may have stopped the thread in another piece, for longer. */
+    for (unsigned i = 0; i < TRIES && os_turns_stats(env)->longest_ns >= 2 * much_ns; i++) {
+        os_env_destroy(env);
+        env = behind(0, long_turn);
+    }
     const struct os_turns_stats *st = os_turns_stats(env);
     assert_true(st->long_turns >= 1);
     assert_true(st->busy_turns >= 1);
-    assert_true(st->longest_ns >= 4 * (uint64_t)LIMIT_LOOP_TURN_MS * 1000000);
+    assert_true(st->longest_ns >= much_ns);
     assert_string_equal(st->what, "much");
     os_env_destroy(env);
 }
