@@ -184,7 +184,7 @@ static struct driver_config driver_config(const struct run_slot *s)
         .scrub_ms = SLOT_SCRUB_MS,
         .find_step_bytes = 32768, /* pages are freed between two steps */
         .space_spare_bytes = SPACE_SPARE_BYTES,
-        .index_bytes_min = 1, /* small as they are, they have index files */
+        .index_bytes_min = 4096, /* small as they are, they have index files */
         .compaction_batch = o->compaction_batch,
         .compaction_sleep_ms = 10,
         .upkeep_bytes = 1, /* the least: it must be enough */

@@ -168,7 +168,7 @@ static int load_auth(struct epoch *e, char *text)
 static void keep_index(struct epoch *e)
 {
     int err;
-    struct bolt_index index = mvcc_records_index(e->records, &err, &e->index_bytes_behind);
+    struct bolt_index index = mvcc_records_index(e->records, &err, &e->index_behind);
     if (err != 0 && err != ERR_NOT_FOUND) { /* a copied database names one that stayed behind */
         log_warn("the index file of the database cannot be used, all records were read",
                  LOG_STR("dir", e->index_dir), LOG_ERR(err));
@@ -176,7 +176,8 @@ static void keep_index(struct epoch *e)
     if (index.rev > 0) {
         backend_index_set(e->backend, &index);
         log_info("started from the index file", LOG_U64("keys", mvcc_key_count(e->store)),
-                 LOG_U64("bytes-of-later-records", e->index_bytes_behind));
+                 LOG_U64("later-records", e->index_behind.records),
+                 LOG_U64("bytes-of-later-records", e->index_behind.bytes));
     }
 }
 

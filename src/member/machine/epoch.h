@@ -69,8 +69,8 @@ struct epoch {
     struct mvcc_store *store;
     struct mvcc_records *records; /* between open and load */
     char *index_dir;
-    uint64_t index_bytes_behind; /* of records that it did not have */
-    uint64_t seed;               /* of epoch_load */
+    struct mvcc_written index_behind; /* the records that it did not have */
+    uint64_t seed;                    /* of epoch_load */
 };
 
 void epoch_init(struct epoch *e, const struct epoch_options *options);

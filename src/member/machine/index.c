@@ -23,12 +23,13 @@
 #include "machine/internal.h"
 
 enum {
-    PIECE_MS = 1,            /* that a piece takes when nobody is in its way */
-    REST_TIMES = 8,          /* what a file took so, until the next one is begun */
-    PACE_AGAIN_MS = 10,      /* when there was nothing for it */
-    RETRY_MS = 60000,        /* after a failure */
-    LOOK_MS = 100,           /* while no compaction is under way */
-    KEY_BYTES = 32,          /* of a file, for a key; about */
+    PIECE_MS = 1,       /* that a piece takes when nobody is in its way */
+    REST_TIMES = 8,     /* what a file took so, until the next one is begun */
+    PACE_AGAIN_MS = 10, /* when there was nothing for it */
+    RETRY_MS = 60000,   /* after a failure */
+    LOOK_MS = 100,      /* while no compaction is under way */
+    KEY_BYTES = 32,     /* of a file, for a key; about */
+    RECORD_BYTES = 256, /* of a file take a start as long as the shortest record, a tombstone */
     COMMITS_BEFORE_SWEEP = 2 /* that name the new one: both meta pages do then */
 };
 #define BYTES_MIN (UINT64_C(128) << 20)
@@ -59,7 +60,10 @@ static bool is_far_behind(const struct machine *m)
     const struct mvcc_store *s = m->epoch->store;
     uint64_t file = mvcc_key_count(s) * KEY_BYTES;
     uint64_t bound = file > bytes_min(m) ? file : bytes_min(m);
-    return m->index.bytes_behind + mvcc_counts(s)->put_bytes - m->index.bytes_before > bound;
+    const struct machine_index *x = &m->index;
+    const struct mvcc_written *now = &mvcc_counts(s)->written;
+    return x->behind.bytes + now->bytes - x->before.bytes > bound ||
+           x->behind.records + now->records - x->before.records > bound / RECORD_BYTES;
 }
 
 /* Is a compaction about to begin that the named file does not allow? */
@@ -125,8 +129,8 @@ static void begin_file(struct machine *m)
     }
     struct machine_index_job *job = job_make(m);
     job->file = mvcc_index_file_begin(m->epoch->store, job->disk, job->dir, id);
-    x->bytes_before = mvcc_counts(m->epoch->store)->put_bytes;
-    x->bytes_behind = 0;
+    x->before = mvcc_counts(m->epoch->store)->written;
+    x->behind = (struct mvcc_written){0};
     x->pieces = 0;
     x->next_ms = m->now_ms;
 }
@@ -253,7 +257,7 @@ uint64_t machine_index_ms(const struct machine *m)
 void machine_index_init(struct machine *m)
 {
     m->index.wants_sweep = true;
-    m->index.bytes_behind = m->epoch->index_bytes_behind;
+    m->index.behind = m->epoch->index_behind;
 }
 
 void machine_index_deinit(struct machine *m)
@@ -273,6 +277,6 @@ void machine_index_restart(struct machine *m)
         job_end(m);
     }
     x->retry_ms = 0;
-    x->bytes_before = 0;
+    x->before = (struct mvcc_written){0};
     machine_index_init(m);
 }

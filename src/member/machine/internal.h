@@ -60,17 +60,17 @@ struct machine_index_job {
 
 struct machine_index {
     struct machine_index_job *job;
-    bool is_running;       /* a thread has the job */
-    bool is_old;           /* the job is of a database that was replaced */
-    bool wants_sweep;      /* there may be files that no state names */
-    uint64_t next_ms;      /* the job goes on */
-    uint64_t look_ms;      /* nothing is looked at before */
-    uint64_t rest_ms;      /* no file is begun before */
-    uint64_t retry_ms;     /* nor after a failure */
-    uint64_t pieces;       /* of the file that is written */
-    uint64_t count;        /* files begun */
-    uint64_t bytes_before; /* put when the last one was begun */
-    uint64_t bytes_behind; /* of records that the start read besides its file */
+    bool is_running;            /* a thread has the job */
+    bool is_old;                /* the job is of a database that was replaced */
+    bool wants_sweep;           /* there may be files that no state names */
+    uint64_t next_ms;           /* the job goes on */
+    uint64_t look_ms;           /* nothing is looked at before */
+    uint64_t rest_ms;           /* no file is begun before */
+    uint64_t retry_ms;          /* nor after a failure */
+    uint64_t pieces;            /* of the file that is written */
+    uint64_t count;             /* files begun */
+    struct mvcc_written before; /* since the start, when the last one was begun */
+    struct mvcc_written behind; /* what the start read besides its file */
 };
 
 struct machine {

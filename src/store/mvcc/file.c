@@ -18,7 +18,7 @@ static struct slice bucket_name(enum schema_bucket bucket)
 struct mvcc_tx_source {
     struct bolt_cursor cursor;
     int64_t from; /* revision; 0: all */
-    uint64_t bytes;
+    struct mvcc_written read;
     bool is_started;
 };
 
@@ -54,7 +54,8 @@ static int tx_source_next(void *arg, struct slice *key, struct slice *value)
         return err;
     }
     s->is_started = true;
-    s->bytes += item.value.len;
+    s->read.records++;
+    s->read.bytes += item.value.len;
     *key = item.key;
     *value = item.value;
     return item.is_bucket ? ERR_CORRUPT : 0;
@@ -121,8 +122,8 @@ static int records_read(struct mvcc_records *r, struct bolt_tx *tx, int64_t from
     }
     src->from = from;
     struct mvcc_source records = mvcc_tx_source_of(src);
-    err = restore_records(&r->index, &records, from > 0, &r->last_main);
-    r->later_bytes = src->bytes;
+    err = rebuild_from(&r->index, &records, from > 0, &r->last_main);
+    r->later = src->read;
     mvcc_tx_source_close(src);
     return err;
 }
@@ -182,7 +183,7 @@ int restore_file(struct mvcc_store *s, struct bolt_tx *tx)
         return err;
     }
     struct mvcc_source records = mvcc_tx_source_of(src);
-    err = restore_records(&s->index, &records, false, &s->current_rev);
+    err = rebuild_from(&s->index, &records, false, &s->current_rev);
     mvcc_tx_source_close(src);
     s->compact_rev = finished > scheduled ? finished : scheduled;
     s->current_rev = s->current_rev > s->compact_rev ? s->current_rev : s->compact_rev;
@@ -293,7 +294,7 @@ int mvcc_file_status(struct bolt_tx *tx, struct mvcc_file_status *out)
     struct keyindex x;
     keyindex_init(&x);
     int64_t last_main = 0;
-    err = restore_records(&x, &records, false, &last_main);
+    err = rebuild_from(&x, &records, false, &last_main);
     if (err == 0) {
         *out = (struct mvcc_file_status){w.crc, last_main, x.tree.live.count, w.pairs};
     }

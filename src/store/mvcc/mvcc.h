@@ -112,10 +112,15 @@ void mvcc_records_destroy(struct mvcc_records *records);
  * file that is not right after all does not matter: then all records are read. */
 MUST_USE int mvcc_restore_tx(struct mvcc_store *s, struct bolt_tx *tx,
                              struct mvcc_records *records);
+/* Records, puts and tombstones, and their bytes as they are stored. */
+struct mvcc_written {
+    uint64_t records;
+    uint64_t bytes;
+};
 /* The index file that a restore was made from; rev 0: none.  *out_err: why one that was named was
- * not used; *out_later_bytes: of the records read besides. */
+ * not used; *out_later: the records read besides. */
 struct bolt_index mvcc_records_index(const struct mvcc_records *records, int *out_err,
-                                     uint64_t *out_later_bytes);
+                                     struct mvcc_written *out_later);
 
 /* The records of a transaction as a source, for this, mvcc_hash_run and mvcc_check_records: one
  * thread at a time; close before the transaction ends. */
@@ -139,6 +144,7 @@ struct mvcc_counts {
     uint64_t txns;
     uint64_t put_bytes; /* keys and values */
     uint64_t compacted; /* records that compactions have removed */
+    struct mvcc_written written;
 };
 const struct mvcc_counts *mvcc_counts(const struct mvcc_store *s);
 /* ---- what takes the room (weight.c) ---- */

@@ -91,49 +91,6 @@ bool mvcc_is_pinned(const struct mvcc_store *s)
 
 /* ---- restore ---- */
 
-static int restore_record(struct keyindex *x, struct slice key, struct slice value, bool has_some,
-                          int64_t *last_main)
-{
-    struct backend_rev rev;
-    struct wire_kv kv;
-    int err = backend_rev_decode(key, &rev);
-    if (err == 0) {
-        err = wire_kv_decode(value, &kv);
-    }
-    if (err != 0) {
-        return err;
-    }
-    if (rev.main < *last_main || rev.main == INT64_MAX || rev.sub < 0 || rev.sub > KEYREC_SUB_MAX ||
-        kv.key.len > KEYREC_KEY_MAX || value.len > INT32_MAX) {
-        return ERR_CORRUPT;
-    }
-    *last_main = rev.main;
-    if (has_some && keyindex_has(x, kv.key, rev.main, rev.sub)) {
-        return 0;
-    }
-    struct keyrec_state state = {rev.main, rev.sub, kv.create_revision, kv.version,
-                                 (uint32_t)value.len};
-    enum keyindex_restored how =
-        rev.is_tombstone ? keyindex_restore_tombstone(x, kv.key, rev.main, rev.sub, state.len)
-                         : keyindex_restore_put(x, kv.key, &state, kv.lease);
-    return how == KEYINDEX_BROKEN ? ERR_CORRUPT : 0;
-}
-
-int restore_records(struct keyindex *x, const struct mvcc_source *records, bool has_some,
-                    int64_t *last_main)
-{
-    struct slice key;
-    struct slice value;
-    int err = 0;
-    while (err == 0) {
-        err = records->next(records->arg, &key, &value);
-        if (err == 0) {
-            err = restore_record(x, key, value, has_some, last_main);
-        }
-    }
-    return err == ERR_END ? 0 : err;
-}
-
 /* The newest put of every key decides (storage-formats 6.3). */
 static void leases_attach(struct mvcc_store *s)
 {
@@ -192,7 +149,7 @@ int mvcc_restore(struct mvcc_store *s, const struct mvcc_source *records, int64_
 {
     int64_t last_main = 1;
     restore_begin(s);
-    int err = restore_records(&s->index, records, false, &last_main);
+    int err = rebuild_from(&s->index, records, false, &last_main);
     return restore_end(s, err, last_main, finished, scheduled);
 }
 
@@ -203,6 +160,7 @@ struct mvcc_records *mvcc_records_create(struct env_disk *disk, const char *inde
     struct mvcc_records *r = mem_zalloc(sizeof(*r));
     keyindex_init(&r->index);
     r->last_main = 1;
+    rebuild_init(&r->told, &r->index, r->last_main, false);
     r->disk = disk;
     r->dir = index_dir != NULL ? mem_strdup(index_dir) : NULL;
     return r;
@@ -211,6 +169,7 @@ struct mvcc_records *mvcc_records_create(struct env_disk *disk, const char *inde
 void mvcc_records_destroy(struct mvcc_records *r)
 {
     if (r != NULL) {
+        rebuild_deinit(&r->told);
         keyindex_deinit(&r->index);
         mem_free(r->dir);
         mem_free(r);
@@ -235,30 +194,31 @@ void mvcc_records_add(void *records, const struct bolt_item *item)
 {
     struct mvcc_records *r = records;
     ensure(r->loaded.rev == 0);
-    if (r->err == 0) {
-        r->err = item->is_bucket
-                     ? ERR_CORRUPT
-                     : restore_record(&r->index, item->key, item->value, false, &r->last_main);
+    if (item->is_bucket) {
+        r->told.err = ERR_CORRUPT;
     }
+    rebuild_add(&r->told, item->key, item->value);
+    r->last_main = r->told.last_main;
 }
 
 struct bolt_index mvcc_records_index(const struct mvcc_records *r, int *out_err,
-                                     uint64_t *out_later_bytes)
+                                     struct mvcc_written *out_later)
 {
     *out_err = r->load_err;
-    *out_later_bytes = r->later_bytes;
+    *out_later = r->later;
     return r->loaded;
 }
 
 int restore_taken(struct mvcc_store *s, struct mvcc_records *r, int64_t finished, int64_t scheduled)
 {
     restore_begin(s);
-    if (r->err == 0) {
+    int err = rebuild_finish(&r->told);
+    if (err == 0) {
         struct keyindex empty = s->index;
         s->index = r->index;
         r->index = empty;
     }
-    return restore_end(s, r->err, r->last_main, finished, scheduled);
+    return restore_end(s, err, r->last_main, finished, scheduled);
 }
 
 /* ---- check ---- */
@@ -289,7 +249,7 @@ bool mvcc_check_records(const struct mvcc_store *s, const struct mvcc_source *re
     int64_t last_main = 1;
     /* Of one under way some records are gone, and some revisions have left the index. */
     int64_t compacted = s->compaction.target >= 0 ? s->compact_rev : -1;
-    bool is_equal = restore_records(&x, records, false, &last_main) == 0 &&
+    bool is_equal = rebuild_from(&x, records, false, &last_main) == 0 &&
                     keyindex_equal(&s->index, &x, compacted);
     keyindex_deinit(&x);
     return is_equal;

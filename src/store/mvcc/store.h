@@ -21,6 +21,7 @@
 #include "mvcc/hash.h"
 #include "mvcc/keyindex.h"
 #include "mvcc/mvcc.h"
+#include "mvcc/rebuild.h"
 
 /* Leaves of the file that the records to be removed lie in. */
 struct mvcc_leaves {
@@ -208,24 +209,25 @@ void compact_deinit(struct mvcc_store *s);
 void compact_resume(struct mvcc_store *s, int64_t scheduled);
 void hashes_add(struct mvcc_store *s, struct mvcc_hash_value value);
 
+/* ---- warm.c ---- */
+
+/* As mvcc_warm, on the thread that has the index. */
+void warm_index(const struct keyindex *x, const struct slice *keys, size_t count);
+
 /* ---- store.c ---- */
 
 /* What a start knows of the keys before it reads meta. */
 struct mvcc_records {
     struct keyindex index;
     int64_t last_main;
-    int err; /* of the first record that is none */
+    struct rebuild told; /* of the records that the file tells when it is opened */
     struct env_disk *disk;
-    char *dir;                /* of index files, or NULL */
-    struct bolt_index loaded; /* the index is that of this file; rev 0: that of all records */
-    int load_err;             /* why a file that was named is not used */
-    uint64_t later_bytes;     /* of the records that were read besides */
+    char *dir;                 /* of index files, or NULL */
+    struct bolt_index loaded;  /* the index is that of this file; rev 0: that of all records */
+    int load_err;              /* why a file that was named is not used */
+    struct mvcc_written later; /* the records that were read besides */
 };
 
-/* Records in order into an index; *last_main: in the least it may be, out the last.  has_some: it
- * may have them already. */
-MUST_USE int restore_records(struct keyindex *x, const struct mvcc_source *records, bool has_some,
-                             int64_t *last_main);
 /* Index and revisions out of a file; leases are not looked at. */
 MUST_USE int restore_file(struct mvcc_store *s, struct bolt_tx *tx);
 /* As mvcc_restore; r is empty then. */

@@ -23,14 +23,13 @@ static const uint8_t *entry_end(const struct keynode *n, struct slice key)
     return i < n->count ? keyleaf_end(l, i) : NULL;
 }
 
-void mvcc_warm(const struct mvcc_store *s, const struct slice *keys, size_t count)
+void warm_index(const struct keyindex *x, const struct slice *keys, size_t count)
 {
     const struct keynode *leaves[MVCC_WARM_MAX];
     const uint8_t *ends[MVCC_WARM_MAX];
     const struct keyrec *records[MVCC_WARM_MAX];
-    ensure_lane(LANE_LOOP);
     ensure(count <= MVCC_WARM_MAX);
-    keytree_guess(&s->index.tree, keys, count, leaves);
+    keytree_guess(&x->tree, keys, count, leaves);
     for (size_t i = 0; i < count; i++) {
         ends[i] = entry_end(leaves[i], keys[i]);
         if (ends[i] != NULL) {
@@ -52,4 +51,10 @@ void mvcc_warm(const struct mvcc_store *s, const struct slice *keys, size_t coun
             bytes_fetch(keyrec_key(records[i]).data, 1);
         }
     }
+}
+
+void mvcc_warm(const struct mvcc_store *s, const struct slice *keys, size_t count)
+{
+    ensure_lane(LANE_LOOP);
+    warm_index(&s->index, keys, count);
 }

@@ -99,8 +99,11 @@ void write_end(struct mvcc_store *s)
 
 /* ---- one change ---- */
 
-static void event_send(const struct mvcc_store *s, const struct mvcc_event *event)
+static void change_end(struct mvcc_store *s, const struct mvcc_event *event)
 {
+    s->txn_sub++;
+    s->counts.written.records++;
+    s->counts.written.bytes += event->stored.len;
     if (s->opts.on_event != NULL) {
         s->opts.on_event(s->opts.on_event_arg, event);
     }
@@ -159,8 +162,7 @@ static void put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice
     event_prev(&event, pos);
     lease_move(s, key, old != NULL ? old->lease : 0, lease);
     keyindex_put(&s->index, pos, key, s->txn_main, s->txn_sub, (uint32_t)len, lease);
-    s->txn_sub++;
-    event_send(s, &event);
+    change_end(s, &event);
 }
 
 static void delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
@@ -179,8 +181,7 @@ static void delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
     event_prev(&event, pos);
     lease_move(s, event.key, pos->view.lease, 0);
     keyindex_tombstone(&s->index, pos, s->txn_main, s->txn_sub, (uint32_t)len);
-    s->txn_sub++;
-    event_send(s, &event);
+    change_end(s, &event);
 }
 
 /* ---- put ---- */

@@ -92,7 +92,7 @@ static int setup_indexing(void **state)
 {
     int err = setup_with(state, false);
     struct fixture *f = *state;
-    f->options.index_bytes_min = 1;
+    f->options.index_bytes_min = 4096;
     return err;
 }
 
@@ -383,6 +383,56 @@ static void test_a_compaction_goes_on_without_an_index_file(void **state)
     assert_int_equal(backend_free(machine_backend(f->machine)), BOLT_FREE_KNOWN);
 }
 
+static void put_many(struct fixture *f, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        const char key[] = {'k', (char)('A' + i), 0};
+        push_put(f, key, "x");
+    }
+    apply_all(f);
+    write_file(f);
+}
+
+/* The revision that is named when whatever was due is done. */
+static int64_t named_at_rest(struct fixture *f)
+{
+    turns(f);
+    put_and_write(f, "a");
+    return named(f);
+}
+
+/* They have next to no bytes, and a start would look each of them up. */
+static void test_many_tombstones_make_a_new_index_file(void **state)
+{
+    struct fixture *f = *state;
+    struct buf body = BUF_INIT;
+    put_many(f, 40);
+    assert_int_equal(named_at_rest(f), 41);
+    assert_int_equal(named_at_rest(f), 41);
+    wire_append_bytes(&body, 1, slice_cstr("k"));
+    wire_append_bytes(&body, 2, slice_cstr("l"));
+    push(f, WIRE_INTERNAL_DELETE_RANGE, &body);
+    buf_deinit(&body);
+    apply_all(f);
+    write_file(f);
+    turns(f);
+    assert_int_equal(named_at_rest(f), 44);
+}
+
+static void test_records_behind_the_index_file_count_after_a_start(void **state)
+{
+    struct fixture *f = *state;
+    put_and_write(f, "a");
+    assert_int_equal(named_at_rest(f), 2);
+    put_many(f, 10);
+    assert_int_equal(named_at_rest(f), 2);
+    close_machine(f);
+    open_machine(f);
+    put_many(f, 10);
+    turns(f);
+    assert_int_equal(named_at_rest(f), 24);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -397,6 +447,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_compaction_waits_for_the_index_file, setup_indexing,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_compaction_goes_on_without_an_index_file,
+                                        setup_indexing, teardown),
+        cmocka_unit_test_setup_teardown(test_many_tombstones_make_a_new_index_file, setup_indexing,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_records_behind_the_index_file_count_after_a_start,
                                         setup_indexing, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
