@@ -20,7 +20,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants sim-asan check format bench instructions size drill failover swarm fuzz interop install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants sim-asan check format bench whole instructions size drill failover swarm fuzz interop install image dist deb asan tsan cov cov-sim clean
 
 all: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -109,12 +109,14 @@ format:
 	@git ls-files '*.c' '*.h' | xargs clang-format -i
 
 ## bench    rates, latencies, CPU and memory beside the real etcd, in alternating pairs (ARGS=--quick)
-bench: all $(BUILD)-whole/build.ninja
+bench: all whole
 	@tools/deps.sh build bench
-	@ninja -C $(BUILD)-whole -j $(JOBS) bin/cairn
 	@python3 test/bench/bench.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 # The server as packages have it, optimised as a whole.
+whole: $(BUILD)-whole/build.ninja
+	@ninja -C $(BUILD)-whole -j $(JOBS) bin/cairn
+
 $(BUILD)-whole/build.ninja: | deps
 	@meson setup $(BUILD)-whole -Dtests=false -Dwhole_server=true
 
@@ -124,9 +126,9 @@ instructions: all
 	@python3 test/bench/instructions.py --build $(BUILD) $(ARGS)
 
 ## size     what 1, 10 and 100 million keys and 100 GB cost, at a start, in memory and at work (ARGS="--sizes 1M,10M")
-size: all
+size: all whole
 	@tools/deps.sh build bench
-	@python3 test/bench/starts.py --build $(BUILD) $(ARGS)
+	@python3 test/bench/starts.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 ## drill    the worst day again and again: what is lost, how soon it serves (ARGS="--runs 50 --jobs 10", --mib 2048)
 drill: all

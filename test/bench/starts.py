@@ -37,6 +37,10 @@ FILL_S = INDEX_S = 7200  # hang limits: until the database of the largest size i
 PUTS = 20000
 SECS_MOST, BYTES_A_KEY_MOST = 2, 50  # of ten million keys
 
+# As machine/index.c has them: when a new index file is due.
+INDEX_KEY_BYTES, INDEX_BYTES_LEAST, INDEX_RECORD_BYTES = 32, 128 * MIB, 256
+VALUE_MOST, RECORD_BYTES = 700, 70  # of a put; of its record besides the value
+
 
 @dataclasses.dataclass(frozen=True)
 class Size:
@@ -121,19 +125,19 @@ def start(server):
 
 
 class Run:
-    def __init__(self, t, size, empty_mib):
-        self.t, self.size, self.empty_mib = t, size, empty_mib
+    def __init__(self, t, size, empty_mib, cairn):
+        self.t, self.size, self.empty_mib, self.cairn = t, size, empty_mib, cairn
         self.data = t.dir / f'size-{size.name}'
         self.peer_port = free_port()  # the database says where a new member finds this one
 
     def server(self, binary=None):
-        server = self.t.server(data_dir=self.data, binary=binary, args=ARGS)
+        server = self.t.server(data_dir=self.data, binary=binary or self.cairn, args=ARGS)
         server.peer_port = self.peer_port
         return server
 
     def load(self, server, *how):
         self.t.run([str(self.t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', server.endpoint, '--prefix', PREFIX,
-                    '--keys', str(min(self.size.keys, 100_000)), '--value', str(min(self.size.value, 700)), *map(str, how)],
+                    '--keys', str(min(self.size.keys, 100_000)), '--value', str(min(self.size.value, VALUE_MOST)), *map(str, how)],
                    timeout=FILL_S)
 
     def fill(self):
@@ -162,6 +166,16 @@ class Run:
         server.stop()
         return first
 
+    def fall_behind(self):
+        """A compaction makes a new index file; then puts from all over, until the next one is nearly due."""
+        server = self.server()
+        start(server)
+        size_work.Work(self, server, forget).compact()
+        due = max(self.size.keys * INDEX_KEY_BYTES, INDEX_BYTES_LEAST)
+        each = max(min(self.size.value, VALUE_MOST) + RECORD_BYTES, INDEX_RECORD_BYTES)
+        self.load(server, '--op', 'put', '--keys', self.size.keys, '--count', due * 98 // 100 // each)
+        server.stop()
+
     def row(self, name, state, server, got):
         secs, disk, asked, cpu = got
         a_key = (server.memory_mib() - self.empty_mib.get(name, 0)) * MIB / self.size.keys
@@ -188,6 +202,8 @@ class Run:
         secs, a_key = self.started('cairn', 'cold')
         self.started('cairn', 'warm', warm, is_killed=True)
         self.started('cairn', 'after kill -9, cold')
+        self.fall_behind()
+        secs_behind, _ = self.started('cairn', 'as far behind its index file as it gets, cold')
         why = why_not(self.size, self.data, 'etcd') if etcd else 'not asked for'
         if why is None and not self.size.is_sparse:
             self.started('etcd', 'cold', binary=etcd)
@@ -195,8 +211,12 @@ class Run:
         else:
             print(f'| etcd | SKIPPED: {why or "it would write 100 GB anew"} | | | | | |')
         if self.size.name == '10M':
-            print(f'first read within {SECS_MOST} s: {"met" if secs <= SECS_MOST else "MISSED"}; '
-                  f'at most {BYTES_A_KEY_MOST} bytes a key: {"met" if a_key <= BYTES_A_KEY_MOST else "MISSED"}')
+            print(f'first read within {SECS_MOST} s: {verdict(secs, SECS_MOST)}, far behind: {verdict(secs_behind, SECS_MOST)}; '
+                  f'at most {BYTES_A_KEY_MOST} bytes a key: {verdict(a_key, BYTES_A_KEY_MOST)}')
+
+
+def verdict(got, most):
+    return 'met' if got <= most else 'MISSED'
 
 
 def empty(t, binaries):
@@ -212,6 +232,7 @@ def empty(t, binaries):
 def main():
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
+    ap.add_argument('--server', type=lambda path: pathlib.Path(path).resolve(), help='the Cairn that is measured (that of the build)')
     ap.add_argument('--sizes', default=','.join(s.name for s in SIZES))
     ap.add_argument('--etcd', help="an etcd to have beside; '': none")
     args = ap.parse_args()
@@ -221,14 +242,14 @@ def main():
         etcd = args.etcd
         if etcd is None:
             etcd = reference.programs(t.build, '3.7')['etcd']
-        empty_mib = empty(t, {'cairn': None, **({'etcd': etcd} if etcd else {})})
+        empty_mib = empty(t, {'cairn': args.server, **({'etcd': etcd} if etcd else {})})
         for size in [s for s in SIZES if s.name in args.sizes.split(',')]:
             why = why_not(size, t.dir, 'cairn')
             if why is not None:
                 print(f'\n{size.name}: SKIPPED, {why}')
                 skipped += 1
                 continue
-            run = Run(t, size, empty_mib)
+            run = Run(t, size, empty_mib, args.server)
             run.all(etcd)
             shutil.rmtree(run.data)
         print(f'\n{skipped} sizes skipped')
