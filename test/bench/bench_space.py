@@ -87,7 +87,7 @@ class Upkeep:
     def __init__(self, bench, tools, server, away, is_cairn):
         self.bench, self.tools, self.server, self.away = bench, tools, server, pathlib.Path(away)
         self.keys = (bench.args.mib << 20) // (VALUE + 100)
-        self.is_cairn, self.log_from, self.turns_seen = is_cairn, 0, None
+        self.is_cairn, self.log_from, self.log_seen, self.turns_seen = is_cairn, 0, '', None
         self.give_priority()
         bench.fill(server, self.keys, 'up/', VALUE)
         self.load('--count', self.keys // 2, '--streams', 5)
@@ -109,10 +109,10 @@ class Upkeep:
         elif job == 'snapshot':
             self.ctl('snapshot', 'save', str(self.away / SAVED))
         elif job in OWN_JOBS:
-            until(OWN_JOBS[job], lambda: OWN_JOBS[job] in self.server.log()[self.log_from:], JOB_SECS_MOST)
+            until(OWN_JOBS[job], lambda: OWN_JOBS[job] in self.log_seen, JOB_SECS_MOST)
 
     def restart(self, job):
-        self.log_from = len(self.server.log())
+        self.log_from, self.log_seen = len(self.server.log()), ''
         if job == 'backup':
             self.server.args += ['--backup-to', f'file://{self.away}']
         self.bench.restart(self.server)
@@ -142,8 +142,10 @@ class Upkeep:
     def second(self, ok):
         turns, stolen = self.turns_seen, stolen_ticks()
         puts = self.load('--rate', UPKEEP_RATE, '--secs', 1, '--streams', 5, ok=ok)
+        stolen = stolen_ticks() - stolen
         self.turns_seen = self.turns()
-        return Second(puts, stolen_ticks() - stolen, *(now - before for now, before in zip(self.turns_seen, turns)))
+        self.log_seen = self.server.log()[self.log_from:]  # not beside the puts: it takes a core for milliseconds
+        return Second(puts, stolen, *(now - before for now, before in zip(self.turns_seen, turns)))
 
     def turns(self):
         page = self.server.get('/metrics', timeout=60)[1].splitlines() if self.is_cairn else []
