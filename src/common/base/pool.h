@@ -8,7 +8,7 @@
  * Design      Classes of 64 bytes up to 1 KiB, then powers of two up to POOL_BLOCK_MAX; a
  *             freed block goes on its class's list, up to POOL_KEEP_BYTES in all, the rest
  *             back to malloc.  The first POOL_NEAR_BYTES of small ones are cut from slabs, side by side,
- *             and are always kept.  One pool per loop, shared by its connections: memory follows the
+ *             and are always kept.  A pool belongs to one loop, whose connections share it: memory follows the
  *             load of the loop, not the number of connections.
  * Thread      one.
  * Failure     NULL, as malloc: sizes are chosen by a peer (who asks copes).
