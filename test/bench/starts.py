@@ -152,12 +152,15 @@ class Run:
         print(f'\n{self.size.name}: {self.size.keys} keys, database {db.st_size / GIB:.1f} GiB '
               f'({db.st_blocks * 512 / GIB:.1f} on the disk), written in {time.monotonic() - begin:.0f} s\n', flush=True)
 
+    def index_files(self):
+        return {p.name for p in (self.data / 'member/cairn').glob('index-*')} - {'index-tmp'}
+
     def serve(self):
         """Until there is an index file, and its work is done."""
         server = self.server()
         first = start(server)
         end = time.monotonic() + INDEX_S
-        while not any(p.name != 'index-tmp' for p in (self.data / 'member/cairn').glob('index-*')):
+        while not self.index_files():
             if time.monotonic() > end:
                 raise SystemExit(f'no index file:\n{server.log()[-2000:]}')
             time.sleep(0.2)
@@ -171,10 +174,12 @@ class Run:
         server = self.server()
         start(server)
         size_work.Work(self, server, forget).compact()
+        files = self.index_files()
         due = max(self.size.keys * INDEX_KEY_BYTES, INDEX_BYTES_LEAST)
         each = max(min(self.size.value, VALUE_MOST) + RECORD_BYTES, INDEX_RECORD_BYTES)
         self.load(server, '--op', 'put', '--keys', self.size.keys, '--count', due * 98 // 100 // each)
         server.stop()
+        assert self.index_files() <= files, 'the next index file was written: machine/index.c has other bounds'
 
     def row(self, name, state, server, got):
         secs, disk, asked, cpu = got
