@@ -13,10 +13,12 @@
  *             disk), the database names none, and the compaction goes on. Who compacts all the time
  *             waits a little with the removal: of what may be written at most, files take a ninth.
  * Invariants  N1 no compaction takes its first revision out of the index while a file is written,
- *             or one that it needs is not named yet. N2 one job is under way.
+ *             or one that it needs is not named yet. N2 one job is under way. N3 old files go before
+ *             the next one is begun, unless a compaction waits for it: they never pile up.
  * Limits      What base/pace gives: the log syncs on the same disk.
  * See         docs/architecture.md, Storage; test/unit/machine, sim (index files of a few KB)
  */
+#include "base/bytes.h"
 #include "base/log.h"
 #include "base/pace.h"
 #include "base/prng.h"
@@ -58,9 +60,9 @@ static uint64_t naming_commits(const struct machine *m)
 static bool is_far_behind(const struct machine *m)
 {
     const struct mvcc_store *s = m->epoch->store;
-    uint64_t file = mvcc_key_count(s) * KEY_BYTES;
-    uint64_t bound = file > bytes_min(m) ? file : bytes_min(m);
     const struct machine_index *x = &m->index;
+    uint64_t file = u64_max(mvcc_key_count(s) * KEY_BYTES, x->file_bytes);
+    uint64_t bound = u64_max(file, bytes_min(m));
     const struct mvcc_written *now = &mvcc_counts(s)->written;
     return x->behind.bytes + now->bytes - x->before.bytes > bound ||
            x->behind.records + now->records - x->before.records > bound / RECORD_BYTES;
@@ -78,7 +80,8 @@ static bool needs_file(const struct machine *m)
         backend_used_bytes(m->epoch->backend) < bytes_min(m)) {
         return false;
     }
-    return is_behind_compaction(m) || named_rev(m) == 0 || is_far_behind(m);
+    return is_behind_compaction(m) || named_rev(m) == 0 ||
+           (is_far_behind(m) && !m->index.wants_sweep); /* N3 */
 }
 
 /* It names one that does not allow the compaction, and there will be no other in time. */
@@ -155,14 +158,14 @@ static void look(struct machine *m)
         return; /* what is to be named has its turn first */
     }
     bool has_taken = mvcc_compact_has_taken(m->epoch->store);
-    if (!has_taken && needs_file(m)) {
+    if (x->wants_sweep && naming_commits(m) >= COMMITS_BEFORE_SWEEP) {
+        begin_sweep(m);
+    } else if (!has_taken && needs_file(m)) {
         if (m->now_ms >= x->rest_ms) {
             begin_file(m);
         }
     } else if (!has_taken && needs_none(m)) {
         name(m, &NO_INDEX);
-    } else if (x->wants_sweep && naming_commits(m) >= COMMITS_BEFORE_SWEEP) {
-        begin_sweep(m);
     }
 }
 
@@ -226,6 +229,7 @@ static void file_ran(struct machine *m, int err)
     } else if (mvcc_index_file_is_done(job->file)) {
         struct bolt_index index = mvcc_index_file_name(job->file);
         name(m, backend_takes_index(m->epoch->backend) ? &index : &NO_INDEX);
+        x->file_bytes = mvcc_index_file_bytes(job->file);
         x->rest_ms = m->now_ms + x->pieces * PIECE_MS * REST_TIMES;
         job_end(m);
     }
@@ -277,6 +281,7 @@ void machine_index_restart(struct machine *m)
         job_end(m);
     }
     x->retry_ms = 0;
+    x->file_bytes = 0;
     x->before = (struct mvcc_written){0};
     machine_index_init(m);
 }

@@ -69,6 +69,7 @@ struct machine_index {
     uint64_t retry_ms;          /* nor after a failure */
     uint64_t pieces;            /* of the file that is written */
     uint64_t count;             /* files begun */
+    uint64_t file_bytes;        /* of the last one: it has histories, too */
     struct mvcc_written before; /* since the start, when the last one was begun */
     struct mvcc_written behind; /* what the start read besides its file */
 };

@@ -245,6 +245,11 @@ bool mvcc_index_file_is_done(const struct mvcc_index_file *f)
     return f->is_done;
 }
 
+uint64_t mvcc_index_file_bytes(const struct mvcc_index_file *f)
+{
+    return f->bytes;
+}
+
 struct bolt_index mvcc_index_file_name(const struct mvcc_index_file *f)
 {
     return f->index;

@@ -49,6 +49,8 @@ MUST_USE bool mvcc_index_file_pack(struct mvcc_index_file *f, const struct mvcc_
  * the file is there and durable. */
 MUST_USE int mvcc_index_file_write(struct mvcc_index_file *f);
 bool mvcc_index_file_is_done(const struct mvcc_index_file *f);
+/* Written so far. */
+uint64_t mvcc_index_file_bytes(const struct mvcc_index_file *f);
 struct bolt_index mvcc_index_file_name(const struct mvcc_index_file *f);
 /* Of one that is not done nothing is left but what the next one writes over. */
 void mvcc_index_file_end(struct mvcc_index_file *f);

@@ -433,6 +433,32 @@ static void test_records_behind_the_index_file_count_after_a_start(void **state)
     assert_int_equal(named_at_rest(f), 24);
 }
 
+/* The next one is due whenever one is through. */
+static void test_index_files_do_not_pile_up(void **state)
+{
+    struct fixture *f = *state;
+    for (unsigned i = 0; i < 20; i++) {
+        put_many(f, 50);
+        turns(f);
+        assert_in_range(count_files(f), 1, 2);
+    }
+    assert_true(named(f) > 15 * 50);
+}
+
+/* Few keys, many revisions: to write it each time would cost the square of them. */
+static void test_a_large_index_file_is_written_more_seldom(void **state)
+{
+    struct fixture *f = *state;
+    for (unsigned i = 0; i < 200; i++) {
+        put_many(f, 50);
+    }
+    int64_t rev = named_at_rest(f);
+    assert_int_equal(named_at_rest(f), rev);
+    put_many(f, 50);
+    turns(f);
+    assert_int_equal(named_at_rest(f), rev);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -451,6 +477,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_many_tombstones_make_a_new_index_file, setup_indexing,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_records_behind_the_index_file_count_after_a_start,
+                                        setup_indexing, teardown),
+        cmocka_unit_test_setup_teardown(test_index_files_do_not_pile_up, setup_indexing, teardown),
+        cmocka_unit_test_setup_teardown(test_a_large_index_file_is_written_more_seldom,
                                         setup_indexing, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
