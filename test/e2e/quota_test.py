@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Near the quota who grows is refused and the others go on; it is changed while the member runs, and by nobody else."""
+import json
 import pathlib
 import signal
 import sys
@@ -61,6 +62,16 @@ def test_another_quota(t):
     assert ' of 134 MB used' in s.ctl('quota')[0]
     told = [x for x in s.log().splitlines() if 'enabled backend quota' in x]
     assert str(128 * MIB) in told[-1], told
+
+
+def test_a_very_small_quota_says_that_it_needs_somebody(t):
+    s = t.server(args=['--quota-backend-bytes', str(16 * MIB)]).start()
+    fill(s)
+    line = next(x for x in s.log().splitlines() if 'alarm NOSPACE raised' in x)
+    assert 'alarm disarm' in line, line
+    used = json.loads(line)['used-bytes']
+    assert 'no room for new keys' in s.ctl('quota', '--set', str(used + used // 32))[0]
+    assert 'no room' not in s.ctl('quota', '--set', '128MiB')[0]
 
 
 def test_hangup_reads_the_quota_again(t):

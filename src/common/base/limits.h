@@ -19,6 +19,7 @@
 /* Backend (architecture.md, Storage). */
 #define LIMIT_QUOTA_BYTES_DEFAULT 2147483648
 #define LIMIT_QUOTA_FLOOR_BYTES (64u << 20) /* below: a test's, which means etcd's rules */
+#define LIMIT_QUOTA_SPARE_PART 16           /* in the last of so many parts of it nothing grows */
 #define LIMIT_BATCH_INTERVAL_MS 100
 #define LIMIT_BATCH_OPS 10000
 #define LIMIT_TAIL_BYTES (64u << 20) /* applied but not committed to the file */

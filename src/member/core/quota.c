@@ -73,7 +73,7 @@ static bool has_zones(const struct core *c)
 bool core_is_nearly_full(const struct core *c)
 {
     uint64_t quota = has_zones(c) ? (uint64_t)c->config.quota_bytes : UINT64_MAX;
-    return core_used_bytes(c) + core_held_bytes(c) >= quota - quota / 16;
+    return core_used_bytes(c) + core_held_bytes(c) >= quota - quota / LIMIT_QUOTA_SPARE_PART;
 }
 
 /* ---- admission ---- */
@@ -162,6 +162,12 @@ static void raised(struct core *c, uint32_t which, int err)
     ensure(c->quota.is_proposed);
     c->quota.is_proposed = false;
     if (err == 0) {
+        log_warn("the quota is reached: alarm NOSPACE raised, the cluster takes no writes",
+                 LOG_U64("used-bytes", core_used_bytes(c)),
+                 LOG_I64("quota-bytes", c->config.quota_bytes),
+                 LOG_STR("goes", has_zones(c)
+                                     ? "by itself, when an eighth of the quota is free"
+                                     : "only by `cairnctl alarm disarm`: the quota is very small"));
         core_answer_all(c, &c->quota.refused, ERR_RPC_NO_SPACE);
     }
 }

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 
 #include "base/gotext.h"
+#include "base/limits.h"
 #include "cmd/ctl_state.h"
 #include "cmd/size.h"
 
@@ -68,7 +69,9 @@ static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct spac
         gotext_size(&c->out, (uint64_t)s->quota);
         buf_printf(&c->out, " used, %.0f %%", 100.0 * (double)s->used / (double)s->quota);
     }
-    if (s->full_in_ms > 0) {
+    if (s->quota > 0 && s->used >= (uint64_t)(s->quota - s->quota / LIMIT_QUOTA_SPARE_PART)) {
+        buf_append_cstr(&c->out, ", no room for new keys");
+    } else if (s->full_in_ms > 0) {
         buf_printf(&c->out, ", full in about %" PRIu64 " h", s->full_in_ms / 3600000);
     }
     buf_append_cstr(&c->out,

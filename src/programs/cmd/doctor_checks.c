@@ -285,8 +285,8 @@ const struct doctor_check doctor_checks[] = {
      .what = "holds other data than the others", .mend = REPLACE " Then `cairnctl alarm disarm`."},
     {"nospace", DOCTOR_CRITICAL, .of_member = has_no_space,
      .what = "has reached its quota (alarm NOSPACE): the cluster takes no writes",
-     .mend = ROOM " The alarm goes then; that of an etcd after `cairnctl defrag --cluster` and "
-                  "`cairnctl alarm disarm`."},
+     .mend = ROOM " The alarm goes then; that of an etcd, or of a quota below 64 MiB, after "
+                  "`cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
     {"quota", DOCTOR_CRITICAL, .of_member = quota_share, .limit = 0.95, .unit = DOCTOR_SHARE,
      .what = "$V of its quota is used; writes are refused a little before 100 %", .mend = ROOM},
     {"quota", DOCTOR_WARNING, .of_member = quota_share, .limit = 0.80, .unit = DOCTOR_SHARE,

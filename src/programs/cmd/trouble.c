@@ -158,7 +158,7 @@ static const struct {
      "  The token is not known here, or too old: log in with --user=NAME\n"},
     {ERR_RPC_NO_SPACE,
      "  The database is as large as its quota allows; `cairnctl doctor` says how to make room.\n"
-     "  Writes go on some ten seconds behind that.\n"},
+     "  Once there is room, writes go on within some ten seconds.\n"},
     {ERR_RPC_NO_BACKUP,
      "  Tell all members the same place, ETCD_BACKUP_TO=file:///SHARE/NAME or s3://BUCKET/NAME,\n"
      "  and restart one after the other.\n"},
