@@ -8,7 +8,7 @@ import shutil
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import Skip, main  # noqa: E402
+from cairn_test import Skip, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from lost_quorum import files_of, lose, recover, restore, utl  # noqa: E402
 
@@ -29,6 +29,27 @@ def test_the_disk_that_is_left(t):
     for r in made['restore']:
         assert f"on {r['name']}:\n  {r['command']}\n".replace(str(t.dir / 'recovered.db'), 'again.db') in text, text
     restore(t, c, made)
+
+
+def test_learners_came_behind_the_database(t):
+    """Whoever recovers does not know how many the cluster allowed."""
+    args = ['--max-learners', '2']
+    s = t.server(args=args).start()
+    s.stop()
+    db = s.data_dir / 'member/snap/db'
+    before = db.read_bytes()
+    s.start()
+    for name in 'one', 'two':
+        learner = t.server(name=name, args=[*args])
+        add = ('member', 'add', name, '--learner', f'--peer-urls=http://127.0.0.1:{learner.peer_port}')
+        added = until('it may be added', lambda add=add: s.ctl(*add, ok=False)[0])
+        learner.args += ['--initial-cluster-state', 'existing', '--initial-cluster', added.split('ETCD_INITIAL_CLUSTER="')[1].split('"')[0]]
+        learner.start(wait=False)
+        until('it has told its name', lambda name=name: name in [m.get('name') for m in s.json('member', 'list')['members']])
+    revision = s.json('put', 'last', 'word')['header']['revision']
+    s.kill()
+    db.write_bytes(before)
+    assert recover(t, s.data_dir, t.dir / 'recovered.db')[1]['revision'] == revision
 
 
 def test_a_log_elsewhere(t):

@@ -44,7 +44,8 @@ struct apply_options {
     struct auth_store *auth;
     struct membership *members;
     uint64_t member_id;
-    const struct level_now *level;  /* outlives it */
+    const struct level_now *level; /* outlives it */
+    bool ignores_strangers; /* attributes of who never was a member; for no member of a cluster */
     bool has_persisted_checkpoints; /* LeaseCheckpointPersist */
 };
 

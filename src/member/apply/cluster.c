@@ -95,7 +95,7 @@ static int set_attributes(struct apply *a, uint64_t id, const char *name, const 
 {
     int err = membership_set_attributes(a->o.members, id, name, urls);
     if (err != 0) {
-        return err == ERR_RPC_MEMBER_NOT_FOUND ? 0 : ERR_CORRUPT;
+        return err == ERR_RPC_MEMBER_NOT_FOUND || a->o.ignores_strangers ? 0 : ERR_CORRUPT;
     }
     ensure(membership_find(a->o.members, id) != NULL);
     member_put(a->o.backend, membership_find(a->o.members, id));

@@ -334,6 +334,24 @@ static int64_t quota_of(const struct driver *d)
     return quota == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : quota;
 }
 
+static struct replica_config log_config(const struct boot *b)
+{
+    const struct driver_config *dc = &b->d->config;
+    return (struct replica_config){
+        .member_id = b->metadata.node_id,
+        .heartbeat_ms = dc->heartbeat_ms,
+        .election_ticks = dc->election_ms / dc->heartbeat_ms,
+        .snapshot_count =
+            dc->snapshot_count == 0 ? LIMIT_SNAPSHOT_COUNT_DEFAULT : dc->snapshot_count,
+        .snapshot_catchup = dc->snapshot_catchup,
+        .raft_seed = driver_random(b->d),
+        .log_bytes_max = dc->log_bytes_max,
+        .message_bytes_max = dc->message_bytes_max,
+        .advance_ticks = !dc->no_initial_tick_advance,
+        .pre_vote = dc->pre_vote,
+    };
+}
+
 static int make_core(struct boot *b)
 {
     struct driver *d = b->d;
@@ -344,20 +362,7 @@ static int make_core(struct boot *b)
     struct strs client_urls = {0};
     int err = urls_parse_list(dc->advertise_client_urls, &client_urls, NULL);
     struct core_config cc = {
-        .log =
-            {
-                .member_id = b->metadata.node_id,
-                .heartbeat_ms = dc->heartbeat_ms,
-                .election_ticks = dc->election_ms / dc->heartbeat_ms,
-                .snapshot_count =
-                    dc->snapshot_count == 0 ? LIMIT_SNAPSHOT_COUNT_DEFAULT : dc->snapshot_count,
-                .snapshot_catchup = dc->snapshot_catchup,
-                .raft_seed = driver_random(d),
-                .log_bytes_max = dc->log_bytes_max,
-                .message_bytes_max = dc->message_bytes_max,
-                .advance_ticks = !dc->no_initial_tick_advance,
-                .pre_vote = dc->pre_vote,
-            },
+        .log = log_config(b),
         .cluster_id = b->metadata.cluster_id,
         .name = dc->name,
         .client_urls = (const char *const *)client_urls.items,
@@ -375,6 +380,7 @@ static int make_core(struct boot *b)
         .hashes_compactions = dc->hashes_compactions,
         .request_id_seed_ms = (uint64_t)(d->env->clock->ops->wall_ns(d->env->clock) / 1000000),
         .max_learners = dc->max_learners,
+        .ignores_strangers = dc->ignores_strangers,
         .strict_reconfig_check = !dc->no_strict_reconfig_check,
         .fast_keep_alive = !dc->no_fast_keep_alive,
         .revokes_first = dc->revokes_first,

@@ -64,6 +64,7 @@ static struct machine *make_machine(const struct core *c, const struct core_boot
         .member_id = c->member_id,
         .level = c->config.level,
         .max_learners = c->config.max_learners,
+        .ignores_strangers = c->config.ignores_strangers,
         .compaction_batch = c->config.compaction_batch,
         .compaction_sleep_ms = c->config.compaction_sleep_ms,
         .hashes_compactions = c->config.hashes_compactions,

@@ -53,6 +53,7 @@ struct core_config {
     bool strict_reconfig_check;
     bool fast_keep_alive;           /* FastLeaseKeepAlive: a known lease is renewed at once */
     bool revokes_first;             /* PriorityRequest: LIMIT_APPLY_GAP_REVOKE */
+    bool ignores_strangers;         /* apply_options */
     bool has_persisted_checkpoints; /* LeaseCheckpointPersist: whatever the cluster version */
     bool is_read_only;              /* what would change something is refused: ERR_RPC_READ_ONLY */
 };

@@ -91,6 +91,7 @@ struct driver_config {
     uint64_t message_bytes_max;  /* of entries in a raft message; 0 = default */
     uint64_t boot_defrag_bytes;  /* so much free: defragment before the start; 0: never */
     uint32_t max_learners;       /* 0: none */
+    bool ignores_strangers;      /* apply_options */
     bool no_strict_reconfig_check;
     bool no_initial_tick_advance;
     bool no_sync;

@@ -136,6 +136,8 @@ static struct driver_config config_of(struct run *r)
         .election_ms = ELECTION_MS,
         .request_bytes_max = LIMIT_REQUEST_BYTES_DEFAULT,
         .txn_ops_max = LIMIT_TXN_OPS_DEFAULT,
+        .max_learners = LIMIT_LEARNERS_DEFAULT,
+        .ignores_strangers = true, /* the cluster may have allowed more learners */
         .quota_bytes = -1,
         .snapshot_count = UINT64_MAX,
         .wal_segment_bytes = SEGMENT_BYTES,

@@ -15,6 +15,7 @@ static void state_make(struct machine *m)
         .members = &m->epoch->members,
         .member_id = m->config.member_id,
         .level = m->config.level,
+        .ignores_strangers = m->config.ignores_strangers,
         .has_persisted_checkpoints = m->config.has_persisted_checkpoints,
     };
     ensure(m->epoch->has_schema);

@@ -35,6 +35,7 @@ struct machine_config {
     uint32_t compaction_batch;      /* records of a batch; a large one goes in slices */
     uint64_t compaction_sleep_ms;   /* pause behind a batch; its slices share it */
     bool hashes_compactions;        /* each reads the whole database */
+    bool ignores_strangers;         /* apply_options */
     bool has_persisted_checkpoints; /* LeaseCheckpointPersist: whatever the cluster version */
 };
 
