@@ -19,7 +19,7 @@ sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE))
 import h2client  # noqa: E402
 import reference  # noqa: E402
-from cairn_test import Skip, main  # noqa: E402
+from cairn_test import HANG_S, Skip, main  # noqa: E402
 
 OPS = int(os.environ.get('CHURN_OPS', '6000'))
 KILLS = int(os.environ.get('CHURN_KILLS', '4'))
@@ -78,7 +78,7 @@ def shrink_rounds(t, client, server):
         defrag.wait(timeout=60)
         check_file(t, client, server)
         server.start()
-    server.ctl('defrag')
+    server.ctl('defrag', f'--command-timeout={HANG_S}s')
     status = server.json('endpoint', 'status')[0]['Status']
     assert status['dbSize'] <= status['dbSizeInUse'] * 1.5 + (1 << 20), status  # values of 600 KB need long holes
     t.run(churn_command(t, client, server, 31, OPS // 10))
@@ -98,13 +98,13 @@ def hand_over(t, client, binary):
     shrink_rounds(t, client, ours)
     theirs.start()
     t.run(churn_command(t, client, theirs, 2, OPS))
-    theirs.ctl('defrag')
+    theirs.ctl('defrag', f'--command-timeout={HANG_S}s')
     t.run(churn_command(t, client, theirs, 3, OPS // 10))
     theirs.stop()
     check_file(t, client, theirs)
     ours.start()
     t.run(churn_command(t, client, ours, 4, OPS))
-    ours.ctl('defrag')
+    ours.ctl('defrag', f'--command-timeout={HANG_S}s')
     kill_rounds(t, client, ours, 20)
     theirs.start()
     t.run(churn_command(t, client, theirs, 5, 0))
