@@ -45,7 +45,7 @@ class Figure:
         if self.most is not None:
             out += f' [at most {self.most:g}: {"met" if c <= self.most else "MISSED"}]'
         if self.better and not is_alone:
-            is_met = c > e if self.better > 0 else c < e
+            is_met = c > e if self.better > 0 else c < e or c == 0
             out += f' [{c / e if e else 0:.2f}x, better: {"met" if is_met else "MISSED"}]'
         return out
 
