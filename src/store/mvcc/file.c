@@ -122,7 +122,7 @@ static int records_read(struct mvcc_records *r, struct bolt_tx *tx, int64_t from
     }
     src->from = from;
     struct mvcc_source records = mvcc_tx_source_of(src);
-    err = rebuild_from(&r->index, &records, from > 0, &r->last_main);
+    err = rebuild_from(&r->index, &records, from > 0, &r->told.last_main);
     r->later = src->read;
     mvcc_tx_source_close(src);
     return err;
@@ -140,7 +140,7 @@ static int records_complete(struct mvcc_records *r, struct bolt_tx *tx, int64_t 
     }
     r->load_err = err;
     r->loaded.rev = 0;
-    r->last_main = 1;
+    r->told.last_main = 1;
     keyindex_deinit(&r->index);
     keyindex_init(&r->index);
     return records_read(r, tx, 0);

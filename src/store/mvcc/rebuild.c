@@ -71,6 +71,11 @@ void rebuild_add(struct rebuild *r, struct slice key, struct slice value)
     }
 }
 
+void rebuild_refuse(struct rebuild *r)
+{
+    r->err = r->err != 0 ? r->err : ERR_CORRUPT;
+}
+
 int rebuild_finish(struct rebuild *r)
 {
     if (r->count > 0) {

@@ -35,6 +35,8 @@ struct rebuild {
 void rebuild_init(struct rebuild *r, struct keyindex *x, int64_t least_main, bool has_some);
 /* Key and value are needed only during the call.  Behind an error it does nothing. */
 void rebuild_add(struct rebuild *r, struct slice key, struct slice value);
+/* Something that is no record. */
+void rebuild_refuse(struct rebuild *r);
 /* Only now the index has them all.  ERR_CORRUPT, ERR_MALFORMED: it is of no use. */
 MUST_USE int rebuild_finish(struct rebuild *r);
 void rebuild_deinit(struct rebuild *r);

@@ -159,8 +159,7 @@ struct mvcc_records *mvcc_records_create(struct env_disk *disk, const char *inde
 {
     struct mvcc_records *r = mem_zalloc(sizeof(*r));
     keyindex_init(&r->index);
-    r->last_main = 1;
-    rebuild_init(&r->told, &r->index, r->last_main, false);
+    rebuild_init(&r->told, &r->index, 1, false);
     r->disk = disk;
     r->dir = index_dir != NULL ? mem_strdup(index_dir) : NULL;
     return r;
@@ -185,7 +184,7 @@ bool mvcc_records_are_wanted(void *records, const struct bolt_index *named)
     r->load_err = mvcc_index_file_load(r->disk, r->dir, named, &r->index);
     if (r->load_err == 0) {
         r->loaded = *named;
-        r->last_main = named->rev;
+        r->told.last_main = named->rev;
     }
     return r->load_err != 0;
 }
@@ -195,10 +194,10 @@ void mvcc_records_add(void *records, const struct bolt_item *item)
     struct mvcc_records *r = records;
     ensure(r->loaded.rev == 0);
     if (item->is_bucket) {
-        r->told.err = ERR_CORRUPT;
+        rebuild_refuse(&r->told);
+    } else {
+        rebuild_add(&r->told, item->key, item->value);
     }
-    rebuild_add(&r->told, item->key, item->value);
-    r->last_main = r->told.last_main;
 }
 
 struct bolt_index mvcc_records_index(const struct mvcc_records *r, int *out_err,
@@ -218,7 +217,7 @@ int restore_taken(struct mvcc_store *s, struct mvcc_records *r, int64_t finished
         s->index = r->index;
         r->index = empty;
     }
-    return restore_end(s, err, r->last_main, finished, scheduled);
+    return restore_end(s, err, r->told.last_main, finished, scheduled);
 }
 
 /* ---- check ---- */
