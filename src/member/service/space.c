@@ -5,7 +5,7 @@
  *
  *     Status   {}         -> State{1: quota, < 0: none, 2: used of it, 3: bytes of the file,
  *                                  4: ms until it is full at the last hour's rate, 0: never,
- *                                  5: the next start will not know this quota}
+ *                                  5: the next start will not know this quota, 6: nothing may grow}
  *     SetQuota {1: bytes} -> State      as the flag: 0 default, < 0 none
  *     Prefixes {1: at most; 0: 10} -> {1: repeated Prefix, 2: all keys, 3: their bytes}
  *     Prefix = {1: "/registry/events/", 2: keys below it, 3: their bytes}     mvcc_heavy_prefixes
@@ -30,6 +30,7 @@ static void answer(struct grpc_call *call, bool is_kept)
     wire_append_u64(out, 3, st.db_size);
     wire_append_u64(out, 4, full_in_ms == UINT64_MAX ? 0 : full_in_ms + 1);
     wire_append_u64(out, 5, !is_kept);
+    wire_append_u64(out, 6, core_is_nearly_full(s->core));
     grpc_call_finish_unary(call, buf_slice(out));
 }
 

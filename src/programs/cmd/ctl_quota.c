@@ -9,7 +9,6 @@
 #include <inttypes.h>
 
 #include "base/gotext.h"
-#include "base/limits.h"
 #include "cmd/ctl_state.h"
 #include "cmd/size.h"
 
@@ -21,18 +20,19 @@ struct space {
     uint64_t file;
     uint64_t full_in_ms; /* 0: never, as it goes now */
     bool is_forgotten;   /* by the next start */
+    bool is_full;        /* nothing may grow */
 };
 
 static int space_read(struct ctl *c, struct slice msg, struct space *out)
 {
     struct wire_scan s;
-    uint64_t n[6] = {0};
+    uint64_t n[7] = {0};
     for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
         if (s.type == WIRE_VARINT && s.field < ARRAY_LEN(n)) {
             n[s.field] = s.number;
         }
     }
-    *out = (struct space){(int64_t)n[1], n[2], n[3], n[4], n[5] != 0};
+    *out = (struct space){(int64_t)n[1], n[2], n[3], n[4], n[5] != 0, n[6] != 0};
     return s.err != 0 ? ctl_bad_reply(c, s.err) : 0;
 }
 
@@ -69,7 +69,7 @@ static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct spac
         gotext_size(&c->out, (uint64_t)s->quota);
         buf_printf(&c->out, " used, %.0f %%", 100.0 * (double)s->used / (double)s->quota);
     }
-    if (s->quota > 0 && s->used >= (uint64_t)(s->quota - s->quota / LIMIT_QUOTA_SPARE_PART)) {
+    if (s->is_full) {
         buf_append_cstr(&c->out, ", no room for new keys");
     } else if (s->full_in_ms > 0) {
         buf_printf(&c->out, ", full in about %" PRIu64 " h", s->full_in_ms / 3600000);
