@@ -167,7 +167,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} places of the database of {{ $labels.instance }} are lost and do not come back"
-          description: "Reads of them fail. Stop the member, then cairnctl member replace; the only member needs a backup."
+          description: "Reads of them fail. Restart the member: it gets another one's database. The only member needs a backup."
 
   - name: space
     rules:

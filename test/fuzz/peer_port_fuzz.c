@@ -99,8 +99,14 @@ static bool backup(void *arg, struct buf *out)
     return true;
 }
 
-static const struct peer_pages pages = {text,        text,      promote,   hash_kv,
-                                        lease_renew, lease_ttl, downgrade, backup};
+static int database(void *arg, uint64_t id, uint64_t least)
+{
+    (void)arg;
+    return id == 2 ? 0 : least > 0 ? ERR_GAP : ERR_RPC_MEMBER_NOT_FOUND;
+}
+
+static const struct peer_pages pages = {
+    text, text, promote, hash_kv, lease_renew, lease_ttl, downgrade, backup, .database = database};
 
 static const char *const HEADS[] = {
     "",
@@ -111,6 +117,7 @@ static const char *const HEADS[] = {
     "GET /members/hashkv HTTP/1.1\r\n",
     "POST /leases/internal HTTP/1.1\r\n",
     "GET /cairn/backup HTTP/1.1\r\n",
+    "POST /cairn/database HTTP/1.1\r\n",
 };
 
 static const char COMMON[] = "Host: x\r\nX-Etcd-Cluster-ID: c1\r\nX-Server-Version: 3.6.0\r\n"

@@ -331,6 +331,7 @@ int assembly_open(const struct assembly_config *config, struct assembly **out,
     a->parts.metrics = metrics_create();
     assembly_peers_open(a);
     a->mend.driver = a->parts.driver;
+    a->mend.data_dir = a->config.driver.data_dir;
     a->mend.tls = a->config.peer_dial_tls;
     a->mend.pool = a->pool;
     a->compare = (struct assembly_compare){.driver = a->parts.driver,

@@ -55,12 +55,17 @@ struct assembly {
 };
 
 /* listen.c */
+MUST_USE int assembly_listen_peers(const struct assembly_config *c, struct net_server *net,
+                                   const struct peer_transport *transport, char *text);
 void assembly_doors_hold(struct assembly *a, bool is_held);
 /* "serving client traffic ...", for each of them. */
 void assembly_doors_tell(const struct assembly *a);
 
 /* peers.c: the driver's hooks; their arg is the assembly. */
 void assembly_hooks_set(struct driver_config *dc);
+/* What follows from the configuration alone. */
+struct peer_config assembly_peer_config(const struct assembly_config *c);
+struct net_server *assembly_peer_server_create(const struct assembly_config *c);
 /* The driver is open. */
 void assembly_peers_open(struct assembly *a);
 /* on_ended(assembly) once, later. */

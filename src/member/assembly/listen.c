@@ -125,9 +125,9 @@ static int listen_urls(const struct assembly_config *c, struct net_server *net,
     return err;
 }
 
-static int listen_peers(struct assembly *a, char *text)
+int assembly_listen_peers(const struct assembly_config *c, struct net_server *net,
+                          const struct peer_transport *transport, char *text)
 {
-    const struct assembly_config *c = &a->config;
     struct net_listen_options lo = {
         .accept = NET_ACCEPT_HTTP,
         .is_peer = true,
@@ -135,8 +135,8 @@ static int listen_peers(struct assembly *a, char *text)
         .address_has_name = c->machine != NULL ? c->machine->address_has_name : NULL,
         .net = c->net,
     };
-    lo.handlers = peer_handlers(a->parts.transport, &lo.handler_count);
-    return listen_urls(c, a->peer_rpc, &c->peer_urls, &lo, NULL, text);
+    lo.handlers = peer_handlers(transport, &lo.handler_count);
+    return listen_urls(c, net, &c->peer_urls, &lo, NULL, text);
 }
 
 static int listen_clients(struct assembly *a, char *text)
@@ -170,7 +170,7 @@ static int listen_clients(struct assembly *a, char *text)
 int assembly_listen(struct assembly *a, char text[DRIVER_TEXT_BYTES])
 {
     ensure(a->stage == ASSEMBLY_OPEN);
-    int err = listen_peers(a, text);
+    int err = assembly_listen_peers(&a->config, a->peer_rpc, a->parts.transport, text);
     if (err == 0) {
         err = listen_clients(a, text);
     }

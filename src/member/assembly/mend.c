@@ -7,6 +7,7 @@
 #include "base/array.h"
 #include "base/lane.h"
 #include "base/log.h"
+#include "core/repair.h"
 #include "membership/record_body.h"
 #include "peer/pages.h"
 #include "schema/schema.h"
@@ -25,10 +26,43 @@ static struct core *core_of(const struct assembly_mend *m)
 
 static void end_maybe(struct assembly_mend *m)
 {
-    if (m->on_ended != NULL && m->view == NULL && m->answers == 0) {
+    if (m->on_ended != NULL && m->view == NULL && m->answers == 0 && !m->is_noting) {
         void (*on_ended)(void *arg) = m->on_ended;
         m->on_ended = NULL;
         on_ended(m->ended_arg);
+    }
+}
+
+/* ---- the note for the next start ---- */
+
+static void note_look(struct assembly_mend *m);
+
+static void note_run(struct env_job *job)
+{
+    const struct assembly_mend *m = container_of(job, struct assembly_mend, note);
+    int err = repair_note_set(env_of(m)->disk, m->data_dir, m->is_noted);
+    if (err != 0) {
+        log_warn("failed to tell the next start whether the database is damaged", LOG_ERR(err));
+    }
+}
+
+static void note_done(struct env_job *job)
+{
+    struct assembly_mend *m = container_of(job, struct assembly_mend, note);
+    m->is_noting = false;
+    note_look(m);
+    end_maybe(m);
+}
+
+static void note_look(struct assembly_mend *m)
+{
+    bool is_lost = backend_damage(core_backend(core_of(m))).lost > 0;
+    if (!m->is_noting && is_lost != m->is_noted) {
+        m->is_noting = true;
+        m->is_noted = is_lost;
+        m->note.run = note_run;
+        m->note.done = note_done;
+        env_of(m)->exec->ops->submit(env_of(m)->exec, ENV_LANE_WORK, &m->note);
     }
 }
 
@@ -61,6 +95,7 @@ static void round_end(struct assembly_mend *m)
                  LOG_U64("pages-lost", m->count), LOG_U64("pages-mended", mended));
     }
     round_clear(m);
+    note_look(m);
     rest(m, mended > 0 ? 0 : MEND_AGAIN_MS);
 }
 
@@ -185,6 +220,7 @@ static void on_timer(struct env_timer *t)
     struct assembly_mend *m = container_of(t, struct assembly_mend, timer);
     m->backend = core_backend(core_of(m));
     if (backend_damage(m->backend).lost == 0) {
+        note_look(m);
         rest(m, MEND_TICK_MS);
         return;
     }
@@ -293,6 +329,7 @@ void assembly_mend_stop(struct assembly_mend *m, void (*on_ended)(void *arg), vo
     if (m->view == NULL) {
         round_clear(m);
     }
+    note_look(m);
     m->on_ended = on_ended;
     m->ended_arg = arg;
     end_maybe(m);

@@ -15,7 +15,8 @@
  * Thread      main loop.
  * Limits      MEND_LOST_MAX leaves a round, one question at a time; MEND_ANSWERS_MAX answers at once, each of
  *             MEND_BYTES_MAX.
- * Failure     Nobody has it: again after MEND_AGAIN_MS.
+ * Failure     Nobody has it: again after MEND_AGAIN_MS.  Meanwhile a note lets the next start get a whole
+ *             database (assembly/repair.h): no other member has the same branches.
  * See         bolt/lost.c; test/unit/assembly/assembly_test.c
  */
 #ifndef ASSEMBLY_MEND_H
@@ -37,6 +38,7 @@ enum {
 struct assembly_mend {
     /* In. */
     struct driver *driver;
+    const char *data_dir;
     const struct net_tls_factory *tls; /* of peers; NULL: no URL wants it */
     struct net_ask_pool *pool;         /* NULL: none is kept */
     /* Private. */
@@ -53,6 +55,9 @@ struct assembly_mend {
     bool has_said;
     uint64_t mended;  /* in this round */
     unsigned answers; /* that are being read */
+    struct env_job note;
+    bool is_noted; /* for the next start, or is being */
+    bool is_noting;
     bool is_stopped;
     void (*on_ended)(void *arg);
     void *ended_arg;

@@ -138,6 +138,12 @@ static void page_sums(void *arg, struct buf *out)
     assembly_compare_word(&a->compare, out);
 }
 
+static int page_database(void *arg, uint64_t id, uint64_t least)
+{
+    const struct assembly *a = arg;
+    return driver_snapshot_wanted(a->parts.driver, id, least);
+}
+
 const struct peer_pages assembly_pages = {
     .members = page_members,
     .version = page_version,
@@ -149,4 +155,5 @@ const struct peer_pages assembly_pages = {
     .backup = page_backup,
     .records = page_records,
     .sums = page_sums,
+    .database = page_database,
 };

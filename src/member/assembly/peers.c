@@ -278,36 +278,46 @@ static void ask_cancel(void *arg, void *handle)
 
 /* ---- life ---- */
 
+struct peer_config assembly_peer_config(const struct assembly_config *c)
+{
+    return (struct peer_config){
+        .env = c->env,
+        .election_ms = c->driver.election_ms,
+        .read_ms = c->peer_read_ms,
+        .write_ms = c->peer_write_ms,
+        .snapshot_check = driver_snapshot_check,
+        .tls = c->peer_dial_tls,
+        .has_plain_pages = c->has_plain_pages,
+    };
+}
+
+struct net_server *assembly_peer_server_create(const struct assembly_config *c)
+{
+    const struct net_server_options o = {.env = c->env,
+                                         .header_timeout_ms = HEADER_TIMEOUT_MS,
+                                         .share.connections_max = c->peer_connections_max};
+    return net_server_create(&o);
+}
+
 void assembly_peers_open(struct assembly *a)
 {
     const struct assembly_config *c = &a->config;
     struct core *core = driver_core(a->parts.driver);
     static const struct strs none = {NULL, 0};
     const struct strs *urls = own_urls(a);
-    const struct peer_config pc = {
-        .env = c->env,
-        .local_id = core_member_id(core),
-        .cluster_id = core_cluster_id(core),
-        .level = driver_level(a->parts.driver),
-        .urls = urls != NULL ? urls : &none,
-        .snap_dir = driver_snap_dir(a->parts.driver),
-        .election_ms = c->driver.election_ms,
-        .read_ms = c->peer_read_ms,
-        .write_ms = c->peer_write_ms,
-        .snapshot_check = driver_snapshot_check,
-        .tls = c->peer_dial_tls,
-        .events = &events,
-        .pages = &assembly_pages,
-        .has_plain_pages = c->has_plain_pages,
-        .arg = a,
-    };
+    struct peer_config pc = assembly_peer_config(c);
+    pc.local_id = core_member_id(core);
+    pc.cluster_id = core_cluster_id(core);
+    pc.level = driver_level(a->parts.driver);
+    pc.urls = urls != NULL ? urls : &none;
+    pc.snap_dir = driver_snap_dir(a->parts.driver);
+    pc.events = &events;
+    pc.pages = &assembly_pages;
+    pc.arg = a;
     a->parts.transport = peer_transport_create(&pc);
     a->pool = net_ask_pool_create(c->env);
     a->asker = (struct service_peers){.ask = ask, .cancel = ask_cancel, .arg = a};
-    const struct net_server_options ro = {.env = c->env,
-                                          .header_timeout_ms = HEADER_TIMEOUT_MS,
-                                          .share.connections_max = c->peer_connections_max};
-    a->peer_rpc = net_server_create(&ro);
+    a->peer_rpc = assembly_peer_server_create(c);
     peer_members_set(a->parts.transport, core_members(core));
 }
 

@@ -42,6 +42,14 @@ PRINTF_LIKE(3, 4) static int refuse(struct boot *b, int err, const char *fmt, ..
     return err;
 }
 
+/* Of what opens or reads the file: what another member's would not have is told apart (core/repair). */
+static int of_database(int err)
+{
+    bool is_damage = err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_TRUNCATED ||
+                     err == ERR_MALFORMED || err == ERR_IO;
+    return is_damage ? ERR_DATABASE : err;
+}
+
 /* ---- directories ---- */
 
 /* storage-formats 7.2 */
@@ -156,7 +164,7 @@ static int catch_up_database(struct boot *b)
         return 0;
     }
     /* etcd's words for a file that is not there are looked for by its users' scripts. */
-    return refuse(b, ERR_CORRUPT,
+    return refuse(b, err == 0 || err == ERR_NOT_FOUND ? ERR_DATABASE : of_database(err),
                   "database file (%s/db index %llu) does not match with snapshot (index %llu): %s; "
                   "remove this member from the cluster, delete its data directory and add it again",
                   d->snap_dir, (unsigned long long)behind, (unsigned long long)b->snap.index,
@@ -272,7 +280,7 @@ static int make_store(struct boot *b)
 {
     struct driver *d = b->d;
     ensure(d->epoch->store == NULL);
-    return epoch_load(d->epoch, driver_random(d), b->text);
+    return of_database(epoch_load(d->epoch, driver_random(d), b->text));
 }
 
 /* etcdctl 3.4's restore leaves the members of the lost cluster in the database and writes the new
@@ -705,7 +713,7 @@ int boot_open(struct driver *d, char *text)
         err = snap_clean(d->env->disk, d->snap_dir);
     }
     if (err == 0) {
-        err = epoch_open(d->epoch, text);
+        err = of_database(epoch_open(d->epoch, text));
     }
     if (err == 0) {
         bool is_new = !wal_exists(d->env->disk, d->wal_dir);

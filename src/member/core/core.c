@@ -347,6 +347,7 @@ int core_step(struct core *c, const struct core_event *ev)
         core_propose_lost(c, ev->peer);
         break;
     case CORE_EV_SNAPSHOT_STATUS: core_send_status(c, ev->peer, ev->has_failed); break;
+    case CORE_EV_SNAPSHOT_WANTED: err = core_send_wanted(c, ev->peer, ev->least); break;
     case CORE_EV_PEER_ACTIVE:
         replica_peer_active(c->replica, ev->peer, ev->is_active);
         core_propose_lost(c, ev->peer);

@@ -77,6 +77,7 @@ struct core_send {
     struct buf v2_json;
     struct backend_view *view;
     raft_index wait_index; /* private */
+    bool is_wanted;        /* private: by who gets it, not by raft */
 };
 
 void core_send_free(struct core_send *s);
@@ -131,6 +132,7 @@ enum core_event_type {
     CORE_EV_INSTALLED,       /* installed, err: what stands in the received database */
     CORE_EV_UNREACHABLE,     /* peer: something for it was dropped */
     CORE_EV_SNAPSHOT_STATUS, /* peer, has_failed: what became of a core_send */
+    CORE_EV_SNAPSHOT_WANTED, /* peer, least: its database is damaged */
     CORE_EV_PEER_ACTIVE,     /* peer, is_active: it can be reached, or cannot any more */
     CORE_EV_PEER_GONE,       /* peer: its process has ended, as far as can be seen from here */
     CORE_EV_VERSIONS,        /* versions, version_count: of the other members */
@@ -158,6 +160,7 @@ struct core_event {
         struct epoch *installed;
         struct {
             uint64_t peer;
+            raft_index least;
             bool has_failed;
             bool is_active;
         };

@@ -53,10 +53,16 @@ uint64_t driver_random(struct driver *d)
 static void fatal(struct driver *d, int err, const char *text)
 {
     ensure(err != 0);
-    if (!d->is_failed) {
-        d->is_failed = true;
-        d->config.on_fatal(d->config.arg, err, text);
+    if (d->is_failed) {
+        return;
     }
+    char where[BOLT_ERROR_TEXT_BYTES] = "", all[DRIVER_TEXT_BYTES + sizeof(where)];
+    if (err == ERR_CORRUPT && backend_damage(core_backend(d->core)).lost > 0) {
+        backend_error_text(core_backend(d->core), where, sizeof(where));
+    }
+    (void)snprintf(all, sizeof(all), "%s%s%s", text, where[0] != 0 ? ": " : "", where);
+    d->is_failed = true;
+    d->config.on_fatal(d->config.arg, err, all);
 }
 
 static void give_replies(struct driver *d, struct core_update *u)
@@ -395,6 +401,12 @@ int driver_message(struct driver *d, const struct raft_message *m)
 int driver_snapshot_received(struct driver *d, const struct raft_message *m, struct slice v2_json)
 {
     struct core_event ev = {.type = CORE_EV_SNAPSHOT, .message = m, .v2_json = v2_json};
+    return driver_step(d, &ev);
+}
+
+int driver_snapshot_wanted(struct driver *d, uint64_t id, raft_index least)
+{
+    struct core_event ev = {.type = CORE_EV_SNAPSHOT_WANTED, .peer = id, .least = least};
     return driver_step(d, &ev);
 }
 

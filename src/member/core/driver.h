@@ -15,7 +15,8 @@
  * Ownership   As core.h. driver_close after on_stopped, or (simulated power cut) at any time when
  *             the env's lanes are dead.
  * Thread      main loop.
- * Failure     driver_open: ERR_* and a text that says what to do. Later: on_fatal once.
+ * Failure     driver_open: ERR_* and a text that says what to do; ERR_DATABASE where another member's may
+ *             help (core/repair.h). Later: on_fatal once.
  * See         architecture.md; storage-formats 4.5, 7; test/unit/core, test/crash.
  */
 #ifndef CORE_DRIVER_H
@@ -149,6 +150,9 @@ int driver_snapshot_received(struct driver *d, const struct raft_message *m, str
 /* Any thread, before driver_snapshot_received: is the file a database whose index is this one?
  * ERR_CORRUPT and others: refuse it. */
 MUST_USE int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index index);
+/* That member's database is damaged: it is sent this one, by on_send_snapshot, whoever leads.  least: an index that it
+ * must have.  ERR_RPC_MEMBER_NOT_FOUND, ERR_RPC_DAMAGED; ERR_GAP: it has not yet; ERR_BUSY. */
+MUST_USE int driver_snapshot_wanted(struct driver *d, uint64_t id, raft_index least);
 void driver_unreachable(struct driver *d, uint64_t id);
 void driver_snapshot_status(struct driver *d, uint64_t id, bool has_failed);
 /* On each change.  Peers begin as not active. */

@@ -24,8 +24,9 @@ enum {
     /* Of proposals that raft has and that are not applied: enough for any disk and any distance, and
      * little to wait behind. */
     CORE_GIVEN_BYTES = 16 << 20,
-    CORE_SENDS_MAX = 16,       /* snapshots to peers under way (peer-protocol 2.9) */
-    CORE_SEND_HOLD_MS = 30000, /* the log is kept so long behind a snapshot that was sent */
+    CORE_SENDS_MAX = 16,           /* snapshots to peers under way (peer-protocol 2.9) */
+    CORE_DAMAGED_LEADS_MS = 10000, /* at least, before it hands over for that */
+    CORE_SEND_HOLD_MS = 30000,     /* the log is kept so long behind a snapshot that was sent */
     CORE_CATCH_UP_MS = 1000,
     CORE_HEALTHY_MS = 5000,       /* connected so long: counts in a guard (peer-protocol 6.6) */
     CORE_VERSIONS_MS = 4000,      /* between two looks at the versions */
@@ -455,6 +456,7 @@ void core_sends_run(struct core *c);
 void core_sends_take(struct core *c, struct core_update *out);
 bool core_wants_sends(const struct core *c);
 void core_send_begin(struct core *c, const struct raft_message *m);
+int core_send_wanted(struct core *c, uint64_t to, raft_index least);
 void core_send_built(struct core *c, struct core_job *job);
 void core_send_status(struct core *c, uint64_t to, bool has_failed);
 bool core_is_log_held(const struct core *c);

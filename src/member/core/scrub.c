@@ -62,9 +62,10 @@ static void tell_lost(struct driver *d)
         log_info("nothing of the database is lost any more");
         s->is_past_hope = false;
     } else if (!s->is_past_hope && now - s->hope_ms >= HOPE_MS) {
-        log_error("what the disk has lost has not come back: stop this member and put a new one in "
-                  "its place (cairnctl member replace); if it is the only one, restore a backup",
-                  LOG_U64("lost-page-runs", lost));
+        log_error(
+            "what the disk has lost has not come back: restart this member, and it gets another "
+            "member's database; if it is the only one, restore a backup",
+            LOG_U64("lost-page-runs", lost));
         s->is_past_hope = true;
     }
     d->stats.lost_runs = lost;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * core/send: what slow members need besides messages: snapshots for those that the log cannot
- * bring up to date, and old entries for those that it can.
+ * bring up to date, and old entries for those that it can.  And for those who ask, for their own
+ * database is damaged (core/repair).
  *
  * Problem     A snapshot must be one state, and the member applies on while it is read and sent.
  * Design      It is the database as the newest view shows it once everything is in there that was
@@ -49,16 +50,40 @@ void core_sends_deinit(struct core *c)
     free_all(&c->sends.out);
 }
 
+static struct core_send *send_add(struct core *c, uint64_t to)
+{
+    ensure(to != c->member_id);
+    struct core_send *s = mem_zalloc(sizeof(*s));
+    list_node_init(&s->node);
+    s->to = to;
+    s->wait_index = machine_applied(c->machine);
+    list_push_back(&c->sends.waiting, &s->node);
+    return s;
+}
+
 void core_send_begin(struct core *c, const struct raft_message *m)
 {
     ensure(m->type == RAFT_MSG_SNAP);
-    ensure(m->to != c->member_id);
-    struct core_send *s = mem_zalloc(sizeof(*s));
-    list_node_init(&s->node);
-    s->to = m->to;
-    s->term = m->term;
-    s->wait_index = machine_applied(c->machine);
-    list_push_back(&c->sends.waiting, &s->node);
+    send_add(c, m->to)->term = m->term;
+}
+
+int core_send_wanted(struct core *c, uint64_t to, raft_index least)
+{
+    const struct bolt_damage damage = backend_damage(machine_backend(c->machine));
+    if (to == c->member_id || membership_find(core_members(c), to) == NULL) {
+        return ERR_RPC_MEMBER_NOT_FOUND;
+    }
+    if (damage.lost > 0 || damage.mendable > 0) {
+        return ERR_RPC_DAMAGED;
+    }
+    if (machine_applied(c->machine) < least) {
+        return ERR_GAP;
+    }
+    if (c->is_stopping || c->fatal != 0 || c->sends.running > 0 || core_wants_sends(c)) {
+        return ERR_BUSY; /* one at a time: there are others to ask */
+    }
+    send_add(c, to)->is_wanted = true;
+    return 0;
 }
 
 static void send_refuse(struct core *c, struct core_send *s)
@@ -75,8 +100,8 @@ void core_sends_run(struct core *c)
     ensure(!replica_has_messages(c->replica));
     LIST_FOREACH (&c->sends.waiting, n) {
         struct core_send *s = LIST_ENTRY(n, struct core_send, node);
-        bool is_over =
-            !replica_leads(c->replica) || c->is_stopping || machine_is_frozen(c->machine);
+        bool is_over = (!s->is_wanted && !replica_leads(c->replica)) || c->is_stopping ||
+                       machine_is_frozen(c->machine);
         if (is_over || c->sends.running >= CORE_SENDS_MAX) {
             send_refuse(c, s);
         } else if (machine_is_index_in_file(c->machine, s->wait_index)) {
@@ -85,6 +110,7 @@ void core_sends_run(struct core *c)
             struct core_job *job = core_job_push(c, CORE_JOB_SEND, NULL);
             ensure(s->view == NULL);
             s->view = machine_view(c->machine);
+            s->term = s->is_wanted ? core_term(c) : s->term; /* no less than who committed it */
             job->send = s;
         }
     }
@@ -106,6 +132,17 @@ void core_send_built(struct core *c, struct core_job *job)
     list_push_back(&c->sends.out, &s->node);
 }
 
+/* Nobody takes a database with lost pages, and who waits for it cannot help to mend them.  Not at once: if the next
+ * leader has lost some, too, there is time between two changes. */
+static void hand_over_if_damaged(struct core *c)
+{
+    if (backend_damage(machine_backend(c->machine)).lost > 0 &&
+        c->now_ms >= replica_elected_ms(c->replica) + CORE_DAMAGED_LEADS_MS) {
+        replica_hand_over_for(c->replica,
+                              "the database of this leader is damaged, and a member needs one");
+    }
+}
+
 void core_send_status(struct core *c, uint64_t to, bool has_failed)
 {
     if (c->sends.running > 0) {
@@ -115,6 +152,9 @@ void core_send_status(struct core *c, uint64_t to, bool has_failed)
         c->sends.hold_ms = c->now_ms + CORE_SEND_HOLD_MS;
     }
     replica_snapshot_status(c->replica, to, has_failed);
+    if (has_failed) {
+        hand_over_if_damaged(c);
+    }
 }
 
 bool core_wants_sends(const struct core *c)

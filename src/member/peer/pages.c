@@ -25,6 +25,7 @@ enum page_kind {
     PAGE_BACKUP,
     PAGE_RECORDS,
     PAGE_SUMS,
+    PAGE_DATABASE,
 };
 
 struct page_row {
@@ -46,6 +47,7 @@ static const struct page_row PAGES[] = {
     {PAGE_BACKUP, SLICE_LIT("/cairn/backup"), "GET", true, false},
     {PAGE_RECORDS, SLICE_LIT("/cairn/records"), "GET", true, false},
     {PAGE_SUMS, SLICE_LIT("/cairn/sums"), "GET", true, false},
+    {PAGE_DATABASE, SLICE_LIT("/cairn/database"), "POST", true, false},
 };
 
 struct peer_request {
@@ -192,6 +194,10 @@ static const struct refusal REFUSALS[] = {
     {PAGE_LEASE_TTL, ERR_TIMED_OUT, 408,
      "waiting for node to catch up its applied index has timed out"},
     {PAGE_LEASE_TTL, ERR_RPC_NOT_PRIMARY_LESSOR, 500, "not a primary lessor"},
+    {PAGE_DATABASE, ERR_RPC_MEMBER_NOT_FOUND, 410, "who asks is no member of its cluster"},
+    {PAGE_DATABASE, ERR_RPC_DAMAGED, 503, "its own is damaged, too"},
+    {PAGE_DATABASE, ERR_GAP, 503, "its own is older than the log of who asks"},
+    {PAGE_DATABASE, ERR_BUSY, 503, "it is sending one already, or stops"},
 };
 
 static void fail_otherwise(struct peer_request *r, int err)
@@ -269,15 +275,15 @@ static void hash_kv(struct peer_transport *t, struct peer_request *r)
     t->pages->hash_kv(t->arg, (int64_t)rev, r);
 }
 
-/* Fields 1 (id) and 2 (a flag) of a small message. */
-static int lease_fields(struct slice in, uint64_t *out_id, uint64_t *out_flag)
+/* Fields 1 (an id) and 2 (a flag, an index) of a small message. */
+static int two_fields(struct slice in, uint64_t *out_id, uint64_t *out_second)
 {
     struct scan s;
     for (scan_init(&s, in); scan_next(&s);) {
         if (s.field == 1) {
             scan_u64(&s, out_id);
         } else if (s.field == 2) {
-            scan_u64(&s, out_flag);
+            scan_u64(&s, out_second);
         }
     }
     return s.err;
@@ -286,7 +292,7 @@ static int lease_fields(struct slice in, uint64_t *out_id, uint64_t *out_flag)
 static void lease_renew(struct peer_transport *t, struct peer_request *r)
 {
     uint64_t id = 0, unused = 0;
-    if (lease_fields(buf_slice(&r->body), &id, &unused) != 0) {
+    if (two_fields(buf_slice(&r->body), &id, &unused) != 0) {
         answer_text(r, 400, "error unmarshalling request");
         return;
     }
@@ -303,11 +309,23 @@ static void lease_ttl(struct peer_transport *t, struct peer_request *r)
             scan_bytes(&s, &inner);
         }
     }
-    if (s.err != 0 || lease_fields(inner, &id, &keys) != 0) {
+    if (s.err != 0 || two_fields(inner, &id, &keys) != 0) {
         answer_text(r, 400, "error unmarshalling request");
         return;
     }
     t->pages->lease_ttl(t->arg, (int64_t)id, keys != 0, r);
+}
+
+static void database(struct peer_transport *t, struct peer_request *r)
+{
+    uint64_t id = 0, least = 0;
+    int err = two_fields(buf_slice(&r->body), &id, &least);
+    err = err != 0 ? err : t->pages->database(t->arg, id, least);
+    if (err != 0) {
+        peer_request_fail(r, err);
+    } else {
+        answer(r, 200, NULL, false, SLICE_NULL);
+    }
 }
 
 static void dispatch(struct peer_transport *t, struct peer_request *r)
@@ -336,6 +354,7 @@ static void dispatch(struct peer_transport *t, struct peer_request *r)
         }
         break;
     case PAGE_RECORDS: t->pages->records(t->arg, buf_slice(&r->body), r); break;
+    case PAGE_DATABASE: database(t, r); break;
     case PAGE_SUMS:
         t->pages->sums(t->arg, &out);
         peer_request_records(r, buf_slice(&out));
@@ -362,6 +381,7 @@ static bool is_served(const struct peer_pages *p, enum page_kind kind)
     case PAGE_BACKUP: return p->backup != NULL;
     case PAGE_RECORDS: return p->records != NULL;
     case PAGE_SUMS: return p->sums != NULL;
+    case PAGE_DATABASE: return p->database != NULL;
     }
     return false;
 }

@@ -3,7 +3,7 @@
  * peer/pages: the peer port's endpoints that need the member behind it: /members, /version, /leases
  * and the like (peer-protocol 2.13).
  *
- *             /cairn/backup, /cairn/records and /cairn/sums are our own, and for members only: over TLS with a verified certificate,
+ *             /cairn/backup, /cairn/records, /cairn/sums and /cairn/database are our own, and for members only: over TLS with a verified certificate,
  *             or in plain clusters from this machine, or from all when peer_config says so.
  * Design      The transport checks method, cluster id and body and calls one function a page, which
  *             answers through the request, at once or later.  Statuses and texts of errors are
@@ -44,6 +44,8 @@ struct peer_pages {
     void (*sums)(void *arg, struct buf *out);
     /* The records of a range (membership/record_body.h); body is borrowed for the call. */
     void (*records)(void *arg, struct slice body, struct peer_request *r);
+    /* {1: id, 2: least}: that member wants a snapshot of this index or a later one; 0: it is sent. */
+    int (*database)(void *arg, uint64_t id, uint64_t least);
 };
 
 /* The etcd answer to err on this page. */

@@ -177,6 +177,8 @@ struct peer_status {
 MUST_USE int peer_status(const struct peer_transport *t, uint64_t id, struct peer_status *out);
 /* Ascending ids; how many there are; writes at most max. */
 size_t peer_statuses(const struct peer_transport *t, struct peer_status *out, size_t max);
+/* A database is coming in, or being checked; so much of it is here. */
+bool peer_is_receiving(const struct peer_transport *t, uint64_t *out_bytes);
 /* The peer's URLs; NULL when unknown. */
 const struct strs *peer_urls(const struct peer_transport *t, uint64_t id);
 

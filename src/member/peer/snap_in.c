@@ -357,6 +357,15 @@ void peer_snap_in_gone(void *arg, struct net_http_req *req)
     give_up(in);
 }
 
+bool peer_is_receiving(const struct peer_transport *t, uint64_t *out_bytes)
+{
+    const struct list_node *first = list_first(&t->snaps_in);
+    if (first != NULL) {
+        *out_bytes = LIST_ENTRY(first, struct snap_in, node)->total;
+    }
+    return first != NULL;
+}
+
 void peer_snaps_in_tick(struct peer_transport *t, uint64_t now_ms)
 {
     LIST_FOREACH (&t->snaps_in, n) {

@@ -298,7 +298,9 @@ const struct doctor_check doctor_checks[] = {
      .mend = "Look at the disk (`dmesg`), or move the member."},
     {"damage", DOCTOR_CRITICAL, .of_member = lost_runs, .unit = DOCTOR_COUNT,
      .what = "its disk has lost $V place(s) of the database, which have not come back",
-     .mend = "If that stays so for a minute, stop it: " REPLACE " The only member needs a backup."},
+     .mend = "If that stays so for a minute, restart it: it gets another member's database then. "
+             "Where that "
+             "fails, " REPLACE " The only member needs a backup."},
     {"damage", DOCTOR_WARNING, .of_member = damaged_runs, .unit = DOCTOR_COUNT,
      .what = "its disk has damaged $V place(s) of the database; they were mended",
      .mend = "Replace the disk before it loses more."},

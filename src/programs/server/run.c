@@ -267,13 +267,29 @@ static void on_end(void *arg, int rc)
     os_loop_stop(r->env);
 }
 
+/* One repair at most.  Without it a database that opens is better than none. */
+static int create_repaired(struct server_run *r, char *text)
+{
+    const struct server_config *sc = &r->config.server;
+    bool may_repair = server_may_repair(r);
+    if (may_repair && server_is_repair_wanted(r)) {
+        (void)!server_repair(r, "pages were lost when the member ran last");
+        may_repair = false;
+    }
+    int err = server_create(sc, on_end, r, &r->server, text);
+    if (err == ERR_DATABASE && may_repair && server_repair(r, text) == 0) {
+        err = server_create(sc, on_end, r, &r->server, text);
+    }
+    return err;
+}
+
 static int open_member(struct server_run *r)
 {
     char text[DRIVER_TEXT_BYTES] = "";
     struct server_config *sc = &r->config.server;
     sc->on_ready = r->on_serving;
     sc->tls = server_tls_is_used(&r->tls) ? &r->tls : NULL;
-    int err = server_create(sc, on_end, r, &r->server, text);
+    int err = create_repaired(r, text);
     forget_joined(r);
     if (err != 0) {
         return bootstrap_failed(r, text);

@@ -9,7 +9,7 @@
  *             it says so. So one answer is enough, and a wrong one cannot pass. But for records that a
  *             compaction has removed elsewhere and could not remove here.
  * Failure     A branch cannot be asked for.  The cache holds them all (cache.h); one that was lost before
- *             the start stays lost.
+ *             the start stays lost, until the member gets another database.
  */
 #include "bolt/pager.h"
 #include "bolt/tour.h"

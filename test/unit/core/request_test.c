@@ -738,10 +738,10 @@ static void f5_without_it_the_start_is_refused(void **state)
     (void)snprintf(path, sizeof(path), "d/member/snap/%016llx.snap.db",
                    (unsigned long long)make_received_database());
     assert_int_equal(d->ops->unlink(d, path), 0);
-    assert_int_equal(mf_start(&m), ERR_CORRUPT);
+    assert_int_equal(mf_start(&m), ERR_DATABASE);
     assert_non_null(strstr(m.text, "does not match with snapshot"));
     assert_non_null(strstr(m.text, "remove this member"));
-    assert_int_equal(mf_start(&m), ERR_CORRUPT); /* the refusal changed nothing */
+    assert_int_equal(mf_start(&m), ERR_DATABASE); /* the refusal changed nothing */
 }
 
 /* The publication of the run before is in the log only, and is applied again. */
