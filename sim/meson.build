@@ -11,7 +11,7 @@ bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, o
 # The simulator: whole members on it.
 if get_option('tests')
   simulator_sources = files('ask.c', 'asker.c', 'auth_model.c', 'backup.c', 'client.c', 'failover.c', 'faults.c', 'greedy.c', 'level.c', 'main.c',
-    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'order.c', 'pages.c', 'past.c', 'permit.c', 'quota.c', 'recover.c', 'restore.c', 'revive.c', 'rot.c', 'run.c', 'scenario.c', 'ship.c', 'ship_try.c', 'slots.c', 'stops.c',
+    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'order.c', 'pages.c', 'past.c', 'permit.c', 'quota.c', 'recover.c', 'repair.c', 'restore.c', 'revive.c', 'rot.c', 'run.c', 'scenario.c', 'ship.c', 'ship_try.c', 'slots.c', 'stops.c',
     'trace.c', 'truth.c', 'truth_auth.c', 'watch.c')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [sim_dep, bucket_dep, assembly_dep, restore_dep])

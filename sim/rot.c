@@ -4,7 +4,10 @@
  *
  *     down -> one bit turned -> starts: its state must be right, and goes on being looked at
  *                            -> refuses, or gives up later, and names the file: the disk as it was
- *                               (if nothing has run on it since), or another member in its place
+ *                               (if nothing has run on it since), another member's database (sim/repair),
+ *                               or another member in its place
+ *
+ * Or its database does not open any more.
  *
  * Or the disk of a member that serves loses leaves of its database: writes that never came, came by half, or
  * to the place of another. The member mends them by itself, out of memory or from the others.
@@ -152,6 +155,22 @@ static void turn(struct run *r, struct run_slot *s)
           path);
 }
 
+static void metas_lose(struct run *r, struct run_slot *s)
+{
+    static const uint8_t zeros[META_PAGES * BOLT_PAGE_SIZE_DEFAULT];
+    const struct slice part = {zeros, sizeof(zeros)};
+    struct env_disk *disk = sim_disk_env(sim_host_disk(s->host));
+    struct env_file *f;
+    if (disk->ops->open(disk, SNAP_DIR "/db", ENV_OPEN_WRITE, 0, &f) != 0) {
+        return;
+    }
+    int err = f->ops->write_at(f, &part, 1, 0);
+    ensure(err == 0 && f->ops->sync(f) == 0);
+    f->ops->close(f);
+    (void)snprintf(s->rotten, sizeof(s->rotten), "db");
+    trace(r, "%s: its disk loses the head of the database", s->name);
+}
+
 /* ---- leaves that are lost ---- */
 
 static bool has_healthy_rest(struct run *r);
@@ -261,11 +280,11 @@ static bool has_healthy_rest(struct run *r)
 
 void rot_now(struct run *r, struct run_slot *s)
 {
-    if (!rot_is_there(r) && has_healthy_rest(r) && run_chance(r, 40)) {
+    if (!rot_is_there(r) && has_healthy_rest(r) && !r->o.loses_files && run_chance(r, 40)) {
         leaves_lose(r, s);
     } else if (!rot_is_there(r) && has_healthy_rest(r)) {
         slot_crash(s, run_chance(r, 50), run_draw(r, 1, DOWN_MAX_MS));
-        turn(r, s);
+        (r->o.loses_files ? metas_lose : turn)(r, s);
     }
 }
 
@@ -329,11 +348,17 @@ void rot_keep(struct run *r)
         find(r, s);
         return;
     }
+    if (s->repair != NULL) {
+        repair_look(r, s);
+        return;
+    }
     if (s->member != NULL || r->changes_open > 0) {
         return;
     }
     if (s->spare != NULL && run_chance(r, 50)) {
         put_back(s);
+    } else if (strcmp(s->rotten, "db") == 0 && run_chance(r, 70)) {
+        repair_begin(r, s, slot_leader(r) != NULL);
     } else if (run_chance(r, 10)) { /* "unhealthy cluster": again, later */
         member_replace(r, s);
     }

@@ -139,6 +139,7 @@ struct run_options {
     bool split;          /* deliveries are cut at random places */
     bool cuts_leaders;   /* faults_coup */
     bool fells_leaders;  /* some are killed as soon as they are elected */
+    bool loses_files;    /* rot is that of a whole database, each time */
     bool is_gentle;      /* one fault at a time, to a whole cluster (failover.c) */
     bool has_lone_signs; /* one follower alone is told of FAULT_SIGN */
     bool ships;          /* members back up into a store, which is judged at the end */
@@ -175,6 +176,7 @@ struct run_slot {
     uint64_t mend_by_ms;         /* by then it has them back */
     struct sim_disk *spare;      /* as it was, until something has run on it; NULL: none */
     bool is_damaged;             /* it cannot be started with that */
+    struct run_repair *repair;   /* under way; NULL: none */
     uint64_t start_ns;           /* when it is started again; 0: not planned */
     uint64_t id;
     uint64_t heir;              /* stops.c: who can take its leadership; 0: nobody */
@@ -420,6 +422,7 @@ static inline struct core *slot_core(const struct run_slot *s)
 {
     return driver_core(s->member->parts->driver);
 }
+struct driver_config slot_driver_config(const struct run_slot *s);
 bool slots_all_ended(struct run *r);
 /* What each of them is at: for whoever reads a failure. */
 void slots_trace(struct run *r);
@@ -568,6 +571,12 @@ bool rot_is_there(struct run *r);
 bool rot_told(struct run_slot *s, const char *text);
 void rot_ran(struct run_slot *s);
 void rot_keep(struct run *r);
+
+/* ---- repair.c ---- */
+
+/* s is down, and damaged until look has seen the end. */
+void repair_begin(struct run *r, struct run_slot *s, bool has_healthy_rest);
+void repair_look(struct run *r, struct run_slot *s);
 
 /* ask.c: requests by the core's own face */
 /* on_done once; q is gone then. */

@@ -91,6 +91,20 @@ static void snapshots(struct run_options *o)
     o->log_bytes_max = 4096;
 }
 
+static void databases_lost(struct run_options *o)
+{
+    snapshots(o);
+    o->loses_files = true;
+}
+
+/* The log of who asks is often ahead of what he gets. */
+static void databases_lost_early(struct run_options *o)
+{
+    busy(o);
+    o->batch_interval_ms = 5;
+    o->loses_files = true;
+}
+
 /* Hashes of compactions, and snapshots for others, read what is replaced. */
 static void snapshots_read(struct run_options *o)
 {
@@ -496,6 +510,10 @@ static const struct scenario scenarios[] = {
     {"bits-turn", "storage-formats 1-4: damage is shown, or harmless", BIT(FAULT_ROT), 3,
      small_segments},
     {"bits-turn-and-crashes", "the same", BIT(FAULT_ROT) | CRASHES, 3, snapshots},
+    {"database-lost", "core/repair.h: another member's takes its place", BIT(FAULT_ROT) | CRASHES,
+     3, databases_lost},
+    {"database-lost-cut-off", "the same; nothing that was acknowledged is forgotten",
+     BIT(FAULT_ROT) | BIT(FAULT_SLOW_LINK) | CUTS, 5, databases_lost_early},
     {"log-behind-commit", "architecture.md, Storage: a batch waits for the own log; our bug 1",
      BIT(FAULT_HANG) | BIT(FAULT_SLOW_DISK) | CRASHES, 3, late_log},
     {"cold-pages", "architecture.md, Storage: apply stalls, raft goes on", BIT(FAULT_SLOW_DISK), 3,

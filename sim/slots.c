@@ -85,7 +85,7 @@ struct run_slot *slot_add(struct run *r)
 
 void slot_clear(struct run_slot *s)
 {
-    ensure(s->member == NULL);
+    ensure(s->member == NULL && s->repair == NULL);
     sim_host_remove(s->host);
     membership_deinit(&s->existing);
     mem_free(s->terms);
@@ -154,7 +154,7 @@ struct run_slot *slot_any_running(struct run *r)
 
 /* ---- start ---- */
 
-static struct driver_config driver_config(const struct run_slot *s)
+struct driver_config slot_driver_config(const struct run_slot *s)
 {
     const struct run_options *o = &s->run->o;
     return (struct driver_config){
@@ -228,7 +228,7 @@ void slot_start(struct run_slot *s)
     lanes_set(s);
     struct sim_member_config c = {
         .host = s->host,
-        .driver = driver_config(s),
+        .driver = slot_driver_config(s),
         .corrupt_check_ms = r->o.corrupt_check_ms,
         .compact_hash_check_ms = r->o.compact_hash_check_ms,
         .bucket = r->bucket,
@@ -371,7 +371,7 @@ void slots_harvest(struct run *r, struct sim_host *host)
 bool slots_all_ended(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
-        if (r->slots[i].is_used && r->slots[i].member != NULL) {
+        if (r->slots[i].is_used && (r->slots[i].member != NULL || r->slots[i].repair != NULL)) {
             return false;
         }
     }
