@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 import bolt_file  # noqa: E402
-from bolt_file import PAGE  # noqa: E402
+from bolt_file import PAGE, wipe  # noqa: E402
 from cairn_test import HANG_S, Server, free_port, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 
@@ -89,12 +89,6 @@ def oldest_leaves(path):
     return [r for r in leaves if r.parent == leaves[-1].parent]
 
 
-def wipe(path, pages):
-    with open(path, 'r+b') as f:
-        for page in pages:
-            os.pwrite(f.fileno(), b'\xee' * PAGE, page * PAGE)
-
-
 def test_all_is_mended(t):
     c, m, page = filled(t)
     for _ in range(LEASES):  # more than lie inside the page that names the buckets
@@ -149,24 +143,49 @@ def test_a_list_waits_for_what_is_lost(t):
     assert metric(page, DAMAGED) == 3
 
 
-def test_what_stays_lost_is_told(t):
-    c, m, page = filled(t, '--index-file-mb', '1')
+def without_a_branch(t, *args):
+    """The first member runs again, and has lost what nobody else has."""
+    c, m, page = filled(t, '--index-file-mb', '1', *args)
     c.assert_equal()
     until('an index file', lambda: any(p.name != 'index-tmp' for p in (m.data_dir / 'member/cairn').glob('index-*')), HANG_S)
     c.ctl('put', 'a', 'commit names it')
     m.stop()
-    path, saved = m.data_dir / 'member/snap/db', t.dir / 'saved.db'
+    path = m.data_dir / 'member/snap/db'
     wipe(path, [oldest_leaves(path)[0].parent])
     m.start()
-    until('it gives up', lambda: 'cairnctl member replace' in m.log(), 2 * HANG_S)
+    return c, m, page
+
+
+def test_a_damaged_leader_hands_over_when_a_member_needs_its_database(t):
+    c, m, page = without_a_branch(t, '--snapshot-count', '10', '--snapshot-catchup-entries', '1')
+    behind, rest = c.members[2], c.members[:2]
+    until('it knows', lambda: 'does not return the database' in m.log())
+    behind.stop()
+    own = until('its id', lambda: c.status([m]).get(m.url))['header']['member_id']
+    until('it leads', lambda: c.ctl('move-leader', f'{own:x}', members=rest, ok=False)[2] == 0 or c.leader() is m)
+    for i in range(50):
+        c.ctl('put', 'a', str(i), members=rest)
+    behind.start()
+    c.wait([behind])
+    assert 'the database of this leader is damaged' in m.log()
+
+
+def test_what_stays_lost_is_told_and_a_restart_mends_it(t):
+    c, m, page = without_a_branch(t)
+    saved = t.dir / 'saved.db'
+    until('it gives up', lambda: 'restart this member' in m.log(), 2 * HANG_S)
     status, text = page.get('/readyz')[:2]
-    assert status == 503 and 'replace this one' in text and page.get('/livez')[0] == 200 and metric(page, LOST) == 1, text
+    assert status == 503 and 'restart this one' in text and page.get('/livez')[0] == 200 and metric(page, LOST) == 1, text
     assert 'damaged its database' in ''.join(c.ctl('endpoint', 'health', members=[m], ok=False)[:2])
     assert 'has lost 1 place(s)' in c.ctl('doctor', ok=False)[0]
     _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
     assert rc != 0 and 'ask another member' in err and not saved.exists(), err
     c.ctl('snapshot', 'save', str(saved), ctl='etcdctl')  # of all three
     t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
+    m.kill()
+    m.start()
+    c.wait().assert_equal()
+    assert page.get('/readyz')[0] == 200 and not (m.data_dir / 'member/cairn/repair-wanted').exists()
 
 
 if __name__ == '__main__':

@@ -1,5 +1,6 @@
 """Which pages the newest state of a database file has (docs/etcd/storage-formats.md 1).  Standard library only."""
 import collections
+import os
 import struct
 
 PAGE = 4096
@@ -25,3 +26,9 @@ def runs(data):
             if inner != 0:
                 left.append((inner, bytes(data[at + pos:at + pos + key_len]), page))
     return out
+
+
+def wipe(path, pages):
+    with open(path, 'r+b') as f:
+        for page in pages:
+            os.pwrite(f.fileno(), b'\xee' * PAGE, page * PAGE)
