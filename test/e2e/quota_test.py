@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
 
 MIB = 1 << 20
 BIG = 'x' * 1000000
@@ -72,6 +73,14 @@ def test_a_very_small_quota_says_that_it_needs_somebody(t):
     used = json.loads(line)['used-bytes']
     assert 'no room for new keys' in s.ctl('quota', '--set', str(used + used // 32))[0]
     assert 'no room' not in s.ctl('quota', '--set', '128MiB')[0]
+
+
+def test_nothing_is_set_while_a_member_is_away(t):
+    c = Cluster(t).start()
+    c.members[2].kill()
+    c.wait(c.members[:2])
+    _, err, rc = c.ctl('quota', '--set', '16GiB', members=c.members[:2], ok=False)
+    assert rc != 0 and '(m3) does not answer, so nothing was changed' in err, err
 
 
 def test_hangup_reads_the_quota_again(t):

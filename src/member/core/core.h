@@ -243,6 +243,8 @@ void core_status(const struct core *c, struct core_status *out);
 bool core_is_over_quota(const struct core *c, uint64_t cost);
 /* True when a write is refused that makes the contents larger (core/quota.c). */
 bool core_is_nearly_full(const struct core *c);
+/* That, or an alarm NOSPACE that will not go as things are. */
+bool core_lacks_room(const struct core *c);
 uint64_t core_used_bytes(const struct core *c);
 /* That of the quota; 0: there is none. */
 unsigned core_quota_percent(const struct core *c);

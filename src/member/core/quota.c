@@ -225,6 +225,11 @@ static bool has_room(const struct core *c)
     return c->config.quota_bytes <= 0 || (has_zones(c) && core_used_bytes(c) < quota - quota / 8);
 }
 
+bool core_lacks_room(const struct core *c)
+{
+    return core_is_nearly_full(c) || (has_nospace(c) && !has_room(c));
+}
+
 static void room_look(struct core *c)
 {
     struct schema_alarm alarm;

@@ -30,7 +30,7 @@ static void answer(struct grpc_call *call, bool is_kept)
     wire_append_u64(out, 3, st.db_size);
     wire_append_u64(out, 4, full_in_ms == UINT64_MAX ? 0 : full_in_ms + 1);
     wire_append_u64(out, 5, !is_kept);
-    wire_append_u64(out, 6, core_is_nearly_full(s->core));
+    wire_append_u64(out, 6, core_lacks_room(s->core));
     grpc_call_finish_unary(call, buf_slice(out));
 }
 

@@ -72,7 +72,8 @@ static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct spac
     if (s->is_full) {
         buf_append_cstr(&c->out, ", no room for new keys");
     } else if (s->full_in_ms > 0) {
-        buf_printf(&c->out, ", full in about %" PRIu64 " h", s->full_in_ms / 3600000);
+        buf_printf(&c->out, ", at the last hour's rate full within %" PRIu64 " h",
+                   s->full_in_ms / 3600000 + 1);
     }
     buf_append_cstr(&c->out,
                     s->is_forgotten
@@ -112,6 +113,11 @@ int ctl_run_quota(struct cli_ctx *ctx)
     struct space *all = arena_zalloc(&c->cli->arena, (list.n_members + 1) * sizeof(*all));
     for (size_t i = 0; rc == 0 && i < list.n_members; i++) {
         rc = ask(c, list.members[i], 0, &all[i]);
+        if (rc != 0 && set != 0 &&
+            (c->error.code == GRPC_UNAVAILABLE || c->error.code == GRPC_DEADLINE_EXCEEDED)) {
+            rc = ctl_fail_member(c, list.members[i],
+                                 "does not answer, so nothing was changed: all members must run");
+        }
         rc = rc != 0 ? rc : check(c, list.members[i], set, &all[i]);
     }
     for (size_t i = 0; rc == 0 && i < list.n_members; i++) {

@@ -294,6 +294,11 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s)
     return 5000;
 }
 
+bool core_lacks_room(const struct core *c)
+{
+    return core_is_nearly_full(c);
+}
+
 bool core_is_nearly_full(const struct core *c)
 {
     (void)c;
