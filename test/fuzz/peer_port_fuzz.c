@@ -99,10 +99,14 @@ static bool backup(void *arg, struct buf *out)
     return true;
 }
 
-static int database(void *arg, uint64_t id, uint64_t least)
+static void database(void *arg, const struct peer_wish *wish, struct peer_request *r)
 {
     (void)arg;
-    return id == 2 ? 0 : least > 0 ? ERR_GAP : ERR_RPC_MEMBER_NOT_FOUND;
+    if (wish->id == 2) {
+        peer_request_promise(r);
+    } else {
+        peer_request_fail(r, wish->least > 0 ? ERR_GAP : ERR_RPC_MEMBER_NOT_FOUND);
+    }
 }
 
 static const struct peer_pages pages = {

@@ -110,6 +110,7 @@ struct assembly_config {
     uint64_t peer_read_ms; /* of connections to and from peers; at least 5 s */
     uint64_t peer_write_ms;
     bool has_initial_corrupt_check;
+    bool repairs_without_quorum; /* R4 of core/repair.h is waived */
     bool has_json_gateway;
     bool has_pprof;
     enum web_console_mode console;

@@ -315,6 +315,8 @@ void assembly_mend_answer(struct assembly_mend *m, struct slice body, struct pee
 void assembly_mend_start(struct assembly_mend *m)
 {
     m->timer.fire = on_timer;
+    m->is_noted =
+        repair_is_noted(env_of(m)->disk, m->data_dir); /* it goes, until damage is found */
     rest(m, MEND_TICK_MS);
 }
 

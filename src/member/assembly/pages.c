@@ -138,10 +138,41 @@ static void page_sums(void *arg, struct buf *out)
     assembly_compare_word(&a->compare, out);
 }
 
-static int page_database(void *arg, uint64_t id, uint64_t least)
+struct database_page {
+    struct core_read barrier;
+    struct driver *driver;
+    struct peer_wish wish;
+    struct peer_request *request;
+};
+
+static void database_answer(struct database_page *p, int err)
+{
+    err = err != 0 ? err : driver_snapshot_wanted(p->driver, p->wish.id, p->wish.least);
+    if (err != 0) {
+        peer_request_fail(p->request, err);
+    } else {
+        peer_request_promise(p->request);
+    }
+    mem_free(p);
+}
+
+static void on_current(struct core_request *r)
+{
+    database_answer(container_of(r, struct database_page, barrier.req), r->err);
+}
+
+static void page_database(void *arg, const struct peer_wish *wish, struct peer_request *r)
 {
     const struct assembly *a = arg;
-    return driver_snapshot_wanted(a->parts.driver, id, least);
+    struct database_page *p = mem_alloc(sizeof(*p));
+    *p = (struct database_page){.driver = a->parts.driver, .wish = *wish, .request = r};
+    if (!wish->must_be_current) {
+        database_answer(p, 0);
+        return;
+    }
+    core_request_init(&p->barrier.req, CORE_BARRIER);
+    p->barrier.req.on_reply = on_current;
+    driver_submit(p->driver, &p->barrier.req);
 }
 
 const struct peer_pages assembly_pages = {

@@ -7,16 +7,22 @@
 #include <stdio.h>
 
 #include "assembly/internal.h"
+#include "base/bytes.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "core/repair.h"
 #include "wire/kv.h"
 
+#define WITHOUT_QUORUM                                                                             \
+    "; the others need a quorum, for nothing here shows that the WAL is whole "                    \
+    "(who knows that it is: --repair-without-quorum)"
+
 enum {
     LOOK_MS = 100,
     ASK_MS = 3000,
-    AGAIN_MS = 500,  /* behind a refusal */
-    BEGIN_MS = 3000, /* from a promise to its first bytes; later ones are welcome, too */
+    AGAIN_MS = 500,     /* behind a refusal */
+    BEGIN_MS = 3000,    /* from a promise to its first bytes; later ones are welcome, too */
+    WAIT_ELECTIONS = 5, /* this member may have led */
     TELL_MS = 10000,
     SAID_BYTES = 160,
     STOP_GRACE_MS = 500,
@@ -32,13 +38,14 @@ struct repair {
     struct net_ask *ask; /* NULL: none is open */
     uint64_t asked;      /* the member, last */
     uint64_t ask_ms;     /* the next one, not before */
+    uint64_t wait_ms;
     uint64_t end_ms;
     uint64_t tell_ms;
     unsigned transfers; /* that were promised */
     /* What has come. */
     bool has_database;
-    raft_term term;
-    struct raft_snapshot_meta meta;
+    struct raft_message message;
+    struct raft_snapshot snapshot;
     struct buf v2_json;
     struct env_job job;
     /* The end. */
@@ -66,7 +73,7 @@ static void install_run(struct env_job *job)
         r->err = ERR_TIMED_OUT;
         return;
     }
-    r->err = repair_log_install(&r->log, r->term, &r->meta, buf_slice(&r->v2_json));
+    r->err = repair_log_install(&r->log, &r->message, buf_slice(&r->v2_json));
     (void)snprintf(r->text, sizeof(r->text), "one has come, but cannot be put in place: %s",
                    err_text(r->err));
 }
@@ -112,8 +119,9 @@ static int on_snapshot(void *arg, const struct peer_snapshot_in *in)
         return err;
     }
     r->has_database = true;
-    r->term = in->message->term;
-    r->meta = in->message->snapshot->meta;
+    r->snapshot.meta = in->message->snapshot->meta;
+    r->message = (struct raft_message){
+        .from = in->message->from, .term = in->message->term, .snapshot = &r->snapshot};
     buf_append_slice(&r->v2_json, in->v2_json);
     return 0;
 }
@@ -121,7 +129,7 @@ static int on_snapshot(void *arg, const struct peer_snapshot_in *in)
 static int on_message(void *arg, const struct raft_message *m)
 {
     (void)arg, (void)m;
-    return ERR_CLOSED;
+    return 0; /* as if it were lost on the way */
 }
 
 static bool is_removed(void *arg, uint64_t id)
@@ -158,6 +166,11 @@ static const struct peer_events events = {
 
 /* ---- asking ---- */
 
+static bool needs_quorum(const struct repair *r)
+{
+    return !r->log.is_vouched_for && !r->config->repairs_without_quorum;
+}
+
 static void refusal_note(struct repair *r, const struct net_answer *a)
 {
     const struct strs *urls = peer_urls(r->transport, r->asked);
@@ -165,14 +178,16 @@ static void refusal_note(struct repair *r, const struct net_answer *a)
     if (a->err != 0) {
         buf_append_cstr(&said, err_text(a->err));
     } else if (a->status == 404) {
-        buf_append_cstr(&said, "it is an etcd or an older Cairn, or is being repaired itself");
+        buf_append_cstr(&said, "it is an etcd or an older Cairn");
     } else {
         buf_append(&said, a->body.data, a->body.len < SAID_BYTES ? a->body.len : SAID_BYTES);
     }
     const char *words = buf_cstr(&said);
     (void)snprintf(r->text, sizeof(r->text), "%s gives none: %.*s%s", urls->items[0],
                    (int)strcspn(words, "\n"), words,
-                   a->status == 403 ? " (or with --backup-plain-peers)" : "");
+                   a->status == 403  ? " (or with --backup-plain-peers)"
+                   : needs_quorum(r) ? WITHOUT_QUORUM
+                                     : "");
     buf_deinit(&said);
 }
 
@@ -214,6 +229,7 @@ static void ask_next(struct repair *r)
     struct buf body = BUF_INIT;
     wire_append_u64(&body, 1, r->log.ids.node_id);
     wire_append_u64(&body, 2, r->log.least);
+    wire_append_u64(&body, 3, needs_quorum(r));
     const struct net_question q = {
         .env = r->env,
         .tls = r->config->peer_dial_tls,
@@ -236,7 +252,7 @@ static void on_timer(struct env_timer *t)
     struct repair *r = container_of(t, struct repair, timer);
     uint64_t now = env_mono_ms(r->env), bytes;
     if (!r->has_database && peer_is_receiving(r->transport, &bytes)) {
-        r->end_ms = now + REPAIR_WAIT_MS;
+        r->end_ms = now + r->wait_ms;
         if (now >= r->tell_ms) {
             r->tell_ms = now + TELL_MS;
             log_info("another member's database is coming", LOG_U64("bytes-so-far", bytes));
@@ -262,6 +278,7 @@ static int port_open(struct repair *r, char *text)
     pc.level = level_fixed(LEVEL_NEW);
     pc.urls = &none;
     pc.snap_dir = r->log.snap_dir;
+    pc.is_repairing = true;
     pc.events = &events;
     pc.arg = r;
     r->transport = peer_transport_create(&pc);
@@ -289,9 +306,9 @@ int assembly_repair_start(const struct assembly_config *config, assembly_repair_
         repair_free(r);
         return err;
     }
-    (void)snprintf(r->text, sizeof(r->text), "no other member has called in %d seconds",
-                   REPAIR_WAIT_MS / 1000);
-    r->end_ms = env_mono_ms(r->env) + REPAIR_WAIT_MS;
+    (void)snprintf(r->text, sizeof(r->text), "no other member has called");
+    r->wait_ms = u64_max(REPAIR_WAIT_MS, WAIT_ELECTIONS * (uint64_t)dc.election_ms);
+    r->end_ms = env_mono_ms(r->env) + r->wait_ms;
     r->timer.fire = on_timer;
     r->env->exec->ops->timer_start(r->env->exec, &r->timer, LOOK_MS);
     return 0;

@@ -14,7 +14,7 @@
  *             No raft runs meanwhile: the member neither votes nor acknowledges.
  * Ownership   start .. on_ended; it frees itself.  config outlives it.
  * Thread      the loop of env.
- * Limits      REPAIR_WAIT_MS without a transfer, REPAIR_TRANSFERS_MAX that fail.
+ * Limits      REPAIR_WAIT_MS (or five elections) without a transfer, REPAIR_TRANSFERS_MAX that fail.
  * Failure     ERR_* and a text; the database is as it was, or as R2 of core/repair.h says.
  * See         docs/operations.md, "A disk that damages"; sim/rot.c; test/e2e/repair_test.py
  */

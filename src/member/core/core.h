@@ -76,8 +76,8 @@ struct core_send {
     struct raft_snapshot_meta meta;
     struct buf v2_json;
     struct backend_view *view;
+    bool is_wanted;        /* by who gets it, not by raft */
     raft_index wait_index; /* private */
-    bool is_wanted;        /* private: by who gets it, not by raft */
 };
 
 void core_send_free(struct core_send *s);

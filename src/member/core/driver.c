@@ -8,6 +8,7 @@
 #include "base/lane.h"
 #include "base/log.h"
 #include "core/boot.h"
+#include "core/repair.h"
 #include "core/driver_internal.h"
 #include "snap/snap.h"
 
@@ -93,7 +94,8 @@ static void send_snapshot(struct driver *d, struct core_send *s)
         core_send_free(s);
         return;
     }
-    const struct driver_snapshot out = {&m, &s->meta, buf_slice(&s->v2_json), s->view};
+    const struct driver_snapshot out = {&m, &s->meta, buf_slice(&s->v2_json), s->view,
+                                        s->is_wanted};
     s->view = NULL; /* the callee's */
     d->config.on_send_snapshot(d->config.arg, &out);
     core_send_free(s);
@@ -347,6 +349,7 @@ int driver_open(const struct driver_config *config, struct driver **out, char *t
     driver_compaction_opened(d);
     driver_space_opened(d);
     driver_scrub_opened(d);
+    d->stats.damaged_runs += repair_has_kept(d->env->disk, config->data_dir);
     d->tick.fire = on_tick;
     d->wake.fire = on_wake;
     d->late.fire = driver_log_late;

@@ -79,12 +79,14 @@ static bool has_others(const struct repair_log *l, const struct raft_conf_state 
 }
 
 /* R3, as far as the damaged file still tells. */
-static int log_check(const struct repair_log *l, char *text)
+static int log_check(struct repair_log *l, char *text)
 {
-    struct look damaged;
+    struct look damaged = {.index = 0};
     raft_index last = l->least + l->contents.count;
     char *path = env_path_join(l->snap_dir, "db");
-    bool is_ahead = look_at(l->disk, path, &damaged) == 0 && damaged.index > last;
+    l->is_blank = look_at(l->disk, path, &damaged) == 0 && damaged.index == 0;
+    l->is_vouched_for = damaged.index > 0;
+    bool is_ahead = damaged.index > last;
     mem_free(path);
     if (is_ahead) {
         (void)snprintf(text, DRIVER_TEXT_BYTES,
@@ -104,6 +106,7 @@ int repair_log_open(const struct driver_config *config, struct repair_log *out, 
     wal_contents_init(&l.contents);
     int err = log_read(&l, config, &snap, text);
     l.least = snap.index;
+    l.least_term = snap.term;
     l.ids = l.contents.metadata;
     if (err == 0 && !has_others(&l, &snap.conf)) {
         (void)snprintf(text, DRIVER_TEXT_BYTES, "this is the only member");
@@ -136,29 +139,33 @@ int repair_log_fits(const struct repair_log *l, const struct raft_message *m)
 {
     const struct raft_snapshot_meta *meta = &m->snapshot->meta;
     const struct wal_contents *c = &l->contents;
-    if (meta->term == 0 || meta->term > m->term || meta->conf.voters.count == 0) {
+    if (meta->term == 0 || meta->term > m->term || m->from == 0 || meta->conf.voters.count == 0) {
         return ERR_MALFORMED;
     }
     if (meta->index < l->least) {
         return ERR_GAP;
     }
     raft_index behind = meta->index - l->least;
-    bool is_known = behind > 0 && behind <= c->count && meta->index <= c->hard_state.commit;
-    return is_known && c->entries[behind - 1].term != meta->term ? ERR_MISMATCH : 0;
+    if (behind > c->count || (behind > 0 && meta->index > c->hard_state.commit)) {
+        return 0;
+    }
+    raft_term ours = behind == 0 ? l->least_term : c->entries[behind - 1].term;
+    return ours == meta->term ? 0 : ERR_MISMATCH;
 }
 
-/* The sender's term first: a leader of before it must not hear that we have what he has not. */
-static int log_write(struct repair_log *l, raft_term term, const struct raft_snapshot_meta *meta,
-                     struct slice v2_json, enum raftpb_emission emission)
+/* The sender's term first: a leader of before it must not hear that we have what he has not.  And no vote is left in
+ * it (R4); one for the sender harms nobody. */
+static int log_write(struct repair_log *l, const struct raft_message *m, struct slice v2_json,
+                     enum raftpb_emission emission)
 {
     const struct raft_hard_state *was = &l->contents.hard_state;
-    const struct raft_hard_state hard = {.term = term, .commit = was->commit};
+    const struct raft_hard_state hard = {.term = m->term, .vote = m->from, .commit = was->commit};
     wal_emission_set(l->wal, emission);
-    int err = snap_save(l->disk, l->snap_dir, v2_json, meta, emission);
-    if (err == 0 && term > was->term) {
+    int err = snap_save(l->disk, l->snap_dir, v2_json, &m->snapshot->meta, emission);
+    if (err == 0 && (m->term > was->term || (m->term == was->term && was->vote == 0))) {
         err = wal_append(l->wal, NULL, 0, &hard);
     }
-    return err != 0 ? err : wal_append_snapshot(l->wal, meta);
+    return err != 0 ? err : wal_append_snapshot(l->wal, &m->snapshot->meta);
 }
 
 static int damaged_keep(const struct repair_log *l)
@@ -166,7 +173,7 @@ static int damaged_keep(const struct repair_log *l)
     char *from = env_path_join(l->snap_dir, "db"), *to = env_path_join(l->data_dir, REPAIR_KEPT);
     char *dir = env_path_dir(to);
     int err = env_mkdir_all(l->disk, dir, DIR_MODE);
-    if (err == 0 && env_exists(l->disk, from)) {
+    if (err == 0 && env_exists(l->disk, from) && !(l->is_blank && env_exists(l->disk, to))) {
         err = l->disk->ops->rename(l->disk, from, to);
     }
     err = err != 0 ? err : l->disk->ops->sync_dir(l->disk, dir);
@@ -176,9 +183,9 @@ static int damaged_keep(const struct repair_log *l)
     return err;
 }
 
-int repair_log_install(struct repair_log *l, raft_term term, const struct raft_snapshot_meta *meta,
-                       struct slice v2_json)
+int repair_log_install(struct repair_log *l, const struct raft_message *m, struct slice v2_json)
 {
+    const struct raft_snapshot_meta *meta = &m->snapshot->meta;
     ensure_lane(LANE_LOG);
     ensure(meta->index >= l->least);
     struct look received;
@@ -186,9 +193,10 @@ int repair_log_install(struct repair_log *l, raft_term term, const struct raft_s
     int err = look_at(l->disk, path, &received);
     mem_free(path);
     if (err == 0) {
-        err = log_write(l, term, meta, v2_json, level_rules(received.level)->emission);
+        err = log_write(l, m, v2_json, level_rules(received.level)->emission);
     }
     err = err != 0 ? err : damaged_keep(l);
+    err = err != 0 ? err : repair_note_set(l->disk, l->data_dir, false);
     err = err != 0 ? err : snap_db_install(l->disk, l->snap_dir, meta->index);
     return err != 0 ? err : snap_release_dbs(l->disk, l->snap_dir, meta->index);
 }
@@ -213,10 +221,20 @@ int repair_note_set(struct env_disk *disk, const char *data_dir, bool is_damaged
     return err;
 }
 
-bool repair_is_noted(struct env_disk *disk, const char *data_dir)
+static bool has_file(struct env_disk *disk, const char *data_dir, const char *name)
 {
-    char *path = env_path_join(data_dir, NOTE);
+    char *path = env_path_join(data_dir, name);
     bool is_there = env_exists(disk, path);
     mem_free(path);
     return is_there;
+}
+
+bool repair_is_noted(struct env_disk *disk, const char *data_dir)
+{
+    return has_file(disk, data_dir, NOTE);
+}
+
+bool repair_has_kept(struct env_disk *disk, const char *data_dir)
+{
+    return has_file(disk, data_dir, REPAIR_KEPT);
 }

@@ -12,7 +12,9 @@
  *             see it.
  * Invariants  R1 the log is locked from open to close. R2 behind a crash at any point the next start succeeds,
  *             or says ERR_DATABASE again. R3 a database that knew more than the log is not replaced: then
- *             the log has lost promises.
+ *             the log has lost promises. R4 where the database cannot tell that any more, the log may have been
+ *             cut by the same accident: only a database will do that has all which a quorum without this member
+ *             calls committed, and no second vote is given in its term.
  * Ownership   open .. close; the damaged file is kept as REPAIR_KEPT, until there is a newer one.
  * Thread      one at a time, while no member runs on the directory; all of it blocks.
  * See         assembly/repair.h; storage-formats 4.4; sim/rot.c; test/e2e/repair_test.py
@@ -28,13 +30,16 @@
 struct repair_log {
     /* To be read. */
     struct wal_metadata ids;
-    raft_index least; /* the log does not go back to a database before that index */
+    raft_index least;    /* the log does not go back to a database before that index */
+    bool is_vouched_for; /* by the damaged database; else R4 */
     char *snap_dir;
     /* Private. */
     struct env_disk *disk;
     const char *data_dir;
     struct wal *wal;
     struct wal_contents contents;
+    raft_term least_term;
+    bool is_blank; /* the start has made the file, for there was none */
 };
 
 /* text: DRIVER_TEXT_BYTES, why there is no such repair.  config outlives it. */
@@ -42,13 +47,15 @@ MUST_USE int repair_log_open(const struct driver_config *config, struct repair_l
                              char *text);
 /* 0: the database of this MsgSnap will do.  ERR_GAP: it is too old; ERR_MISMATCH: of another history. */
 MUST_USE int repair_log_fits(const struct repair_log *l, const struct raft_message *m);
-/* Once, with one that fits and is there as snap_db_commit leaves it.  term: of its message.  Log lane. */
-MUST_USE int repair_log_install(struct repair_log *l, raft_term term,
-                                const struct raft_snapshot_meta *meta, struct slice v2_json);
+/* Once, with one that fits and is there as snap_db_commit leaves it.  Log lane. */
+MUST_USE int repair_log_install(struct repair_log *l, const struct raft_message *m,
+                                struct slice v2_json);
 void repair_log_close(struct repair_log *l);
 
 /* The note: the database is damaged, though it may open. */
 MUST_USE int repair_note_set(struct env_disk *disk, const char *data_dir, bool is_damaged);
 bool repair_is_noted(struct env_disk *disk, const char *data_dir);
+/* There was a repair, and nobody has taken the old file away. */
+bool repair_has_kept(struct env_disk *disk, const char *data_dir);
 
 #endif

@@ -327,6 +327,9 @@ void peer_handlers_init(struct peer_transport *t)
     for (size_t i = 0; i < PEER_HANDLERS; i++) {
         t->handlers[i] = table[i];
         t->handlers[i].arg = t;
+        if (t->is_repairing && table[i].on_request == peer_snap_in_request) {
+            t->handlers[i].prefix = PEER_REPAIR_PATH;
+        }
         if (table[i].on_request == peer_page_request) {
             t->handlers[i].on_body = peer_page_body;
             t->handlers[i].on_end = peer_page_end;

@@ -231,6 +231,8 @@ struct peer_report {
 
 enum { PEER_HANDLERS = 12 };
 
+#define PEER_REPAIR_PATH "/cairn/repair"
+
 struct peer_transport {
     struct env *env;
     uint64_t local_id;
@@ -250,6 +252,7 @@ struct peer_transport {
     bool has_plain_pages;
     void *arg;
 
+    bool is_repairing;
     struct net_http_handler handlers[PEER_HANDLERS];
     struct list peers;
     size_t remote_count;

@@ -163,6 +163,11 @@ void peer_request_records(struct peer_request *r, struct slice body)
     answer(r, 200, "application/protobuf", false, body);
 }
 
+void peer_request_promise(struct peer_request *r)
+{
+    answer(r, 200, NULL, false, SLICE_NULL);
+}
+
 void peer_request_downgrade(struct peer_request *r, bool is_enabled)
 {
     answer(r, 200, "text/plain", true, is_enabled ? SLICE_LIT("true") : SLICE_LIT("false"));
@@ -275,15 +280,15 @@ static void hash_kv(struct peer_transport *t, struct peer_request *r)
     t->pages->hash_kv(t->arg, (int64_t)rev, r);
 }
 
-/* Fields 1 (an id) and 2 (a flag, an index) of a small message. */
-static int two_fields(struct slice in, uint64_t *out_id, uint64_t *out_second)
+/* Fields 1 (id) and 2 (a flag) of a small message. */
+static int lease_fields(struct slice in, uint64_t *out_id, uint64_t *out_flag)
 {
     struct scan s;
     for (scan_init(&s, in); scan_next(&s);) {
         if (s.field == 1) {
             scan_u64(&s, out_id);
         } else if (s.field == 2) {
-            scan_u64(&s, out_second);
+            scan_u64(&s, out_flag);
         }
     }
     return s.err;
@@ -292,7 +297,7 @@ static int two_fields(struct slice in, uint64_t *out_id, uint64_t *out_second)
 static void lease_renew(struct peer_transport *t, struct peer_request *r)
 {
     uint64_t id = 0, unused = 0;
-    if (two_fields(buf_slice(&r->body), &id, &unused) != 0) {
+    if (lease_fields(buf_slice(&r->body), &id, &unused) != 0) {
         answer_text(r, 400, "error unmarshalling request");
         return;
     }
@@ -309,7 +314,7 @@ static void lease_ttl(struct peer_transport *t, struct peer_request *r)
             scan_bytes(&s, &inner);
         }
     }
-    if (s.err != 0 || two_fields(inner, &id, &keys) != 0) {
+    if (s.err != 0 || lease_fields(inner, &id, &keys) != 0) {
         answer_text(r, 400, "error unmarshalling request");
         return;
     }
@@ -318,14 +323,19 @@ static void lease_ttl(struct peer_transport *t, struct peer_request *r)
 
 static void database(struct peer_transport *t, struct peer_request *r)
 {
-    uint64_t id = 0, least = 0;
-    int err = two_fields(buf_slice(&r->body), &id, &least);
-    err = err != 0 ? err : t->pages->database(t->arg, id, least);
-    if (err != 0) {
-        peer_request_fail(r, err);
-    } else {
-        answer(r, 200, NULL, false, SLICE_NULL);
+    struct scan s;
+    uint64_t fields[4] = {0};
+    for (scan_init(&s, buf_slice(&r->body)); scan_next(&s);) {
+        if (s.field < ARRAY_LEN(fields)) {
+            scan_u64(&s, &fields[s.field]);
+        }
     }
+    if (s.err != 0) {
+        answer_text(r, 400, "error unmarshalling request");
+        return;
+    }
+    const struct peer_wish wish = {fields[1], fields[2], fields[3] != 0};
+    t->pages->database(t->arg, &wish, r);
 }
 
 static void dispatch(struct peer_transport *t, struct peer_request *r)
@@ -440,7 +450,13 @@ void peer_page_request(void *arg, struct net_http_req *req)
 {
     struct peer_transport *t = arg;
     const struct page_row *page = page_find(net_http_path(req));
-    if (page == NULL || t->is_stopped || !is_served(t->pages, page->kind)) {
+    if (page != NULL &&
+        (t->is_stopped || t->is_repairing)) { /* 404 would say that a lease is gone */
+        peer_answer_text(t, req, 503, t->is_stopped ? "it stops" : "its own database is damaged",
+                         false);
+        return;
+    }
+    if (page == NULL || !is_served(t->pages, page->kind)) {
         peer_answer_text(t, req, 404, "404 page not found", false);
         return;
     }

@@ -24,6 +24,13 @@ struct peer_request;
 #define PEER_MEMBERS_ONLY "only for members: over TLS, with a certificate"
 bool peer_is_member_asking(const struct net_http_req *req, bool has_plain_pages);
 
+/* The body of /cairn/database: fields 1, 2, 3. */
+struct peer_wish {
+    uint64_t id;
+    uint64_t least;       /* index */
+    bool must_be_current; /* as of a linearizable read */
+};
+
 /* arg: peer_config.arg.  A NULL function makes its page 404. */
 struct peer_pages {
     /* The JSON array of all members, without newline: `[{"id":..}]` or `null`. */
@@ -44,8 +51,8 @@ struct peer_pages {
     void (*sums)(void *arg, struct buf *out);
     /* The records of a range (membership/record_body.h); body is borrowed for the call. */
     void (*records)(void *arg, struct slice body, struct peer_request *r);
-    /* {1: id, 2: least}: that member wants a snapshot of this index or a later one; 0: it is sent. */
-    int (*database)(void *arg, uint64_t id, uint64_t least);
+    /* A member whose own is damaged; it comes by peer_send_snapshot.  wish is borrowed for the call. */
+    void (*database)(void *arg, const struct peer_wish *wish, struct peer_request *r);
 };
 
 /* The etcd answer to err on this page. */
@@ -69,6 +76,7 @@ struct peer_lease_ttl {
 };
 void peer_request_lease_ttl(struct peer_request *r, const struct peer_lease_ttl *l);
 void peer_request_records(struct peer_request *r, struct slice body);
+void peer_request_promise(struct peer_request *r); /* database */
 void peer_request_downgrade(struct peer_request *r, bool is_enabled);
 
 #endif

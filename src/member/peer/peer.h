@@ -89,7 +89,9 @@ struct peer_config {
     const struct peer_events *events;
     const struct peer_pages *pages; /* NULL: those paths are 404 */
     bool has_plain_pages;           /* /cairn/... without TLS, from other machines too */
-    void *arg;                      /* of events and pages */
+    bool
+        is_repairing; /* no member is behind it: it takes a database for that and no other; pages are 503 */
+    void *arg; /* of events and pages */
 };
 
 struct peer_transport *peer_transport_create(const struct peer_config *config);
@@ -131,6 +133,8 @@ struct peer_snapshot {
     const struct raft_snapshot_meta *meta; /* borrowed for the call */
     struct slice v2_json;                  /* borrowed for the call; needed by 3.5 and 3.6 */
     uint64_t db_bytes;
+    bool
+        is_for_repair; /* only who is_repairing takes it: raft would take its sender for the leader */
     /* Fills dst from off; on a work thread, one call at a time. */
     int (*read)(void *arg, uint64_t off, void *dst, size_t len);
     /* The transport is through with it, whatever became of it; on the loop, exactly once. */

@@ -180,7 +180,9 @@ static void head_write(struct snap_out *out, const struct peer_snapshot *s)
     size_t n = peer_request_headers(p, headers);
     headers[n++] =
         (struct h1_header){SLICE_LIT("Content-Type"), SLICE_LIT("application/octet-stream")};
-    net_http_client_begin(out->client, "POST", "/raft/snapshot", headers, n, H1_BODY_CHUNKED);
+    net_http_client_begin(out->client, "POST",
+                          s->is_for_repair ? PEER_REPAIR_PATH : "/raft/snapshot", headers, n,
+                          H1_BODY_CHUNKED);
     struct buf head = BUF_INIT;
     const struct peer_snapshot_part part = {.meta = s->meta, .v2_json = s->v2_json};
     (void)buf_extend(&head, 8);

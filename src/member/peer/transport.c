@@ -185,6 +185,7 @@ struct peer_transport *peer_transport_create(const struct peer_config *config)
     t->events = config->events;
     t->pages = config->pages;
     t->has_plain_pages = config->has_plain_pages;
+    t->is_repairing = config->is_repairing;
     t->arg = config->arg;
     t->env->rand->ops->fill(t->env->rand, &t->tmp_counter, sizeof(t->tmp_counter));
     lists_init(t);

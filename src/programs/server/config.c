@@ -746,6 +746,7 @@ static void make_backup(const struct flags *f, struct assembly_config *m)
     int err = backup_keep_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &m->backup_keep, &why);
     ensure(err == 0); /* config_check */
     buf_deinit(&why);
+    m->repairs_without_quorum = flag_bool(f, FLAG_ID_REPAIR_WITHOUT_QUORUM);
     m->has_plain_pages = flag_bool(f, FLAG_ID_BACKUP_PLAIN_PEERS);
     if (m->has_plain_pages) {
         log_warn("whoever reaches the peer port over http:// can ask how the backup is: "

@@ -3,6 +3,7 @@
  * server/repair: the step of a start that waits for another member's database, and what is said of it.
  */
 #include <stdio.h>
+#include <string.h>
 
 #include "assembly/repair.h"
 #include "base/log.h"
@@ -33,29 +34,28 @@ static void tell_repaired(const struct server_run *r)
     mem_free(kept);
 }
 
-bool server_may_repair(const struct server_run *r)
+/* A refusal ends with what a person would have to do. */
+static int without_advice(const char *text)
 {
-    const struct driver_config *dc = &r->config.server.member.driver;
-    return r->is_initialized && flag_bool(r->flags, FLAG_ID_REPAIR) && !dc->force_new_cluster;
+    const char *last = NULL;
+    for (const char *at = text; (at = strstr(at, "; ")) != NULL; at++) {
+        last = at;
+    }
+    return (int)(last != NULL ? (size_t)(last - text) : strlen(text));
 }
 
-bool server_is_repair_wanted(const struct server_run *r)
-{
-    return repair_is_noted(r->env->disk, r->config.data_dir);
-}
-
-int server_repair(const struct server_run *r, const char *damage)
+static int repair(const struct server_run *r, const char *refusal)
 {
     struct outcome o = {.env = r->env};
+    char damage[DRIVER_TEXT_BYTES];
+    (void)snprintf(damage, sizeof(damage), "%.*s", without_advice(refusal), refusal);
     o.err = assembly_repair_start(&r->config.server.member, on_ended, &o, o.text);
     if (o.err == 0) {
-        log_error("the database is damaged: the other members are asked for theirs",
+        log_error("the database is damaged or gone: the other members are asked for theirs",
                   LOG_STR("damage", damage));
         (void)!os_sd_notify("STATUS=the database is damaged: getting another member's");
         os_loop_run(r->env);
         os_loop_run_for(r->env, 1); /* the listeners close in the loop */
-        /* A note counts for one start: who goes on with the damage finds it again. */
-        (void)!repair_note_set(r->env->disk, r->config.data_dir, false);
     }
     if (o.err == 0) {
         tell_repaired(r);
@@ -64,4 +64,43 @@ int server_repair(const struct server_run *r, const char *damage)
                  LOG_STR("why", o.text));
     }
     return o.err;
+}
+
+/* What is harmless comes before the refusal's own advice. */
+static void advise(char *text, const char *first)
+{
+    char was[DRIVER_TEXT_BYTES];
+    int len = without_advice(text);
+    (void)snprintf(was, sizeof(was), "%s", text);
+    if (was[len] != 0) {
+        (void)snprintf(text + len, DRIVER_TEXT_BYTES - (size_t)len, "; %s; if that cannot be,%s",
+                       first, was + len + 1);
+    }
+}
+
+int server_open_repaired(struct server_run *r, int (*open)(struct server_run *r, char *text),
+                         char *text)
+{
+    if (!r->is_initialized || r->config.server.member.driver.force_new_cluster) {
+        return open(r, text);
+    }
+    bool is_allowed = flag_bool(r->flags, FLAG_ID_REPAIR);
+    bool is_noted = is_allowed && repair_is_noted(r->env->disk, r->config.data_dir);
+    /* Without another's, a database that opens is better than none. */
+    int repair_err = is_noted ? repair(r, "pages were lost when the member ran last") : 0;
+    int err = open(r, text);
+    if (err == ERR_DATABASE && is_allowed && !is_noted) {
+        repair_err = repair(r, text);
+        err = repair_err == 0 ? open(r, text) : err;
+    }
+    if (err == ERR_DATABASE && !is_allowed) {
+        advise(text, "without --repair=false it asks the other members for theirs");
+    } else if (err == ERR_DATABASE && repair_err == ERR_TIMED_OUT) {
+        advise(text, "start it again when the other members run");
+    } else if (err == ERR_DATABASE && repair_err == ERR_LOCKED) {
+        (void)snprintf(text, DRIVER_TEXT_BYTES,
+                       "the data directory %s is in use: another process repairs it",
+                       r->config.data_dir);
+    }
+    return err;
 }

@@ -267,20 +267,9 @@ static void on_end(void *arg, int rc)
     os_loop_stop(r->env);
 }
 
-/* One repair at most.  Without it a database that opens is better than none. */
-static int create_repaired(struct server_run *r, char *text)
+static int create(struct server_run *r, char *text)
 {
-    const struct server_config *sc = &r->config.server;
-    bool may_repair = server_may_repair(r);
-    if (may_repair && server_is_repair_wanted(r)) {
-        (void)!server_repair(r, "pages were lost when the member ran last");
-        may_repair = false;
-    }
-    int err = server_create(sc, on_end, r, &r->server, text);
-    if (err == ERR_DATABASE && may_repair && server_repair(r, text) == 0) {
-        err = server_create(sc, on_end, r, &r->server, text);
-    }
-    return err;
+    return server_create(&r->config.server, on_end, r, &r->server, text);
 }
 
 static int open_member(struct server_run *r)
@@ -289,7 +278,7 @@ static int open_member(struct server_run *r)
     struct server_config *sc = &r->config.server;
     sc->on_ready = r->on_serving;
     sc->tls = server_tls_is_used(&r->tls) ? &r->tls : NULL;
-    int err = create_repaired(r, text);
+    int err = server_open_repaired(r, create, text);
     forget_joined(r);
     if (err != 0) {
         return bootstrap_failed(r, text);

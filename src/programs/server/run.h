@@ -56,11 +56,10 @@ void server_run_stop(struct server_run *r);
  * r->error says what to do. */
 MUST_USE int server_revive(struct server_run *r);
 
-/* repair.c: another member's database in the place of a damaged one.  Is that allowed at this start; has the
- * member asked for it when it ran; do it, which is told with the text of the damage.  ERR_*: told, too. */
-bool server_may_repair(const struct server_run *r);
-bool server_is_repair_wanted(const struct server_run *r);
-MUST_USE int server_repair(const struct server_run *r, const char *damage);
+/* repair.c: what open gives, with another member's database in the place of a damaged one, once at most.  text:
+ * DRIVER_TEXT_BYTES, as open fills it. */
+MUST_USE int server_open_repaired(struct server_run *r,
+                                  int (*open)(struct server_run *r, char *text), char *text);
 
 /* Says why the start ends here, and gives the exit status. */
 int server_run_failed(const struct server_run *r, const char *etcds_words, const char *text);

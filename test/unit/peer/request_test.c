@@ -449,6 +449,14 @@ static void pages_broken(void **state)
     raw_close(&r);
 }
 
+/* Not 404, which says that the lease is gone. */
+static void a_member_that_stops_renews_nothing(void **state)
+{
+    struct bed *b = *state;
+    peer_transport_stop(b->t);
+    post_expect(b, "/leases", SLICE_LIT("\x08\x05"), "503 Service Unavailable");
+}
+
 /* ---- questions to others ---- */
 
 struct asked {
@@ -530,6 +538,7 @@ int main(void)
         CASE(snapshot_waits_for_disk),
         CASE(snapshot_leaves),
         CASE(pages_at_once),
+        CASE(a_member_that_stops_renews_nothing),
         CASE(pages_later),
         CASE(pages_broken),
         CASE(questions),
