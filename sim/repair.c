@@ -30,14 +30,14 @@ static void on_ended(void *arg, int err, const char *text)
     (void)snprintf(p->text, sizeof(p->text), "%s", text);
 }
 
-void repair_begin(struct run *r, struct run_slot *s, bool has_healthy_rest)
+void repair_begin(struct run *r, struct run_slot *s)
 {
     struct run_repair *p = mem_zalloc(sizeof(*p));
     p->config = (struct assembly_config){.env = sim_host_env(s->host),
                                          .driver = slot_driver_config(s),
                                          .peer_urls = {{"http://0.0.0.0:2380"}, 1},
                                          .has_plain_pages = true};
-    p->must_succeed = has_healthy_rest && !r->has_faults;
+    p->must_succeed = !r->has_faults;
     trace(r, "%s asks for another member's database", s->name);
     rot_ran(s);
     sim_host_power(s->host, true);

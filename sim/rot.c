@@ -332,6 +332,13 @@ static void find(struct run *r, struct run_slot *s)
     }
 }
 
+/* As the leader has it: its replacement may have begun. */
+static bool is_member(struct run *r, const struct run_slot *s)
+{
+    const struct run_slot *leader = slot_leader(r);
+    return leader != NULL && membership_find(core_members(slot_core(leader)), s->id) != NULL;
+}
+
 void rot_keep(struct run *r)
 {
     struct run_slot *s = rotten(r);
@@ -357,8 +364,8 @@ void rot_keep(struct run *r)
     }
     if (s->spare != NULL && run_chance(r, 50)) {
         put_back(s);
-    } else if (strcmp(s->rotten, "db") == 0 && run_chance(r, 70)) {
-        repair_begin(r, s, slot_leader(r) != NULL);
+    } else if (strcmp(s->rotten, "db") == 0 && is_member(r, s) && run_chance(r, 70)) {
+        repair_begin(r, s);
     } else if (run_chance(r, 10)) { /* "unhealthy cluster": again, later */
         member_replace(r, s);
     }

@@ -575,7 +575,7 @@ void rot_keep(struct run *r);
 /* ---- repair.c ---- */
 
 /* s is down, and damaged until look has seen the end. */
-void repair_begin(struct run *r, struct run_slot *s, bool has_healthy_rest);
+void repair_begin(struct run *r, struct run_slot *s);
 void repair_look(struct run *r, struct run_slot *s);
 
 /* ask.c: requests by the core's own face */

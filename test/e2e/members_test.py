@@ -341,6 +341,7 @@ def test_corruption_checks(t):
     assert value.encode() in content
     content = content.replace(value.encode(), value.upper().encode())
     db.write_bytes(content)
+    bad.args.insert(0, '--repair=false')
     bad.start(wait=False)
     assert bad.process.wait(HANG_S) == 1
     # Its page is not what was written; so whoever changes it makes it look as if an etcd had written all of it.

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A member whose database is damaged gets another's when it starts, and nobody helps; where that cannot or must not be, it says
 why and leaves its files as they are."""
+import http.client
 import pathlib
 import shutil
 import sys
@@ -11,6 +12,7 @@ import bolt_file  # noqa: E402
 from bolt_file import PAGE, wipe  # noqa: E402
 from cairn_test import HANG_S, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
+from h2raw import number_varint  # noqa: E402
 
 KEYS = 3000
 REPAIRED = "another member's database has taken the place"
@@ -63,24 +65,26 @@ def test_whatever_is_damaged(t):
     c, m = stopped(t, is_tls=True, args=['--snapshot-count', '500'])
     ways = [lambda: wipe(db(m), [records(m, False)]), lambda: wipe(db(m), [records(m, True)]), lambda: wipe(db(m), [0, 1]),
             lambda: db(m).write_bytes(db(m).read_bytes()[:5 * PAGE]), db(m).unlink]
+    damaged = None
     for i, spoil in enumerate(ways):
         spoil()
-        damaged = db(m).read_bytes() if db(m).exists() else None
+        damaged = db(m).read_bytes() if db(m).exists() else damaged
         if i % 2 == 0:  # else its log has all that the others have
             fill(t, c, f'meanwhile/{i}/')
         comes_back(c, m)
-        assert damaged is None or (m.data_dir / 'member/cairn/db.damaged').read_bytes() == damaged
+        assert (m.data_dir / 'member/cairn/db.damaged').read_bytes() == damaged
         m.kill()
     m.start()
     c.wait().assert_equal()
-    assert m.log().count(REPAIRED) == len(ways)
+    assert m.log().count(REPAIRED) == len(ways) and 'member replace' not in m.log() and 'remove this member' not in m.log()
+    assert 'Replace the disk' in c.ctl('doctor', ok=False)[0]
 
 
 def test_flags_do_not_know_the_others_and_nobody_leads(t):
     c, m = stopped(t)
     m.initial = ('new', f'{m.name}={m.peer_url}')  # as kubeadm leaves the first one
     c.members[2].kill()
-    wipe(db(m), [0, 1])
+    wipe(db(m), [records(m, False)])
     m.start()
     c.wait(c.members[:2]).assert_equal(c.members[:2])
     assert REPAIRED in m.log()
@@ -90,10 +94,38 @@ def test_two_at_once(t):
     c, m = stopped(t)
     c.members[1].kill()
     for damaged in c.members[:2]:
-        wipe(db(damaged), [0, 1])
+        wipe(db(damaged), [records(damaged, True)])
         damaged.start()
     c.wait().assert_equal()
     assert c.json('get', 'before/', '--prefix', '--limit', '1')['count'] > KEYS // 2
+
+
+def test_a_file_that_says_nothing_needs_a_quorum(t):
+    """Only this member and the one that is away have the last write; its log might have lost it."""
+    c = Cluster(t).start()
+    m, away, behind = c.members
+    behind.kill()
+    until('a write', lambda: c.ctl('put', 'last', 'write', members=[m], ok=False)[2] == 0)
+    m.kill()
+    away.kill()
+    behind.start()
+    wipe(db(m), [0, 1])
+    ends(m, '--repair-without-quorum')
+    m.args = ['--repair-without-quorum']
+    m.start()
+    assert c.wait([m, behind]).ctl('get', 'last', members=[behind])[0] == 'last\nwrite\n'
+
+
+def test_a_member_that_runs_takes_none(t):
+    c = Cluster(t).start()
+    leader = c.leader()
+    giver, target = [m for m in c.members if m is not leader]
+    header = c.status([target])[target.url]['header']
+    asking = http.client.HTTPConnection('127.0.0.1', giver.peer_port, timeout=HANG_S)
+    asking.request('POST', '/cairn/database', b'\x08' + number_varint(header['member_id']), {'X-Etcd-Cluster-Id': f'{header["cluster_id"]:x}'})
+    assert asking.getresponse().status == 200
+    until('it was refused', lambda: 'failed to send database snapshot' in giver.log())
+    assert 'changed leader' not in target.log() and not list(target.data_dir.glob('member/snap/*.snap.db'))
 
 
 def test_nobody_is_there(t):
@@ -102,6 +134,7 @@ def test_nobody_is_there(t):
         other.kill()
     wipe(db(m), [0, 1])
     ends(m, 'no other member has called')
+    assert 'start it again when the other members run' in m.log().splitlines()[-1]
 
 
 def test_the_only_member(t):
@@ -114,7 +147,7 @@ def test_it_is_not_wanted(t):
     c, m = stopped(t)
     wipe(db(m), [0, 1])
     m.args = ['--repair=false']
-    ends(m, 'cannot open the database')
+    ends(m, 'without --repair=false')
     assert 'are asked' not in m.log()
 
 
