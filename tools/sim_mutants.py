@@ -266,8 +266,6 @@ MUTANTS = [
      [('src/member/core/repair.c', 'return err != 0 ? err : wal_append_snapshot(l->wal, &m->snapshot->meta);', 'return err;')]),
     ('repair-forgets-vote', 'a repair writes another vote over the one that was given', 'database-lost',
      [('src/member/core/repair.c', 'm->term == was->term && was->vote == 0', 'm->term == was->term')]),
-    ('repair-knows-no-lease', 'our bug 28: a member under repair answers 404 for a lease', 'database-lost',
-     [('src/member/peer/pages.c', '(t->is_stopped || t->is_repairing)', 't->is_stopped')]),
     ('restored-once', "our bug 17: a meta page of a restored file still shows the old cluster's", 'restored-bits-turn',
      [('src/member/restore/restore.c', 'bolt_tx_commit_twice(tx)', 'bolt_tx_commit(tx)')]),
     ('restore-keeps-members', 'a restored member still has the old cluster in its database', 'restored',

@@ -54,9 +54,17 @@ def comes_back(c, m):
     c.wait()
 
 
-def ends(m, why):
+def post(m, path, number, headers):
+    """The status of a page of the peer port."""
+    asking = http.client.HTTPConnection('127.0.0.1', m.peer_port, timeout=HANG_S)
+    asking.request('POST', path, b'\x08' + number_varint(number), headers)
+    return asking.getresponse().status
+
+
+def ends(m, why, meanwhile=lambda: None):
     before = db(m).read_bytes()
     m.start()
+    meanwhile()
     assert m.process.wait(HANG_S) == 1 and why in m.log() and str(db(m)) in m.log().splitlines()[-1], m.log()[-3000:]
     assert db(m).read_bytes() == before and REPAIRED not in m.log()
 
@@ -121,9 +129,7 @@ def test_a_member_that_runs_takes_none(t):
     leader = c.leader()
     giver, target = [m for m in c.members if m is not leader]
     header = c.status([target])[target.url]['header']
-    asking = http.client.HTTPConnection('127.0.0.1', giver.peer_port, timeout=HANG_S)
-    asking.request('POST', '/cairn/database', b'\x08' + number_varint(header['member_id']), {'X-Etcd-Cluster-Id': f'{header["cluster_id"]:x}'})
-    assert asking.getresponse().status == 200
+    assert post(giver, '/cairn/database', header['member_id'], {'X-Etcd-Cluster-Id': f'{header["cluster_id"]:x}'}) == 200
     until('it was refused', lambda: 'failed to send database snapshot' in giver.log())
     assert 'changed leader' not in target.log() and not list(target.data_dir.glob('member/snap/*.snap.db'))
 
@@ -133,7 +139,11 @@ def test_nobody_is_there(t):
     for other in c.members[1:]:
         other.kill()
     wipe(db(m), [0, 1])
-    ends(m, 'no other member has called')
+
+    def says_nothing_of_leases():
+        until('it waits', lambda: 'are asked for theirs' in m.log())
+        assert post(m, '/leases', 5, {}) == 503  # with 404 a renewal that is passed on to it hears that the lease is gone
+    ends(m, 'no other member has called', says_nothing_of_leases)
     assert 'start it again when the other members run' in m.log().splitlines()[-1]
 
 
