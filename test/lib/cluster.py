@@ -146,7 +146,7 @@ class Cluster:
                 time.sleep(0.1)
             assert r[2] == 0, r
             h = json.loads(r[0])[0]['HashKV']
-            out.append((h['hash'], h['compact_revision']))
+            out.append((h['hash'], h.get('compact_revision', 0)))
         return out
 
     def assert_equal(self, members=None):
