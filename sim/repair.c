@@ -55,7 +55,7 @@ void repair_begin(struct run *r, struct run_slot *s)
 void repair_look(struct run *r, struct run_slot *s)
 {
     struct run_repair *p = s->repair;
-    if (p == NULL || !p->has_ended) {
+    if (!p->has_ended) {
         return;
     }
     trace(r, "%s: the repair ends: %s %s", s->name, err_name(p->err), p->text);

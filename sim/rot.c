@@ -280,9 +280,12 @@ static bool has_healthy_rest(struct run *r)
 
 void rot_now(struct run *r, struct run_slot *s)
 {
-    if (!rot_is_there(r) && has_healthy_rest(r) && !r->o.loses_files && run_chance(r, 40)) {
+    if (rot_is_there(r) || !has_healthy_rest(r)) {
+        return;
+    }
+    if (!r->o.loses_files && run_chance(r, 40)) {
         leaves_lose(r, s);
-    } else if (!rot_is_there(r) && has_healthy_rest(r)) {
+    } else {
         slot_crash(s, run_chance(r, 50), run_draw(r, 1, DOWN_MAX_MS));
         (r->o.loses_files ? metas_lose : turn)(r, s);
     }
