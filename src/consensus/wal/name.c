@@ -158,6 +158,12 @@ int wal_names_foreign(struct env_disk *disk, const char *dir, char *out, size_t 
     return disk->ops->list(disk, dir, foreign_find, &f);
 }
 
+char *wal_dir_of(const char *data_dir, const char *given)
+{
+    bool is_given = given != NULL && given[0] != 0;
+    return is_given ? mem_strdup(given) : env_path_join(data_dir, "member/wal");
+}
+
 char *wal_first_path(const char *dir)
 {
     char text[WAL_NAME_MAX];

@@ -54,6 +54,9 @@ struct wal_options {
 
 /* ---- life ---- */
 
+/* The directory of a member's log, freed by the caller.  given: --wal-dir; NULL or "": the usual one. */
+char *wal_dir_of(const char *data_dir, const char *given);
+
 /* True when the directory holds a name that ends in ".wal". */
 bool wal_exists(struct env_disk *disk, const char *dir);
 

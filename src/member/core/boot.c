@@ -77,7 +77,7 @@ static int make_dirs(struct boot *b)
     char *member = env_path_join(d->config.data_dir, "member");
     d->snap_dir = env_path_join(member, "snap");
     d->is_log_apart = d->config.wal_dir != NULL && d->config.wal_dir[0] != 0;
-    d->wal_dir = d->is_log_apart ? mem_strdup(d->config.wal_dir) : env_path_join(member, "wal");
+    d->wal_dir = wal_dir_of(d->config.data_dir, d->config.wal_dir);
     int err = env_mkdir_all(disk, d->snap_dir, DIR_MODE);
     if (err != 0) {
         err = refuse(b, err, "cannot access data directory: %s: %s", d->snap_dir,

@@ -45,8 +45,7 @@ static int look_at(struct env_disk *disk, const char *path, struct look *out)
 static int log_read(struct repair_log *l, const struct driver_config *dc,
                     struct raft_snapshot_meta *snap, char *text)
 {
-    bool is_apart = dc->wal_dir != NULL && dc->wal_dir[0] != 0;
-    char *dir = is_apart ? mem_strdup(dc->wal_dir) : env_path_join(dc->data_dir, "member/wal");
+    char *dir = wal_dir_of(dc->data_dir, dc->wal_dir);
     struct wal_detail detail = {""};
     const struct wal_options o = {.disk = l->disk,
                                   .dir = dir,

@@ -28,8 +28,7 @@ void restore_place_init(struct restore_place *p, const struct restore_conf *conf
         .disk = conf->disk,
         .disk_error = conf->disk_error,
         .data_dir = mem_strdup(data_dir),
-        .wal_dir =
-            conf->wal_dir[0] != '\0' ? mem_strdup(conf->wal_dir) : env_path_join(member, "wal"),
+        .wal_dir = wal_dir_of(data_dir, conf->wal_dir),
         .snap_dir = env_path_join(member, "snap"),
     };
     p->db_path = env_path_join(p->snap_dir, "db");

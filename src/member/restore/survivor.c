@@ -22,8 +22,7 @@ struct reading {
 
 char *survivor_wal_dir(const struct survivor_place *place)
 {
-    return place->wal_dir[0] != '\0' ? mem_strdup(place->wal_dir)
-                                     : env_path_join(place->data_dir, "member/wal");
+    return wal_dir_of(place->data_dir, place->wal_dir);
 }
 
 /* ---- is it one? ---- */

@@ -9,6 +9,7 @@
 #include "os/os.h"
 #include "restore/beside.h"
 #include "server/run.h"
+#include "wal/wal.h"
 
 struct names {
     const char *dir;
@@ -99,11 +100,7 @@ static void warn_mode(const struct server_run *r)
 
 char *server_wal_dir(const struct server_run *r)
 {
-    const char *given = flag_text(r->flags, FLAG_ID_WAL_DIR);
-    char *member = env_path_join(r->config.data_dir, "member");
-    char *wal = given[0] != 0 ? mem_strdup(given) : env_path_join(member, "wal");
-    mem_free(member);
-    return wal;
+    return wal_dir_of(r->config.data_dir, flag_text(r->flags, FLAG_ID_WAL_DIR));
 }
 
 int server_data_dir_check(const struct server_run *r)
