@@ -124,7 +124,7 @@ static void on_send_snapshot(void *arg, const struct driver_snapshot *s)
         .meta = s->meta,
         .v2_json = s->v2_json,
         .db_bytes = bolt_tx_size_bytes(backend_view_tx(s->view)),
-        .is_for_repair = s->is_wanted,
+        .is_for_repair = s->is_for_repair,
         .read = view_read,
         .release = view_release,
         .arg = s->view,

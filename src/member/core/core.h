@@ -76,7 +76,7 @@ struct core_send {
     struct raft_snapshot_meta meta;
     struct buf v2_json;
     struct backend_view *view;
-    bool is_wanted;        /* by who gets it, not by raft */
+    bool is_for_repair;    /* asked for by who gets it, not by raft */
     raft_index wait_index; /* private */
 };
 

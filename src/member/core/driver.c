@@ -95,7 +95,7 @@ static void send_snapshot(struct driver *d, struct core_send *s)
         return;
     }
     const struct driver_snapshot out = {&m, &s->meta, buf_slice(&s->v2_json), s->view,
-                                        s->is_wanted};
+                                        s->is_for_repair};
     s->view = NULL; /* the callee's */
     d->config.on_send_snapshot(d->config.arg, &out);
     core_send_free(s);

@@ -39,7 +39,7 @@ struct driver_snapshot {
     /* A reference for the callee: the file is bolt_copy_read(backend_view_tx(view), ...), on a work
      * thread; then backend_view_unpin, on the main loop. */
     struct backend_view *view;
-    bool is_wanted; /* by driver_snapshot_wanted: no raft may get it */
+    bool is_for_repair; /* by driver_snapshot_wanted: no raft may get it */
 };
 
 struct driver_config {

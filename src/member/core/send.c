@@ -69,11 +69,10 @@ void core_send_begin(struct core *c, const struct raft_message *m)
 
 int core_send_wanted(struct core *c, uint64_t to, raft_index least)
 {
-    const struct bolt_damage damage = backend_damage(machine_backend(c->machine));
     if (to == c->member_id || membership_find(core_members(c), to) == NULL) {
         return ERR_RPC_MEMBER_NOT_FOUND;
     }
-    if (damage.lost > 0 || damage.mendable > 0) {
+    if (bolt_damage_is_in_file(backend_damage(machine_backend(c->machine)))) {
         return ERR_RPC_DAMAGED;
     }
     if (machine_applied(c->machine) < least) {
@@ -82,7 +81,7 @@ int core_send_wanted(struct core *c, uint64_t to, raft_index least)
     if (c->is_stopping || c->fatal != 0 || c->sends.running > 0 || core_wants_sends(c)) {
         return ERR_BUSY; /* one at a time: there are others to ask */
     }
-    send_add(c, to)->is_wanted = true;
+    send_add(c, to)->is_for_repair = true;
     return 0;
 }
 
@@ -100,7 +99,7 @@ void core_sends_run(struct core *c)
     ensure(!replica_has_messages(c->replica));
     LIST_FOREACH (&c->sends.waiting, n) {
         struct core_send *s = LIST_ENTRY(n, struct core_send, node);
-        bool is_over = (!s->is_wanted && !replica_leads(c->replica)) || c->is_stopping ||
+        bool is_over = (!s->is_for_repair && !replica_leads(c->replica)) || c->is_stopping ||
                        machine_is_frozen(c->machine);
         if (is_over || c->sends.running >= CORE_SENDS_MAX) {
             send_refuse(c, s);
@@ -110,7 +109,7 @@ void core_sends_run(struct core *c)
             struct core_job *job = core_job_push(c, CORE_JOB_SEND, NULL);
             ensure(s->view == NULL);
             s->view = machine_view(c->machine);
-            s->term = s->is_wanted ? core_term(c) : s->term; /* no less than who committed it */
+            s->term = s->is_for_repair ? core_term(c) : s->term; /* no less than who committed it */
             job->send = s;
         }
     }

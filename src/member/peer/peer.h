@@ -89,8 +89,8 @@ struct peer_config {
     const struct peer_events *events;
     const struct peer_pages *pages; /* NULL: those paths are 404 */
     bool has_plain_pages;           /* /cairn/... without TLS, from other machines too */
-    bool
-        is_repairing; /* no member is behind it: it takes a database for that and no other; pages are 503 */
+    /* No member is behind it: it takes a database for that and no other; pages are 503. */
+    bool is_repairing;
     void *arg; /* of events and pages */
 };
 
@@ -133,8 +133,8 @@ struct peer_snapshot {
     const struct raft_snapshot_meta *meta; /* borrowed for the call */
     struct slice v2_json;                  /* borrowed for the call; needed by 3.5 and 3.6 */
     uint64_t db_bytes;
-    bool
-        is_for_repair; /* only who is_repairing takes it: raft would take its sender for the leader */
+    /* Only who is_repairing takes it: raft would take its sender for the leader. */
+    bool is_for_repair;
     /* Fills dst from off; on a work thread, one call at a time. */
     int (*read)(void *arg, uint64_t off, void *dst, size_t len);
     /* The transport is through with it, whatever became of it; on the loop, exactly once. */

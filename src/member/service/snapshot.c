@@ -246,8 +246,7 @@ static bool has_room(const struct service *s, struct grpc_call *call)
 /* 0: it may begin, and has its room. */
 static int admit(const struct service_call *sc)
 {
-    const struct bolt_damage damage = bolt_tx_damage(backend_view_tx(sc->view.view));
-    if (damage.lost > 0 || damage.mendable > 0) {
+    if (bolt_damage_is_in_file(bolt_tx_damage(backend_view_tx(sc->view.view)))) {
         return ERR_RPC_DAMAGED;
     }
     return has_room(sc->service, sc->call) ? 0 : ERR_RPC_TOO_MANY_REQUESTS;

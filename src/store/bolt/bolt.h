@@ -166,6 +166,11 @@ struct bolt_damage {
     uint64_t lost;     /* their contents are not: somebody else may have them (bolt_lost) */
     bool is_crowded;   /* not many more can be remembered before some are written anew */
 };
+/* Some of it is still in the file: a copy of that is given to nobody. */
+static inline bool bolt_damage_is_in_file(struct bolt_damage d)
+{
+    return d.lost > 0 || d.mendable > 0;
+}
 /* Any thread, without a lock. */
 struct bolt_damage bolt_db_damage(const struct bolt_db *db);
 uint64_t bolt_db_in_use_bytes(struct bolt_db *db);

@@ -219,8 +219,8 @@ void warm_index(const struct keyindex *x, const struct slice *keys, size_t count
 /* What a start knows of the keys before it reads meta. */
 struct mvcc_records {
     struct keyindex index;
-    struct rebuild
-        told; /* of the records that the file tells when it is opened; last_main: of all */
+    /* Of the records that the file tells when it is opened; its last_main is that of all. */
+    struct rebuild told;
     struct env_disk *disk;
     char *dir;                 /* of index files, or NULL */
     struct bolt_index loaded;  /* the index is that of this file; rev 0: that of all records */
