@@ -579,8 +579,10 @@ static int disk_stat(struct env_disk *ed, const char *path, struct env_stat *out
         return fail(d, ERR_NOT_FOUND);
     }
     const struct inode *n = sim_inode(d, id);
-    *out = (struct env_stat){n->is_dir, n->mode, n->is_dir ? SIM_CHUNK_BYTES : n->cur.size,
-                             n->changed_ms};
+    *out = (struct env_stat){.is_dir = n->is_dir,
+                             .mode = n->mode,
+                             .size = n->is_dir ? SIM_CHUNK_BYTES : n->cur.size,
+                             .changed_ms = n->changed_ms};
     return 0;
 }
 

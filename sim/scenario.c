@@ -166,6 +166,15 @@ static void snapshots_of_few(struct run_options *o)
     o->files_max = 1;
 }
 
+/* Each spare is made of an old segment, beside purges and reads for slow followers. */
+static void segments_reused(struct run_options *o)
+{
+    snapshots(o);
+    o->wal_segment_bytes = 65536;
+    o->value_bytes_max = 9000; /* a torn write shows what was there before */
+    o->files_max = 2;
+}
+
 /* Heartbeats come while they are written. */
 static void snapshots_that_fail(struct run_options *o)
 {
@@ -505,6 +514,8 @@ static const struct scenario scenarios[] = {
      BIT(FAULT_SLOW_LINK), 3, reads},
     {"crash-in-commit", "storage-formats 8 B1-B6, R1, R2", BIT(FAULT_POWER), 3, small_batches},
     {"crash-in-cut", "storage-formats 8 R3-R5, W1-W7", BIT(FAULT_POWER), 3, small_segments},
+    {"segments-reused", "wal/purge P1, P2",
+     BIT(FAULT_POWER) | BIT(FAULT_KILL) | BIT(FAULT_ERROR) | BIT(FAULT_FULL), 3, segments_reused},
     {"crash-in-save", "storage-formats 8 S1-S6", BIT(FAULT_POWER), 3, snapshots},
     {"crash-in-install", "storage-formats 8 F1-F7", BIT(FAULT_POWER) | CUTS, 3, snapshots},
     {"bits-turn", "storage-formats 1-4: damage is shown, or harmless", BIT(FAULT_ROT), 3,

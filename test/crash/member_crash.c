@@ -192,6 +192,23 @@ static void snapshots_purged(struct driver_config *c)
     c->snapshot_catchup = 1;
 }
 
+static void segments_reused(struct driver_config *c)
+{
+    c->snapshot_count = 2;
+    c->wal_segment_bytes = 16384;
+    c->max_wals = 2;
+}
+
+/* Of more than a page each: a torn one shows what was there before. */
+static int long_records(struct model *md, struct member_fixture *m)
+{
+    for (int i = 0; i < 8; i++) {
+        TRY(puts_of(md, m, 2, 6, 5000));
+        settle(m);
+    }
+    return 0;
+}
+
 static int raft_snapshots(struct model *md, struct member_fixture *m)
 {
     for (int i = 0; i < 5; i++) {
@@ -433,6 +450,7 @@ static const struct workload workloads[] = {
     {"files", "file_growth", file_growth, NULL, 0, 1, "B2"},
     {"files", "raft_snapshots", raft_snapshots, snapshots, 0, 1, "S1 S2 S3 S4 S5"},
     {"files", "snapshots_purged", raft_snapshots, snapshots_purged, 0, 1, "S5 S6"},
+    {"files", "segments_reused", long_records, segments_reused, 0, 1, "S6 W4"},
     {"files", "snapshot_restart", snapshot_restart, snapshots, 0, 1, "S1 S4"},
     {"files", "many_commits", many_commits, small_batches, 0, 1, "B1 B3 B4"},
     {"files", "slow_wal", slow_wal, NULL, 0, 1, "R1 R3"},

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Directories that were there before the member: links, volumes, somebody's files; and what of a lost cluster a
 restore leaves behind."""
+import os
 import pathlib
 import shutil
 import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, Skip, main  # noqa: E402
+from cairn_test import HANG_S, Skip, main, until  # noqa: E402
 
 
 def refused(s):
@@ -81,6 +82,36 @@ def test_a_volume_for_the_log(t):
         out = t.run(in_a_volume(t, wal, ['sh', '-c', '"$@" && ls "$0"', wal, t.bin('cairnutl'), 'snapshot', 'restore',
                                          t.dir / 'b.db', '--data-dir', r, *more]))[0]
         assert '0000000000000000-0000000000000000.wal' in out and 'lost+found' in out, out
+
+
+def test_old_segments_are_used_again_but_not_somebodys_links(t):
+    """Who has copied the directory with `cp -al`, or moved a segment and left a link, keeps what he has."""
+    s = t.server(args=['--max-wals', '2', '--snapshot-count', '5']).start()
+    wal, value = t.dir / 'default.etcd' / 'member' / 'wal', 'x' * 1000000
+
+    def next_segment():
+        """The one that was written until now."""
+        last = max(wal.glob('*.wal'))
+        for _ in range(100):
+            s.ctl('put', 'k', input=value)
+            if max(wal.glob('*.wal')) != last:
+                return last
+        raise AssertionError('no new segment')
+    (t.dir / 'hard').hardlink_to(next_segment())
+    moved = next_segment()
+    (t.dir / 'moved').write_bytes(moved.read_bytes())
+    (t.dir / 'link').symlink_to(t.dir / 'moved')
+    (t.dir / 'link').rename(moved)
+    theirs = {name: (t.dir / name).read_bytes() for name in ('hard', 'moved')}
+    with next_segment().open('rb') as ours:  # so that no other file gets its number
+        next_segment()
+        until('the oldest segment as the spare',
+              lambda: any(os.path.samestat(p.stat(), os.fstat(ours.fileno())) for p in wal.glob('[01].tmp')))
+    next_segment()
+    s.ctl('put', 'k', 'in a segment that was used before')
+    s.kill()
+    assert all((t.dir / name).read_bytes() == was for name, was in theirs.items())
+    assert s.start().ctl('get', 'k')[0] == 'k\nin a segment that was used before\n'
 
 
 def test_a_restore_that_was_killed(t):

@@ -303,7 +303,7 @@ static int disk_stat(struct env_disk *d, const char *path, struct env_stat *out)
     if (n == NULL) {
         return ERR_NOT_FOUND;
     }
-    *out = (struct env_stat){n->is_dir, n->mode, n->bytes.len};
+    *out = (struct env_stat){.is_dir = n->is_dir, .mode = n->mode, .size = n->bytes.len};
     return 0;
 }
 

@@ -99,7 +99,8 @@ struct env_file_ops {
 
 struct env_stat {
     bool is_dir;
-    uint32_t mode; /* permission bits */
+    bool has_other_name; /* of a file: it has a hard link, or this name is a symbolic one */
+    uint32_t mode;       /* permission bits */
     uint64_t size;
     int64_t changed_ms; /* by the clock of who keeps it (a share: the server's); 0: not known */
 };

@@ -391,10 +391,15 @@ static int disk_stat(struct env_disk *d, const char *path, struct env_stat *out)
 {
     (void)d;
     struct stat st;
-    if (stat(path, &st) != 0) {
+    if (lstat(path, &st) != 0) {
+        return os_fail();
+    }
+    bool is_link = S_ISLNK(st.st_mode);
+    if (is_link && stat(path, &st) != 0) {
         return os_fail();
     }
     *out = (struct env_stat){.is_dir = S_ISDIR(st.st_mode),
+                             .has_other_name = is_link || st.st_nlink > 1,
                              .mode = (uint32_t)st.st_mode & 07777,
                              .size = (uint64_t)st.st_size,
                              .changed_ms =

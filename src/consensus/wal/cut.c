@@ -11,9 +11,11 @@
  *             spare is made on a work thread (begin / run / end). A tail that is not zeroed (the
  *             first segment, and the one found at a start) is left early, as soon as there is a
  *             spare that is.
+ *             A spare is made of the segment that would be purged next, if there is one: to free blocks
+ *             and take others stops some disks for a second (discard), to write them again does not.
  * Invariants  C1 the old segment is durable before the new one has a name. C2 one spare is there
- *             or under way, never both. C3 the tail is never purged, nor what stands behind a
- *             segment that somebody holds.
+ *             or under way, never both. C3 old records never stand under a spare's name: an etcd
+ *             would begin its next segment over them.
  * Failure     If the disk is full there is no spare: the segment in use, which has its blocks, is
  *             the reserve in which writing stops in order: first what needs space, then what
  *             gives it back. A cut that finds neither spare nor space is put off, and the segment
@@ -31,6 +33,8 @@ enum {
     LITTLE_PART = 4, /* so much of a segment is kept for the log's own needs */
 };
 
+#define REUSED_NAME "reused.tmp" /* an old segment while it is zeroed */
+
 static int header_write(struct wal *w, struct env_file *f);
 static int publish(struct wal *w, struct wal_name name);
 
@@ -46,9 +50,12 @@ bool wal_spare_begin(struct wal *w, struct wal_spare_job *job)
     const char *name = w->spare_number % 2 == 0 ? "0.tmp" : "1.tmp";
     *job = (struct wal_spare_job){
         .disk = w->disk,
+        .dir = w->dir,
         .path = env_path_join(w->dir, name),
         .bytes = w->segment_bytes,
         .zero = w->zero_spares,
+        /* Not the first: the snapshot record that a start has found may not be durable yet. */
+        .kept = w->zero_spares && w->spare_number > 0 ? w->kept : 0,
     };
     w->spare_is_under_way = true;
     return true;
@@ -73,11 +80,11 @@ static int zero_range(const struct env_way *way, struct env_file *f, const uint8
 
 /* Past the page cache, which these zeros would only fill (and copying them there costs as much as
  * the log's own writes); what is not a multiple of the alignment goes through f. */
-static int zero_fill(const struct wal_spare_job *job, struct env_file *f)
+static int zero_fill(const struct wal_spare_job *job, const char *path, struct env_file *f)
 {
     struct env_file *direct;
     int err =
-        job->disk->ops->open(job->disk, job->path, ENV_OPEN_WRITE | ENV_OPEN_DIRECT, 0600, &direct);
+        job->disk->ops->open(job->disk, path, ENV_OPEN_WRITE | ENV_OPEN_DIRECT, 0600, &direct);
     if (err != 0) {
         return err;
     }
@@ -94,12 +101,33 @@ static int zero_fill(const struct wal_spare_job *job, struct env_file *f)
     return err;
 }
 
-void wal_spare_run(struct wal_spare_job *job)
+static int zero_old(const struct wal_spare_job *job, const char *path, struct env_file *f)
+{
+    int err = f->ops->truncate(f, job->bytes);
+    err = err != 0 ? err : f->ops->preallocate(f, job->bytes); /* it may have been left early */
+    return err != 0 ? err : zero_fill(job, path, f);
+}
+
+/* Whatever goes wrong here, a new file will tell if it matters. */
+static struct env_file *spare_of_old(const struct wal_spare_job *job)
+{
+    struct env_disk *disk = job->disk;
+    char *path = env_path_join(job->dir, REUSED_NAME);
+    (void)env_remove_large(disk, path); /* left by a crash */
+    struct env_file *f = wal_oldest_take(disk, job->dir, job->kept, path);
+    if (f != NULL &&
+        (zero_old(job, path, f) != 0 || disk->ops->rename(disk, path, job->path) != 0)) {
+        (void)disk->ops->unlink(disk, path);
+        f->ops->close(f);
+        f = NULL;
+    }
+    mem_free(path);
+    return f;
+}
+
+static void spare_new(struct wal_spare_job *job)
 {
     struct env_file *f;
-    ensure_lane(LANE_WORK | LANE_LOG);
-    ensure(job->file == NULL);
-    ensure(job->path != NULL);
     int err = job->disk->ops->open(job->disk, job->path,
                                    ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE, 0600, &f);
     if (err != 0) {
@@ -115,7 +143,7 @@ void wal_spare_run(struct wal_spare_job *job)
         job->is_out = err == ERR_NO_SPACE && f->ops->preallocate(f, job->bytes / LITTLE_PART) != 0;
     }
     if (err == 0 && job->zero) {
-        err = zero_fill(job, f);
+        err = zero_fill(job, job->path, f);
     }
     if (err != 0) {
         if (err != ERR_LOCKED) {
@@ -126,6 +154,17 @@ void wal_spare_run(struct wal_spare_job *job)
     }
     job->file = f;
     job->err = err;
+}
+
+void wal_spare_run(struct wal_spare_job *job)
+{
+    ensure_lane(LANE_WORK | LANE_LOG);
+    ensure(job->file == NULL);
+    ensure(job->path != NULL);
+    job->file = spare_of_old(job);
+    if (job->file == NULL) {
+        spare_new(job);
+    }
 }
 
 int wal_spare_end(struct wal *w, struct wal_spare_job *job)
@@ -271,63 +310,4 @@ static int publish(struct wal *w, struct wal_name name)
     log_info("created a new WAL segment", LOG_STR("path", path));
     mem_free(path);
     return 0;
-}
-
-/* ---- purge ---- */
-
-struct purge_list {
-    struct buf names; /* NUL-separated, ascending */
-    size_t count;
-};
-
-static int purge_add(void *arg, const char *name)
-{
-    struct purge_list *l = arg;
-    struct wal_name parsed;
-    if (wal_name_parse(name, &parsed)) {
-        buf_append(&l->names, name, strlen(name) + 1);
-        l->count++;
-    }
-    return 0;
-}
-
-/* ERR_LOCKED: somebody still needs it.  Each is gone for good before the next one: a power cut that
- * brought an older one back without a newer one would leave a hole in the chain. */
-static int purge_one(struct env_disk *disk, const char *dir, const char *path)
-{
-    struct env_file *f;
-    int err = disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_GENTLE, 0600, &f);
-    if (err != 0) {
-        return err;
-    }
-    err = f->ops->lock(f, ENV_LOCK_OFD);
-    if (err == 0) {
-        err = disk->ops->unlink(disk, path);
-    }
-    if (err == 0) {
-        err = disk->ops->sync_dir(disk, dir);
-    }
-    f->ops->close(f);
-    return err;
-}
-
-int wal_purge(struct env_disk *disk, const char *dir, unsigned max)
-{
-    struct purge_list l = {BUF_INIT, 0};
-    int err = max == 0 ? 0 : disk->ops->list(disk, dir, purge_add, &l);
-    const char *name = (const char *)l.names.data;
-    ensure_lane(LANE_WORK | LANE_LOG);
-    for (size_t left = l.count; err == 0 && left > max; left--) {
-        char *path = env_path_join(dir, name);
-        err = purge_one(disk, dir, path);
-        if (err == 0) {
-            log_info("purged", LOG_STR("path", path));
-        } else if (err == ERR_LOCKED) {
-            log_debug("failed to lock file", LOG_STR("path", path), LOG_ERR(err));
-        }
-        mem_free(path);
-        name += strlen(name) + 1;
-    }
-    buf_deinit(&l.names);
-    return err == ERR_LOCKED ? 0 : err;
 }

@@ -10,7 +10,7 @@
  *             and stops all writing.
  * Invariants  I1 to I4 of wal.h; needs_sync implies is_dirty; a spare has a path, and none is
  *             there while one is under way.
- * Thread      log lane; a spare's job holds copies of all that it needs.
+ * Thread      log lane; a spare's job holds copies of all that may change.
  */
 #ifndef WAL_INTERNAL_H
 #define WAL_INTERNAL_H
@@ -33,6 +33,7 @@ struct wal {
     enum wal_mode mode;
     bool no_sync;
     bool zero_spares;
+    unsigned kept;
     int failed; /* first error of a write or sync; nothing is written after it */
 
     struct wal_source *segments; /* ascending; the last is the tail */
@@ -73,6 +74,10 @@ void wal_segment_push(struct wal *w, struct wal_source s);
 void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap);
 MUST_USE int wal_cut(struct wal *w);
 void wal_spare_drop(struct wal *w);
+/* The segment that wal_purge would remove first is named `to` instead, durably: locked, and the
+ * caller's to write and to close.  NULL: there is none, or it cannot be had. */
+struct env_file *wal_oldest_take(struct env_disk *disk, const char *dir, unsigned kept,
+                                 const char *to);
 
 static inline struct wal_source *wal_tail(const struct wal *w)
 {

@@ -243,6 +243,17 @@ static int range_scan(struct range *r, struct wal_decoder *d)
     return 0;
 }
 
+/* A segment loses its name before any byte of it changes, and the oldest first (wal/purge). */
+static bool is_purged(const struct wal_options *opts, struct wal_name name)
+{
+    char text[WAL_NAME_MAX];
+    wal_name_format(text, name);
+    char *path = env_path_join(opts->dir, text);
+    bool is_there = env_exists(opts->disk, path);
+    mem_free(path);
+    return !is_there;
+}
+
 int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi, size_t max_bytes,
                    struct wal_cursor *cursor, struct wal_contents *out)
 {
@@ -273,6 +284,7 @@ int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
         wal_decoder_seek(&d, cursor->offset, cursor->chain);
     }
     err = range_scan(&r, &d);
+    err = is_purged(opts, src[0].name) ? ERR_NOT_FOUND : err;
     wal_decoder_deinit(&d);
     wal_sources_close(src, count);
     if (err != 0) {

@@ -40,6 +40,7 @@ struct wal *wal_new(const struct wal_options *opts, enum wal_mode mode)
     w->mode = mode;
     w->no_sync = opts->no_sync;
     w->zero_spares = opts->zero_spares;
+    w->kept = opts->kept;
     buf_init(&w->metadata);
     buf_init(&w->out);
     return w;

@@ -49,6 +49,8 @@ struct wal_options {
     enum raftpb_emission emission;
     bool no_sync;     /* --unsafe-no-fsync */
     bool zero_spares; /* write zeros into spares, not only fallocate (faster syncs later) */
+    unsigned
+        kept; /* with zero_spares: beyond so many, the oldest segment is the next spare; 0 = never */
     struct wal_detail *detail; /* filled on failure when there is no struct wal; may be NULL */
 };
 
@@ -130,9 +132,11 @@ void wal_emission_set(struct wal *w, enum raftpb_emission emission);
 
 struct wal_spare_job {
     struct env_disk *disk;
+    const char *dir; /* the wal's */
     char *path;
     uint64_t bytes;
     bool zero;
+    unsigned kept;
     struct env_file *file;
     int err;
     bool is_out; /* out: nor was there room for a part of it */
@@ -140,7 +144,7 @@ struct wal_spare_job {
 
 /* Log lane: false when a spare is there or under way, or the wal failed. */
 bool wal_spare_begin(struct wal *w, struct wal_spare_job *job);
-/* Any thread: creates, locks, empties, preallocates (and zeroes) the file. */
+/* Any thread: takes an old segment or makes a file; locks, preallocates (and zeroes) it. */
 void wal_spare_run(struct wal_spare_job *job);
 /* Log lane, always after begin: takes the file.  Returns the job's error; ERR_NO_SPACE means: the
  * segment in use is the last one, stop taking writes (architecture.md, When things go wrong). The

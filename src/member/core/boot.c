@@ -131,6 +131,7 @@ static struct wal_options wal_options_of(struct driver *d, struct wal_detail *de
         .emission = d->level.rules->emission,
         .no_sync = d->config.no_sync,
         .zero_spares = true,
+        .kept = d->config.max_wals,
         .detail = detail,
     };
 }

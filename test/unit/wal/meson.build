@@ -1,4 +1,4 @@
-foreach name : ['wal', 'repair', 'read']
+foreach name : ['wal', 'repair', 'read', 'purge']
   test('wal_' + name, executable('wal_' + name + '_test', name + '_test.c',
       files('../../lib/memfs.c', '../../lib/wal_fixture.c'),
       include_directories: [inc, include_directories('../../lib')],

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Readers beside the log lane, and the end of old segments.
+ * Readers beside the log lane.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -242,52 +242,6 @@ static void an_own_snapshot_brings_its_commit(void **state)
     wal_fixture_deinit(&f);
 }
 
-static size_t segments_on_disk(struct memfs *fs)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < fs->count; i++) {
-        n += strstr(fs->nodes[i]->path, ".wal") != NULL ? 1 : 0;
-    }
-    return n;
-}
-
-static void purge_stops_at_a_lock(void **state)
-{
-    (void)state;
-    struct wal_fixture f;
-    wal_fixture_init(&f);
-    wal_fixture_create(&f, 1024);
-    for (raft_index i = 1; i <= 91; i += 10) {
-        wal_fixture_append(&f, i, 10, 1, 120, i + 9);
-    }
-    size_t all = wal_segment_count(f.wal); /* names 0, b, 15, 1f, ... */
-    assert_int_equal(segments_on_disk(f.fs), all);
-    assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 2), 0);
-    assert_int_equal(segments_on_disk(f.fs), all); /* all are locked */
-    wal_release_to(f.wal, 35);
-    /* 0x1f = 31 holds 35 and stays, with all behind it. */
-    assert_int_equal(wal_segment_count(f.wal), all - 3);
-    assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 0), 0);
-    assert_int_equal(segments_on_disk(f.fs), all);
-    assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, (unsigned)all - 1), 0);
-    assert_int_equal(segments_on_disk(f.fs), all - 1);
-    memfs_put(f.fs, WAL_DIR "/0-of-last-year.wal", SLICE_LIT("not a log's name"));
-    assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 2), 0);
-    assert_non_null(memfs_find(f.fs, WAL_DIR "/0-of-last-year.wal"));
-    assert_int_equal(segments_on_disk(f.fs), all - 3 + 1);
-    wal_release_to(f.wal, 100000);
-    assert_int_equal(wal_segment_count(f.wal), 1);
-    struct wal_contents c;
-    wal_contents_init(&c);
-    assert_int_equal(wal_read_range(&f.opts, 20, 30, 100, NULL, &c), ERR_NOT_FOUND);
-    struct raft_snapshot_meta s = {.index = 35, .term = 1};
-    s.conf.voters = (struct raft_ids){1, {1}};
-    assert_int_equal(wal_append_snapshot(f.wal, &s), 0);
-    assert_int_equal(wal_fixture_recover(&f, 35, 1), 0);
-    assert_int_equal(f.contents.count, 65);
-    wal_fixture_deinit(&f);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -301,7 +255,6 @@ int main(void)
         cmocka_unit_test(highest_snapshot_is_found_over_segments),
         cmocka_unit_test(old_segments_are_not_read),
         cmocka_unit_test(an_own_snapshot_brings_its_commit),
-        cmocka_unit_test(purge_stops_at_a_lock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * wal/purge: the oldest segments leave the log: removed, or taken for a spare.
+ *
+ * Problem     A power cut that brought an older segment back without a newer one would leave a hole
+ *             in the chain; and a purge and the making of a spare may run at the same time.
+ * Design      Who wants a segment takes its lock, and syncs the directory before its name goes (the
+ *             other one may have taken the one before it) and after.
+ * Invariants  P1 the tail never goes, nor what stands behind a segment that somebody holds. P2 no
+ *             byte of a segment changes while a power cut could bring its name back, nor while it has
+ *             another name: a hard link is somebody's copy.
+ * Thread      work lane, or the log's.
+ */
+#include "base/lane.h"
+#include "base/log.h"
+#include "base/strs.h"
+#include "wal/internal.h"
+
+struct listing {
+    const char *dir;
+    struct strs *paths;
+};
+
+static int listing_add(void *arg, const char *name)
+{
+    const struct listing *l = arg;
+    struct wal_name parsed;
+    if (wal_name_parse(name, &parsed)) {
+        char *path = env_path_join(l->dir, name);
+        strs_add(l->paths, slice_cstr(path));
+        mem_free(path);
+    }
+    return 0;
+}
+
+/* *out_count: so many of the first of them are more than kept. */
+static int list_surplus(struct env_disk *disk, const char *dir, unsigned kept, struct strs *paths,
+                        size_t *out_count)
+{
+    struct listing l = {dir, paths};
+    int err = kept == 0 ? 0 : disk->ops->list(disk, dir, listing_add, &l);
+    *out_count = err == 0 && paths->count > kept ? paths->count - kept : 0;
+    return err;
+}
+
+/* Its name becomes `to`, or none.  ERR_LOCKED: somebody still needs it. */
+static int name_take(struct env_disk *disk, const char *dir, struct env_file *f, const char *path,
+                     const char *to)
+{
+    int err = f->ops->lock(f, ENV_LOCK_OFD);
+    err = err != 0 ? err : disk->ops->sync_dir(disk, dir);
+    if (err == 0) {
+        err = to != NULL ? disk->ops->rename(disk, path, to) : disk->ops->unlink(disk, path);
+    }
+    err = err != 0 ? err : disk->ops->sync_dir(disk, dir);
+    if (err == 0) {
+        log_info("purged", LOG_STR("path", path));
+    }
+    return err;
+}
+
+static int purge_one(struct env_disk *disk, const char *dir, const char *path)
+{
+    struct env_file *f;
+    int err = disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_GENTLE, 0600, &f);
+    if (err == 0) {
+        err = name_take(disk, dir, f, path, NULL);
+        f->ops->close(f);
+    }
+    return err;
+}
+
+int wal_purge(struct env_disk *disk, const char *dir, unsigned max)
+{
+    struct strs paths = {0};
+    size_t count;
+    ensure_lane(LANE_WORK | LANE_LOG);
+    int err = list_surplus(disk, dir, max, &paths, &count);
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = purge_one(disk, dir, paths.items[i]);
+        if (err == ERR_LOCKED) {
+            log_debug("failed to lock file", LOG_STR("path", paths.items[i]), LOG_ERR(err));
+        }
+        err = err == ERR_NOT_FOUND ? 0 : err; /* it is the spare now */
+    }
+    strs_deinit(&paths);
+    return err == ERR_LOCKED ? 0 : err;
+}
+
+static struct env_file *take_one(struct env_disk *disk, const char *dir, const char *path,
+                                 const char *to)
+{
+    struct env_stat st;
+    struct env_file *f;
+    if (disk->ops->stat(disk, path, &st) != 0 || st.has_other_name ||
+        disk->ops->open(disk, path, ENV_OPEN_READ | ENV_OPEN_WRITE, 0600, &f) != 0) {
+        return NULL;
+    }
+    if (name_take(disk, dir, f, path, to) != 0) {
+        (void)disk->ops->unlink(disk,
+                                to); /* not known to be gone for good: nobody may write to it */
+        f->ops->close(f);
+        return NULL;
+    }
+    return f;
+}
+
+struct env_file *wal_oldest_take(struct env_disk *disk, const char *dir, unsigned kept,
+                                 const char *to)
+{
+    struct strs paths = {0};
+    size_t count;
+    ensure_lane(LANE_WORK | LANE_LOG);
+    bool has_one = list_surplus(disk, dir, kept, &paths, &count) == 0 && count > 0;
+    struct env_file *f = has_one ? take_one(disk, dir, paths.items[0], to) : NULL;
+    strs_deinit(&paths);
+    return f;
+}

@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The end of old segments: removed, or used again.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "wal_fixture.h"
+
+enum { SEGMENT = 1024, KEPT = 2, BATCH = 10, LEN = 120 }; /* a batch fills a segment */
+
+#define REUSED WAL_DIR "/reused.tmp"
+
+static size_t segments_on_disk(struct memfs *fs)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < fs->count; i++) {
+        n += strstr(fs->nodes[i]->path, ".wal") != NULL ? 1 : 0;
+    }
+    return n;
+}
+
+static void purge_stops_at_a_lock(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    wal_fixture_init(&f);
+    wal_fixture_create(&f, 1024);
+    for (raft_index i = 1; i <= 91; i += 10) {
+        wal_fixture_append(&f, i, 10, 1, 120, i + 9);
+    }
+    size_t all = wal_segment_count(f.wal); /* names 0, b, 15, 1f, ... */
+    assert_int_equal(segments_on_disk(f.fs), all);
+    assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 2), 0);
+    assert_int_equal(segments_on_disk(f.fs), all); /* all are locked */
+    wal_release_to(f.wal, 35);
+    /* 0x1f = 31 holds 35 and stays, with all behind it. */
+    assert_int_equal(wal_segment_count(f.wal), all - 3);
+    assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 0), 0);
+    assert_int_equal(segments_on_disk(f.fs), all);
+    assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, (unsigned)all - 1), 0);
+    assert_int_equal(segments_on_disk(f.fs), all - 1);
+    memfs_put(f.fs, WAL_DIR "/0-of-last-year.wal", SLICE_LIT("not a log's name"));
+    assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 2), 0);
+    assert_non_null(memfs_find(f.fs, WAL_DIR "/0-of-last-year.wal"));
+    assert_int_equal(segments_on_disk(f.fs), all - 3 + 1);
+    wal_release_to(f.wal, 100000);
+    assert_int_equal(wal_segment_count(f.wal), 1);
+    struct wal_contents c;
+    wal_contents_init(&c);
+    assert_int_equal(wal_read_range(&f.opts, 20, 30, 100, NULL, &c), ERR_NOT_FOUND);
+    struct raft_snapshot_meta s = {.index = 35, .term = 1};
+    s.conf.voters = (struct raft_ids){1, {1}};
+    assert_int_equal(wal_append_snapshot(f.wal, &s), 0);
+    assert_int_equal(wal_fixture_recover(&f, 35, 1), 0);
+    assert_int_equal(f.contents.count, 65);
+    wal_fixture_deinit(&f);
+}
+
+/* Three segments, of which the first is not needed any more; no spare. */
+static void with_an_old_segment(struct wal_fixture *f)
+{
+    wal_fixture_init(f);
+    f->opts.zero_spares = true;
+    f->opts.kept = KEPT;
+    wal_fixture_create(f, SEGMENT);
+    wal_fixture_append(f, 1, BATCH, 1, LEN, 10);
+    wal_fixture_append(f, 11, BATCH, 1, LEN, 20);
+    struct raft_snapshot_meta s = {.index = 15, .term = 1, .conf.voters = {1, {1}}};
+    assert_int_equal(wal_append_snapshot(f->wal, &s), 0);
+    wal_release_to(f->wal, s.index);
+    assert_int_equal(segments_on_disk(f->fs), KEPT + 1);
+}
+
+static struct memfs_node *make_spare(struct wal_fixture *f)
+{
+    static const uint8_t zeros[SEGMENT];
+    struct wal_spare_job job;
+    assert_true(wal_spare_begin(f->wal, &job));
+    wal_spare_run(&job);
+    struct memfs_node *spare = memfs_find(f->fs, job.path);
+    assert_int_equal(wal_spare_end(f->wal, &job), 0);
+    assert_true(slice_equal(buf_slice(&spare->bytes), slice_make(zeros, SEGMENT)));
+    assert_null(memfs_find(f->fs, REUSED));
+    return spare;
+}
+
+/* Into the spare, and a little further. */
+static void log_goes_on(struct wal_fixture *f)
+{
+    wal_fixture_append(f, 21, BATCH, 1, LEN, 30);
+    wal_fixture_append(f, 31, 1, 1, LEN, 31);
+    assert_int_equal(wal_fixture_recover(f, 15, 1), 0);
+    assert_int_equal(f->contents.count, 16);
+    wal_fixture_expect(&f->contents, 0, 16, 16, 1, LEN);
+    wal_fixture_deinit(f);
+}
+
+static void the_oldest_segment_is_the_next_spare(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    with_an_old_segment(&f);
+    const struct memfs_node *oldest = memfs_find(f.fs, WAL_SEG0);
+    f.fs->space = 0; /* it needs none */
+    memfs_put(f.fs, REUSED, SLICE_LIT("left by a crash"));
+    assert_ptr_equal(make_spare(&f), oldest);
+    assert_int_equal(segments_on_disk(f.fs), KEPT);
+    f.fs->space = 1 << 20;
+    log_goes_on(&f);
+}
+
+static void segments_that_are_needed_or_wanted_stay(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    with_an_old_segment(&f);
+    make_spare(&f);
+    wal_fixture_append(&f, 21, BATCH, 1, LEN, 30);
+    make_spare(&f); /* the oldest one has the snapshot */
+    assert_int_equal(segments_on_disk(f.fs), KEPT + 1);
+    wal_fixture_deinit(&f);
+
+    for (unsigned kept = 0; kept <= KEPT + 2; kept += KEPT + 2) { /* all; more than there are */
+        with_an_old_segment(&f);
+        f.opts.kept = kept;
+        assert_int_equal(wal_fixture_recover(&f, 15, 1), 0);
+        wal_fixture_append(&f, 21, BATCH, 1, LEN, 30);
+        make_spare(&f);
+        assert_non_null(memfs_find(f.fs, WAL_SEG0));
+        wal_fixture_deinit(&f);
+    }
+}
+
+static void a_start_reuses_nothing_before_its_first_sync(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    with_an_old_segment(&f);
+    assert_int_equal(wal_fixture_recover(&f, 15, 1), 0);
+    make_spare(&f);
+    assert_non_null(memfs_find(f.fs, WAL_SEG0));
+    log_goes_on(&f);
+}
+
+static void whichever_call_fails_there_is_a_spare(void **state)
+{
+    (void)state;
+    for (enum memfs_op op = MEMFS_OPEN; op < MEMFS_OPS; op++) {
+        bool has_failed = true;
+        for (unsigned after = 0; has_failed; after++) {
+            struct wal_fixture f;
+            with_an_old_segment(&f);
+            memfs_fail(f.fs, op, after, ERR_IO);
+            make_spare(&f);
+            has_failed = f.fs->fail_op == MEMFS_NONE;
+            f.fs->fail_op = MEMFS_NONE;
+            log_goes_on(&f);
+        }
+    }
+}
+
+static struct wal_fixture *overtaken;
+static const struct env_disk_ops *memfs_ops;
+
+/* The reader has the first segment open when it is taken. */
+static int open_and_reuse(struct env_disk *d, const char *path, unsigned flags, uint32_t mode,
+                          struct env_file **out)
+{
+    int err = memfs_ops->open(d, path, flags, mode, out);
+    d->ops = memfs_ops;
+    make_spare(overtaken);
+    return err;
+}
+
+static void a_reader_does_not_believe_a_segment_that_was_taken(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    with_an_old_segment(&f);
+    /* As if it had read these before: an end of the segment there is no end of the log. */
+    struct wal_contents c;
+    struct wal_cursor cursor = {.next_index = 0};
+    wal_contents_init(&c);
+    assert_int_equal(wal_read_range(&f.opts, 1, 3, 1000, &cursor, &c), 0);
+    struct env_disk_ops ops = *f.fs->disk.ops;
+    ops.open = open_and_reuse;
+    overtaken = &f;
+    memfs_ops = f.fs->disk.ops;
+    f.fs->disk.ops = &ops;
+    assert_int_equal(wal_read_range(&f.opts, 3, 15, 10000, &cursor, &c), ERR_NOT_FOUND);
+    assert_int_equal(c.count, 2);
+    wal_contents_deinit(&c);
+    wal_fixture_deinit(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(purge_stops_at_a_lock),
+        cmocka_unit_test(the_oldest_segment_is_the_next_spare),
+        cmocka_unit_test(segments_that_are_needed_or_wanted_stay),
+        cmocka_unit_test(a_start_reuses_nothing_before_its_first_sync),
+        cmocka_unit_test(whichever_call_fails_there_is_a_spare),
+        cmocka_unit_test(a_reader_does_not_believe_a_segment_that_was_taken),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
