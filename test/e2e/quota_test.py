@@ -63,6 +63,9 @@ def test_another_quota(t):
     assert ' of 134 MB used' in s.ctl('quota')[0]
     told = [x for x in s.log().splitlines() if 'enabled backend quota' in x]
     assert str(128 * MIB) in told[-1], told
+    row = s.json('quota')
+    assert (row['name'], row['quota_bytes'], row['kept']) == ('default', 128 * MIB, True), row
+    assert 110 * MIB < row['used_bytes'] < 128 * MIB, row
 
 
 def test_a_very_small_quota_says_that_it_needs_somebody(t):
@@ -72,6 +75,7 @@ def test_a_very_small_quota_says_that_it_needs_somebody(t):
     assert 'alarm disarm' in line, line
     used = json.loads(line)['used-bytes']
     assert 'no room for new keys' in s.ctl('quota', '--set', str(used + used // 32))[0]
+    assert s.json('quota')['full']
     assert 'no room' not in s.ctl('quota', '--set', '128MiB')[0]
 
 

@@ -468,7 +468,7 @@ static const struct cli_cmd root_cmds[] = {
      .detail =
          "Shows how much of its quota each member uses, and when it will be full.\n\n"
          "--set gives all members another one, at once and for their next starts, as long as\n"
-         "their --quota-backend-bytes stays what it is.",
+         "their --quota-backend-bytes stays what it is. With -w json each member has a line.",
      .example = "  @ quota\n"
                 "  @ quota --set 16GiB",
      .group = "cluster",

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 
 #include "base/gotext.h"
+#include "base/json.h"
 #include "cmd/ctl_state.h"
 #include "cmd/size.h"
 
@@ -81,6 +82,23 @@ static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct spac
                         : "\n");
 }
 
+/* A line for each member, so that those before a failure are told, too. */
+static void show_json(struct ctl *c, const Etcdserverpb__Member *m, const struct space *s)
+{
+    struct buf *out = &c->out;
+    buf_append_cstr(out, "{\"name\":");
+    json_put_go_string(out, slice_cstr(m->name));
+    buf_printf(out, ",\"used_bytes\":%" PRIu64 ",\"file_bytes\":%" PRIu64, s->used, s->file);
+    if (s->quota > 0) {
+        buf_printf(out, ",\"quota_bytes\":%" PRId64, s->quota);
+    }
+    if (s->full_in_ms > 0) {
+        buf_printf(out, ",\"full_in_ms\":%" PRIu64, s->full_in_ms);
+    }
+    buf_printf(out, ",\"full\":%s,\"kept\":%s}\n", s->is_full ? "true" : "false",
+               s->is_forgotten ? "false" : "true");
+}
+
 /* Below what is used everything would be refused at once. */
 static int check(struct ctl *c, const Etcdserverpb__Member *m, int64_t set, const struct space *s)
 {
@@ -123,7 +141,7 @@ int ctl_run_quota(struct cli_ctx *ctx)
     for (size_t i = 0; rc == 0 && i < list.n_members; i++) {
         rc = set == 0 ? 0 : ask(c, list.members[i], set, &all[i]);
         if (rc == 0) {
-            show(c, list.members[i], &all[i]);
+            (c->printer.format == PRINT_JSON ? show_json : show)(c, list.members[i], &all[i]);
         }
     }
     return rc;

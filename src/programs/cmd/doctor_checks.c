@@ -288,9 +288,11 @@ const struct doctor_check doctor_checks[] = {
      .mend = ROOM " The alarm goes then; that of an etcd, or of a quota below 64 MiB, after "
                   "`cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
     {"quota", DOCTOR_CRITICAL, .of_member = quota_share, .limit = 0.95, .unit = DOCTOR_SHARE,
-     .what = "$V of its quota is used; from 94 % on new keys are refused", .mend = ROOM},
+     .what = "$V of its quota is used; new keys are refused before or when it is full",
+     .mend = ROOM},
     {"quota", DOCTOR_WARNING, .of_member = quota_share, .limit = 0.80, .unit = DOCTOR_SHARE,
-     .what = "$V of its quota is used; from 94 % on new keys are refused", .mend = ROOM},
+     .what = "$V of its quota is used; new keys are refused before or when it is full",
+     .mend = ROOM},
     {"space", DOCTOR_NOTE, .of_member = unused_share, .limit = 0.50, .unit = DOCTOR_SHARE,
      .what = "$V of its database file is empty", .mend = "`cairnctl --endpoints=$E defrag`"},
     {"stall", DOCTOR_CRITICAL, .of_member = stalled_s, .limit = 1, .unit = DOCTOR_SECONDS,
