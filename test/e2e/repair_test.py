@@ -153,6 +153,16 @@ def test_the_only_member(t):
     ends(m, 'this is the only member')
 
 
+def test_a_young_log_makes_the_database_again_and_says_so(t):
+    s = t.server().start()
+    s.ctl('put', 'k', 'v')
+    s.stop()
+    s.start().stop()
+    assert 'file is gone' not in s.log()
+    db(s).unlink()
+    assert s.start().ctl('get', 'k')[0] == 'k\nv\n' and 'the database file is gone' in s.log()
+
+
 def test_it_is_not_wanted(t):
     c, m = stopped(t)
     wipe(db(m), [0, 1])

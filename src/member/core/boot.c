@@ -696,6 +696,18 @@ static int open_new(struct boot *b)
     return err;
 }
 
+/* A log that still has its first entry makes it again, but somebody has to know that it went. */
+static void tell_if_database_is_gone(const struct driver *d)
+{
+    char *path = env_path_join(d->snap_dir, "db");
+    if (!env_exists(d->env->disk, path) && wal_exists(d->env->disk, d->wal_dir)) {
+        log_warn("the database file is gone, though the log is there; if nobody has removed it, "
+                 "look at this disk",
+                 LOG_STR("path", path));
+    }
+    mem_free(path);
+}
+
 int boot_open(struct driver *d, char *text)
 {
     ensure_lane(LANE_LOOP);
@@ -714,6 +726,7 @@ int boot_open(struct driver *d, char *text)
         err = snap_clean(d->env->disk, d->snap_dir);
     }
     if (err == 0) {
+        tell_if_database_is_gone(d);
         err = of_database(epoch_open(d->epoch, text));
     }
     if (err == 0) {

@@ -30,11 +30,13 @@ void driver_space_told(struct driver *d)
     ensure(t->moved_bytes >= d->sweeps.moved_bytes);
     d->stats.moved_bytes += t->moved_bytes - d->sweeps.moved_bytes;
     bool is_over = t->count != d->sweeps.count;
+    /* Lost pages end each sweep alike, and one is tried every few seconds. */
+    bool is_news = t->err == 0 || t->err != d->sweeps.err || t->was_asked;
     d->sweeps = *t;
     if (is_over && t->was_asked) {
         driver_timed(d, DRIVER_DEFRAG, t->took_ms * 1000000);
     }
-    if (is_over) {
+    if (is_over && is_news) {
         tell(t);
     }
 }
