@@ -13,7 +13,7 @@ enum {
     LOOK_MS = 1000,
     GROWN_BYTES = 4 << 20,             /* since the last time: worth to give back */
     QUIET_NS = LOOK_MS * 1000000 / 20, /* of processor time between two looks */
-    LARGE_BYTES = 64 << 20,            /* a few megabytes ahead are little beside that */
+    LARGE_BYTES = 32 << 20,            /* from here on a few megabytes ahead are bearable */
     TELL_MS = 60000,
 };
 
