@@ -92,13 +92,13 @@ static struct env_file *take_one(struct env_disk *disk, const char *dir, const c
 {
     struct env_stat st;
     struct env_file *f;
-    if (disk->ops->stat(disk, path, &st) != 0 || st.has_other_name ||
-        disk->ops->open(disk, path, ENV_OPEN_READ | ENV_OPEN_WRITE, 0600, &f) != 0) {
+    if (disk->ops->open(disk, path, ENV_OPEN_READ | ENV_OPEN_WRITE, 0600, &f) != 0) {
         return NULL;
     }
-    if (name_take(disk, dir, f, path, to) != 0) {
-        (void)disk->ops->unlink(disk,
-                                to); /* not known to be gone for good: nobody may write to it */
+    /* P2. Only now: as long as it has its name, somebody may still give it another. */
+    if (name_take(disk, dir, f, path, to) != 0 || disk->ops->stat(disk, to, &st) != 0 ||
+        st.has_other_name) {
+        (void)disk->ops->unlink(disk, to);
         f->ops->close(f);
         return NULL;
     }
