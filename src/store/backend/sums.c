@@ -21,7 +21,8 @@ void sums_begin(struct sums_work *w, const struct bolt_records *all)
 void sums_record(struct sums_work *w, int64_t rev, const struct bolt_records *all)
 {
     int64_t step = rev / BACKEND_SUM_EACH;
-    if (step <= w->step) {
+    /* The first record behind a start lies anywhere between two marks. */
+    if (step <= w->step || rev % BACKEND_SUM_EACH != 0) {
         return;
     }
     w->step = step;

@@ -17,6 +17,7 @@
 #include "assembly/compare.h"
 #include "auth/password.h"
 #include "base/limits.h"
+#include "base/log.h"
 #include "base/prng.h"
 #include "bolt/page.h"
 #include "bolt/walk.h"
@@ -853,12 +854,41 @@ static void members_that_differ_are_found(void **state)
     world_free(&w);
 }
 
+static void count_errors(void *arg, const struct log_line *line)
+{
+    *(unsigned *)arg += line->level >= LOG_ERROR;
+}
+
+static void a_restart_is_no_difference(void **state)
+{
+    (void)state;
+    struct world w;
+    struct many *m = mem_zalloc(sizeof(*m));
+    unsigned errors = 0;
+    world_make(&w, MEMBERS);
+    start_all(&w);
+    size_t i = leader_of(&w) == &w.nodes[0] ? 1 : 0;
+    put_until(&w, m, BACKEND_SUM_EACH + 10);
+    stop_node(&w, &w.nodes[i]);
+    open_node(&w, i);
+    assembly_start(w.nodes[i].member);
+    assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
+    put_until(&w, m, 2 * BACKEND_SUM_EACH + 10);
+    log_sink_set(count_errors, &errors);
+    sim_advance_ms(w.sim, 3 * COMPARE_EACH_MS);
+    log_sink_set(NULL, NULL);
+    assert_int_equal(errors, 0);
+    mem_free(m);
+    world_free(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lost_pages_come_back),
         cmocka_unit_test(a_thousand_bits_and_two_hundred_writes),
         cmocka_unit_test(members_that_differ_are_found),
+        cmocka_unit_test(a_restart_is_no_difference),
         cmocka_unit_test(clients_wait_at_the_door),
         cmocka_unit_test(an_address_in_use_ends_a_start),
         cmocka_unit_test(a_bad_directory_or_option_ends_a_start),
