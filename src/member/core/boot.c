@@ -166,8 +166,8 @@ static int catch_up_database(struct boot *b)
     }
     /* etcd's words for a file that is not there are looked for by its users' scripts. */
     return refuse(b, err == 0 || err == ERR_NOT_FOUND ? ERR_DATABASE : of_database(err),
-                  "database file (%s/db index %llu) does not match with snapshot (index %llu): %s; "
-                  "remove this member from the cluster, delete its data directory and add it again",
+                  "database file (%s/db index %llu) does not match with snapshot (index %llu): "
+                  "%s; " EPOCH_BEGIN_ANEW,
                   d->snap_dir, (unsigned long long)behind, (unsigned long long)b->snap.index,
                   err == ERR_NOT_FOUND ? "failed to find database snapshot file (snap: snapshot "
                                          "file doesn't exist)"

@@ -299,7 +299,10 @@ static void on_committed(struct core *c, struct backend_batch *batch, int err)
 static void on_saved(struct core *c, struct replica_save *save, int err)
 {
     ensure(replica_save_runs(c->replica));
-    if (err != 0) {
+    if (err == ERR_AGAIN) {
+        c->save_again_ms = c->now_ms + CORE_SAVE_AGAIN_MS;
+        replica_save_soon(c->replica, false);
+    } else if (err != 0) {
         core_fail(c, err, "saving a raft snapshot");
     }
     replica_saved(c->replica, save, err);

@@ -121,7 +121,7 @@ enum core_event_type {
     CORE_EV_CANCEL,          /* request: the client has gone; its reply still comes */
     CORE_EV_APPENDED,        /* append, err: durable, or failed */
     CORE_EV_COMMITTED,       /* batch, err */
-    CORE_EV_SAVED,           /* save, err */
+    CORE_EV_SAVED,           /* save, err; ERR_AGAIN: no room for it, nothing has changed */
     CORE_EV_JOB_DONE,        /* job */
     CORE_EV_MESSAGE,         /* message: from a peer */
     CORE_EV_NO_SPACE,        /* is_short: the WAL has no spare segment left (or has one again);

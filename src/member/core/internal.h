@@ -17,6 +17,7 @@ enum {
     CORE_KINDS_MAX = 64,       /* kinds of requests, well and badly ended; there are 31 */
     CORE_READ_RETRY_TICKS = 5, /* a refused read round is asked again */
     CORE_REQUEST_TIMEOUT_MS = 5000,
+    CORE_SAVE_AGAIN_MS = 10000, /* a raft snapshot for which the disk had no room */
     CORE_SLAB_BYTES = 64 * 1024,
     CORE_PROPOSE_ENTRIES = 1024,      /* proposals given to raft in one step */
     CORE_PROPOSE_BYTES = 1024 * 1024, /* the same, bytes: one message to the leader */
@@ -218,6 +219,7 @@ struct core {
     struct replica *replica;
     struct machine *machine;
     uint64_t now_ms;
+    uint64_t save_again_ms; /* no raft snapshot before */
     bool is_stopping;
     bool is_short_of_space; /* what needs space is refused */
     bool is_out_of_space;   /* and all the rest */

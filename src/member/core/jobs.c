@@ -107,6 +107,9 @@ static int log_save(struct driver *d, const struct replica_save *s)
     ensure(d->log.append_err == 0); /* J2 */
     int err =
         snap_save(d->env->disk, d->snap_dir, buf_slice(&s->v2_json), &s->meta, d->log.emission);
+    if (err == ERR_NO_SPACE) {
+        return ERR_AGAIN; /* the log names no such file yet, and has all that a start needs */
+    }
     if (err == 0) {
         FAILPOINT(raftBeforeWALSaveSnaphot);
         err = wal_append_snapshot(d->wal, &s->meta);

@@ -448,13 +448,19 @@ static void no_room_for_a_raft_snapshot(void **state)
     start();
     sim_disk_fail_match(disk, SIM_OP_BIT(SIM_OP_WRITE), "*.snap*", 1, false, ERR_NO_SPACE);
     unsigned acked = 0;
-    for (unsigned i = 0; i < 30 && !m.is_failed; i++) {
+    for (unsigned i = 0; i < 30; i++) {
         char key[16];
         (void)snprintf(key, sizeof(key), "k%02u", i);
         acked += mf_put(&m, key, "v") == 0;
         mf_wait_ms(&m, 50);
     }
-    assert_true(m.is_failed);
+    assert_int_equal(acked, 30);
+    struct core_status st;
+    core_status(driver_core(m.driver), &st);
+    assert_int_equal(st.snapshot_index, 0); /* not at each turn again */
+    mf_wait_ms(&m, 11000);
+    core_status(driver_core(m.driver), &st);
+    assert_true(st.snapshot_index > 30);
     mf_die(&m);
     start();
     for (unsigned i = 0; i < acked; i++) {
@@ -740,7 +746,7 @@ static void f5_without_it_the_start_is_refused(void **state)
     assert_int_equal(d->ops->unlink(d, path), 0);
     assert_int_equal(mf_start(&m), ERR_DATABASE);
     assert_non_null(strstr(m.text, "does not match with snapshot"));
-    assert_non_null(strstr(m.text, "remove this member"));
+    assert_non_null(strstr(m.text, "member replace"));
     assert_int_equal(mf_start(&m), ERR_DATABASE); /* the refusal changed nothing */
 }
 
