@@ -84,7 +84,11 @@ def test_nothing_is_set_while_a_member_is_away(t):
     c.members[2].kill()
     c.wait(c.members[:2])
     _, err, rc = c.ctl('quota', '--set', '16GiB', members=c.members[:2], ok=False)
-    assert rc != 0 and '(m3) does not answer, so nothing was changed' in err, err
+    assert rc != 0 and '(m3) does not answer, so nothing was changed' in err and '--running-only' in err, err
+    said = c.ctl('quota', members=c.members[:2])[0]
+    assert said.count(' of 2.1 GB used') == 2 and 'm3: does not answer' in said, said
+    said = c.ctl('quota', '--set', '16GiB', '--running-only', '-w', 'json', members=c.members[:2])[0]
+    assert {r['name']: r.get('quota_bytes') for r in map(json.loads, said.splitlines())} == {'m1': 16 << 30, 'm2': 16 << 30, 'm3': None}, said
 
 
 def test_hangup_reads_the_quota_again(t):

@@ -394,6 +394,7 @@ static const struct cli_cmd backup_cmds[] = {
 
 static const struct cli_flag quota_flags[] = {
     {"set", 0, CLI_STRING, NULL, "a new quota for all members: 16GiB, 500MB"},
+    {"running-only", 0, CLI_BOOL, NULL, "with --set: pass over members that do not answer"},
     FLAGS_END,
 };
 
@@ -468,7 +469,9 @@ static const struct cli_cmd root_cmds[] = {
      .detail =
          "Shows how much of its quota each member uses, and when it will be full.\n\n"
          "--set gives all members another one, at once and for their next starts, as long as\n"
-         "their --quota-backend-bytes stays what it is. With -w json each member has a line.",
+         "their --quota-backend-bytes stays what it is. All must answer, or nothing is changed.\n\n"
+         "With -w json each member has a line; \"kept\": false says that a restart brings the old "
+         "quota.",
      .example = "  @ quota\n"
                 "  @ quota --set 16GiB",
      .group = "cluster",

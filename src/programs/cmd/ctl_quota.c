@@ -4,7 +4,7 @@
  * while they run.  Cairn's own; not there under etcd's names.
  *
  * A quota is each member's own, as etcd's flag is.  All are asked before any is changed: one that is
- * away, or is an etcd, would keep the old one unseen.
+ * away, or is an etcd, would keep the old one unseen.  Who knows of the first says --running-only.
  */
 #include <inttypes.h>
 
@@ -22,6 +22,7 @@ struct space {
     uint64_t full_in_ms; /* 0: never, as it goes now */
     bool is_forgotten;   /* by the next start */
     bool is_full;        /* nothing may grow */
+    bool is_silent;      /* the rest is not known */
 };
 
 static int space_read(struct ctl *c, struct slice msg, struct space *out)
@@ -33,7 +34,7 @@ static int space_read(struct ctl *c, struct slice msg, struct space *out)
             n[s.field] = s.number;
         }
     }
-    *out = (struct space){(int64_t)n[1], n[2], n[3], n[4], n[5] != 0, n[6] != 0};
+    *out = (struct space){(int64_t)n[1], n[2], n[3], n[4], n[5] != 0, n[6] != 0, false};
     return s.err != 0 ? ctl_bad_reply(c, s.err) : 0;
 }
 
@@ -62,6 +63,10 @@ static int ask(struct ctl *c, const Etcdserverpb__Member *m, int64_t set, struct
 static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct space *s)
 {
     buf_printf(&c->out, "%s: ", m->name);
+    if (s->is_silent) {
+        buf_append_cstr(&c->out, "does not answer, and keeps the quota that it has\n");
+        return;
+    }
     gotext_size(&c->out, s->used);
     if (s->quota <= 0) {
         buf_append_cstr(&c->out, " used, no quota");
@@ -88,6 +93,10 @@ static void show_json(struct ctl *c, const Etcdserverpb__Member *m, const struct
     struct buf *out = &c->out;
     buf_append_cstr(out, "{\"name\":");
     json_put_go_string(out, slice_cstr(m->name));
+    if (s->is_silent) {
+        buf_append_cstr(out, ",\"silent\":true}\n");
+        return;
+    }
     buf_printf(out, ",\"used_bytes\":%" PRIu64 ",\"file_bytes\":%" PRIu64, s->used, s->file);
     if (s->quota > 0) {
         buf_printf(out, ",\"quota_bytes\":%" PRId64, s->quota);
@@ -114,6 +123,27 @@ static int check(struct ctl *c, const Etcdserverpb__Member *m, int64_t set, cons
     return rc;
 }
 
+static int look(struct ctl *c, const Etcdserverpb__Member *m, bool may_be_silent, struct space *out)
+{
+    if (m->n_clienturls > 0) { /* else it was never started */
+        int rc = ask(c, m, 0, out);
+        if (rc == 0 ||
+            (c->error.code != GRPC_UNAVAILABLE && c->error.code != GRPC_DEADLINE_EXCEEDED)) {
+            return rc;
+        }
+    }
+    *out = (struct space){.is_silent = true};
+    buf_clear(&c->advice);
+    if (may_be_silent) {
+        c->fail.rc = 0;
+        return 0;
+    }
+    buf_append_cstr(&c->advice,
+                    "  Start it. Or give the others theirs now, with --running-only, and repeat\n"
+                    "  the command as soon as it is back.\n");
+    return ctl_fail_member(c, m, "does not answer, so nothing was changed");
+}
+
 int ctl_run_quota(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
@@ -130,16 +160,11 @@ int ctl_run_quota(struct cli_ctx *ctx)
     }
     struct space *all = arena_zalloc(&c->cli->arena, (list.n_members + 1) * sizeof(*all));
     for (size_t i = 0; rc == 0 && i < list.n_members; i++) {
-        rc = ask(c, list.members[i], 0, &all[i]);
-        if (rc != 0 && set != 0 &&
-            (c->error.code == GRPC_UNAVAILABLE || c->error.code == GRPC_DEADLINE_EXCEEDED)) {
-            rc = ctl_fail_member(c, list.members[i],
-                                 "does not answer, so nothing was changed: all members must run");
-        }
+        rc = look(c, list.members[i], set == 0 || cli_bool(ctx, "running-only"), &all[i]);
         rc = rc != 0 ? rc : check(c, list.members[i], set, &all[i]);
     }
     for (size_t i = 0; rc == 0 && i < list.n_members; i++) {
-        rc = set == 0 ? 0 : ask(c, list.members[i], set, &all[i]);
+        rc = set == 0 || all[i].is_silent ? 0 : ask(c, list.members[i], set, &all[i]);
         if (rc == 0) {
             (c->printer.format == PRINT_JSON ? show_json : show)(c, list.members[i], &all[i]);
         }

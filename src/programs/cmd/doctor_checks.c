@@ -258,9 +258,9 @@ static double backup_proof_s(const struct doctor_state *s)
 /* ---- the table ---- */
 
 #define ROOM                                                                                       \
-    "Delete what nobody needs, and forget old revisions (`cairnctl compaction REVISION`; "         \
-    "`get x -w fields` tells the newest): the room comes back by itself. Or allow more: "          \
-    "`cairnctl quota --set 16GiB`."
+    "Forget old revisions (`cairnctl compaction REVISION`; `get x -w fields` tells the newest; "   \
+    "--auto-compaction-retention=1h does it from then on), and delete before that what nobody "    \
+    "needs: the room comes back by itself. Or allow more: `cairnctl quota --set 16GiB`."
 #define REPLACE "`cairnctl member replace $N` puts a new one in its place."
 #define RENEW                                                                                      \
     "Renew the files of --cert-file and --key-file there; they are read again by themselves."
@@ -288,11 +288,9 @@ const struct doctor_check doctor_checks[] = {
      .mend = ROOM " The alarm goes then; that of an etcd, or of a quota below 64 MiB, after "
                   "`cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
     {"quota", DOCTOR_CRITICAL, .of_member = quota_share, .limit = 0.95, .unit = DOCTOR_SHARE,
-     .what = "$V of its quota is used; new keys are refused before or when it is full",
-     .mend = ROOM},
+     .what = "$V of its quota is used; new keys are refused, or soon will be", .mend = ROOM},
     {"quota", DOCTOR_WARNING, .of_member = quota_share, .limit = 0.80, .unit = DOCTOR_SHARE,
-     .what = "$V of its quota is used; new keys are refused before or when it is full",
-     .mend = ROOM},
+     .what = "$V of its quota is used; new keys will be refused near the end of it", .mend = ROOM},
     {"space", DOCTOR_NOTE, .of_member = unused_share, .limit = 0.50, .unit = DOCTOR_SHARE,
      .what = "$V of its database file is empty", .mend = "`cairnctl --endpoints=$E defrag`"},
     {"stall", DOCTOR_CRITICAL, .of_member = stalled_s, .limit = 1, .unit = DOCTOR_SECONDS,
@@ -305,7 +303,8 @@ const struct doctor_check doctor_checks[] = {
              "fails, " REPLACE " The only member needs a backup."},
     {"damage", DOCTOR_WARNING, .of_member = damaged_runs, .unit = DOCTOR_COUNT,
      .what = "its disk has damaged $V place(s) of the database; they were mended",
-     .mend = "Replace the disk before it loses more."},
+     .mend = "Replace the disk before it loses more. This is told until a start without "
+             "`member/cairn/db.damaged`, the file that a repair has set aside."},
     {"disk", DOCTOR_WARNING, .of_member = sync_s, .limit = 0.1, .unit = DOCTOR_SECONDS,
      .what = "one sync of its log in a hundred takes longer than $V", .mend = SLOW_DISK},
     {"network", DOCTOR_WARNING, .of_member = trip_s, .limit = 0.15, .unit = DOCTOR_SECONDS,

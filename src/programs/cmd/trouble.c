@@ -182,7 +182,7 @@ static const struct {
      "  The cluster has not come that far: `cairnctl endpoint hashkv` shows its "
      "newest revision.\n"},
     {ERR_RPC_COMPACTED,
-     "  What was before it is forgotten. Without --rev the newest state is read; "
+     "  That revision is forgotten already. A read without --rev gets the newest; "
      "a backup may\n"
      "  have the old one: `cairnutl backup mount --help`\n"},
     {ERR_RPC_LEARNER_NOT_READY, "  It is still copying the data, or does not run: its log says "

@@ -96,7 +96,7 @@ int server_open_repaired(struct server_run *r, int (*open)(struct server_run *r,
     if (err == ERR_DATABASE && !is_allowed) {
         advise(text, "without --repair=false it asks the other members for theirs");
     } else if (err == ERR_DATABASE && repair_err == ERR_TIMED_OUT) {
-        advise(text, "start it again when the other members run");
+        advise(text, "start it again when the other members run (the line before says more)");
     } else if (err == ERR_DATABASE && repair_err == ERR_LOCKED) {
         (void)snprintf(text, DRIVER_TEXT_BYTES,
                        "the data directory %s is in use: another process repairs it",
