@@ -285,11 +285,9 @@ static int header_write(struct wal *w, struct env_file *f)
 /* The spare, header durable, becomes the tail. */
 static int publish(struct wal *w, struct wal_name name)
 {
-    char text[WAL_NAME_MAX];
     ensure(w->spare != NULL);
     ensure(w->spare_path != NULL);
-    wal_name_format(text, name);
-    char *path = env_path_join(w->dir, text);
+    char *path = wal_name_path(w->dir, name);
     int err = w->disk->ops->rename(w->disk, w->spare_path, path);
     if (err == 0 && !w->no_sync) {
         err = w->disk->ops->sync_dir(w->disk, w->dir);

@@ -231,10 +231,8 @@ void wal_sources_close(struct wal_source *sources, size_t count)
 static int source_open(struct env_disk *disk, const char *dir, bool write, struct wal_source *s,
                        struct wal_detail *detail)
 {
-    char name[WAL_NAME_MAX];
     ensure(s->file == NULL);
-    wal_name_format(name, s->name);
-    char *path = env_path_join(dir, name);
+    char *path = wal_name_path(dir, s->name);
     unsigned flags = ENV_OPEN_READ | (write ? (unsigned)ENV_OPEN_WRITE : 0);
     int err = disk->ops->open(disk, path, flags, 0600, &s->file);
     if (err != 0) {

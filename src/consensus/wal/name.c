@@ -164,11 +164,16 @@ char *wal_dir_of(const char *data_dir, const char *given)
     return is_given ? mem_strdup(given) : env_path_join(data_dir, "member/wal");
 }
 
-char *wal_first_path(const char *dir)
+char *wal_name_path(const char *dir, struct wal_name name)
 {
     char text[WAL_NAME_MAX];
-    wal_name_format(text, (struct wal_name){0, 0});
+    wal_name_format(text, name);
     return env_path_join(dir, text);
+}
+
+char *wal_first_path(const char *dir)
+{
+    return wal_name_path(dir, (struct wal_name){0, 0});
 }
 
 static int is_wal(void *arg, const char *name)

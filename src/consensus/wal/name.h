@@ -17,6 +17,8 @@ struct wal_name {
 };
 
 void wal_name_format(char out[WAL_NAME_MAX], struct wal_name name);
+/* Freed by the caller. */
+char *wal_name_path(const char *dir, struct wal_name name);
 /* False for anything but 16 hex digits, '-', 16 hex digits, ".wal". */
 bool wal_name_parse(const char *text, struct wal_name *out);
 

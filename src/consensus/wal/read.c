@@ -246,9 +246,7 @@ static int range_scan(struct range *r, struct wal_decoder *d)
 /* A segment loses its name before any byte of it changes, and the oldest first (wal/purge). */
 static bool is_purged(const struct wal_options *opts, struct wal_name name)
 {
-    char text[WAL_NAME_MAX];
-    wal_name_format(text, name);
-    char *path = env_path_join(opts->dir, text);
+    char *path = wal_name_path(opts->dir, name);
     bool is_there = env_exists(opts->disk, path);
     mem_free(path);
     return !is_there;

@@ -109,9 +109,7 @@ int wal_repair(const struct wal_options *opts)
     if (err != 0) {
         return err;
     }
-    char name[WAL_NAME_MAX];
-    wal_name_format(name, src->name);
-    char *path = env_path_join(opts->dir, name);
+    char *path = wal_name_path(opts->dir, src->name);
     err = repair_file(opts, src, path);
     mem_free(path);
     wal_sources_close(src, count);

@@ -49,8 +49,8 @@ struct wal_options {
     enum raftpb_emission emission;
     bool no_sync;     /* --unsafe-no-fsync */
     bool zero_spares; /* write zeros into spares, not only fallocate (faster syncs later) */
-    unsigned
-        kept; /* with zero_spares: beyond so many, the oldest segment is the next spare; 0 = never */
+    /* With zero_spares: beyond so many, the oldest segment is the next spare; 0 = never. */
+    unsigned kept;
     struct wal_detail *detail; /* filled on failure when there is no struct wal; may be NULL */
 };
 
