@@ -331,6 +331,7 @@ void driver_log_start(struct driver *d)
         list_remove(n);
         list_push_back(&l->appends, n);
     }
+    d->env->exec->ops->timer_stop(d->env->exec, &d->late); /* all goes with this job */
     driver_stages_writing(d, &l->appends);
     l->save = d->save;
     d->save = NULL;
