@@ -12,10 +12,9 @@
 
 enum {
     LINE_BYTES = 64,
-    AHEAD = 3,                   /* keys: a neighbour is often next, and a value lies between */
-    HEAD_BYTES = 4 * LINE_BYTES, /* of a page: where its keys are */
-    VALUE_BYTES =
-        17 * LINE_BYTES, /* of a value: all of most; sixteen of them fit next to the core */
+    AHEAD = 3,                    /* keys: a neighbour is often next, and a value lies between */
+    HEAD_BYTES = 4 * LINE_BYTES,  /* of a page: where its keys are */
+    VALUE_BYTES = 2 * LINE_BYTES, /* of a value; more at once would only queue */
 };
 
 /* Not looked at yet, but on its way. */

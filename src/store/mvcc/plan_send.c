@@ -20,6 +20,7 @@
 
 enum { TAG_KVS = 0x12, TAG_MORE = 0x18, TAG_COUNT = 0x20 };
 enum { ITEM_HEAD_MAX = 1 + VARINT_BYTES_MAX, ITEMS_MIN = 16, SLICE_ITEMS_MAX = 65536 };
+enum { AHEAD_ITEMS = 2, AHEAD_BYTES = 1088 }; /* in a longer value the CPU looks ahead by itself */
 
 /* ---- items ---- */
 
@@ -181,12 +182,24 @@ static size_t look_ahead(const struct mvcc_plan *p, size_t room, struct backend_
     return count;
 }
 
+/* From memory while those before it are copied. */
+static void value_fetch(const struct backend_record *warm, size_t count, size_t i)
+{
+    if (i < count) {
+        bytes_fetch(warm[i].value.data, u64_min(warm[i].value.len, AHEAD_BYTES));
+    }
+}
+
 static int items_send(struct mvcc_plan *p, struct mvcc_sink *sink)
 {
     struct backend_record warm[BOLT_WARM_MAX];
     size_t count = look_ahead(p, sink->cap - sink->len, warm);
     int err = count == 0 ? item_send(p, sink, NULL) : 0;
+    for (size_t i = 0; i < AHEAD_ITEMS; i++) {
+        value_fetch(warm, count, i);
+    }
     for (size_t i = 0; i < count; i++) {
+        value_fetch(warm, count, i + AHEAD_ITEMS);
         err = err == 0 && has_item(p) ? item_send(p, sink, &warm[i]) : err;
         backend_record_release(&warm[i]);
     }
