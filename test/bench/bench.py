@@ -144,7 +144,7 @@ def peak_reset(pid):
         pathlib.Path(f'/proc/{pid}/clear_refs').write_text('5')
 
 
-SHORT_THREADS = ('cairn', 'cairn-log')  # work for microseconds at a time
+SHORT_THREADS = ('cairn', 'cairn-log', 'cairn-stand-in')  # work for microseconds at a time
 
 
 def set_priority(pid, is_rt):

@@ -9,7 +9,7 @@
  *             own struct (os/ and sim/ implement each once). Disk calls are synchronous and made on
  *             the log, backend and work threads (or at start-up); exec moves work there and back.
  * Thread      disk: any thread, one caller a file for writes, concurrent read_at allowed. exec,
- *             timers and net: the loop's own thread only; job.run is called on the lane's thread.
+ *             timers and net: the main loop only; job.run is called beside it, on the lane's thread.
  * Failure     int 0 / ERR_*. A failed sync is final for the file: the caller must not try again.
  */
 #ifndef ENV_ENV_H
@@ -166,7 +166,7 @@ char *env_path_dir(const char *path);
 /* ---- exec: threads, jobs, timers ---- */
 
 enum env_lane {
-    ENV_LANE_LOG,     /* WAL append and sync: one thread, in order */
+    ENV_LANE_LOG,     /* WAL append and sync: one at a time, in order */
     ENV_LANE_BACKEND, /* bolt commits: one thread, in order */
     ENV_LANE_WORK,    /* anything else that blocks: a few threads, any order */
     ENV_LANE_NET,     /* arithmetic that connections wait for: one thread, in order, no waits */

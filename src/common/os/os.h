@@ -12,8 +12,9 @@
  *             before sleeping.
  * Ownership   os_env_create .. os_env_destroy.  Conns and listeners belong to the env and are gone
  *             after on_close / close.
- * Thread      disk, clock, rand: any.  Everything else: the thread that called os_env_create
- *             (asserted).
+ * Thread      disk, clock, rand: any.  Everything else: the main loop (asserted). That is the thread
+ *             that called os_env_create or, for some turns within os_loop_run, its stand-in (os/stand_in):
+ *             never both, and each sees what the other wrote. Nothing thread-local outlives a turn.
  * Limits      OS_* below, LIMIT_* of base/limits.h.
  * Failure     int 0 / ERR_*; os_last_text() says what the kernel said, for this thread.
  * See         architecture.md, Threads; cli.md 1.2, 1.8, 1.9; test/unit/os.
@@ -38,8 +39,12 @@ enum {
     OS_ACCEPT_RETRY_MS = 100,     /* pause after EMFILE/ENFILE/ENOMEM */
     OS_READ_BUFFER_BYTES = 65536, /* one a loop: the longest slice of on_data */
     OS_TURNS_TELL_MS = 60000,     /* between two lines about long turns */
-    OS_READ_BURST = 4,            /* reads a connection and turn */
-    OS_LINGER_MS = 1000,          /* wait for the peer's FIN after ours, within flush_ms */
+    /* Nobody else is there (os/stand_in): so many jobs of the log in a row have not waited for each other, and the loop has
+     * worked for less than this part of the last one's time. */
+    OS_ALONE_JOBS = 4,
+    OS_ALONE_SHARE = 2,
+    OS_READ_BURST = 4,   /* reads a connection and turn */
+    OS_LINGER_MS = 1000, /* wait for the peer's FIN after ours, within flush_ms */
     OS_HOST_NAME_MAX = 256,
     OS_SRV_MAX = 64,                     /* records of one answer */
     OS_SRV_CLIENTS_MAX = 2 * OS_SRV_MAX, /* of both kinds */
