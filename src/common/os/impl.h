@@ -40,7 +40,7 @@ void os_thread_slice_set(uint64_t ns);
 /* 0: unknown. */
 uint64_t os_thread_slice(void);
 
-/* With all signals blocked: they belong to the main loop's thread. */
+/* With all signals blocked: they belong to the main loop. */
 MUST_USE int os_pthread_create(pthread_t *out, const char *name, void *(*run)(void *arg),
                                void *arg);
 
@@ -147,7 +147,7 @@ struct os_stand_in {
 
     pthread_t thread;
     bool has_thread;
-    sigset_t signals; /* blocked for the loop's own thread */
+    sigset_t signals; /* blocked: as in the loop's own thread */
     int poll_fd;      /* what it sleeps on: the loop's descriptor while is_away, and ... */
     int alarm_fd;
     atomic_bool is_away; /* the loop's own thread is with the log */

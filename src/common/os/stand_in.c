@@ -81,11 +81,11 @@ static void *stand_in_main(void *arg)
     struct os_stand_in *s = &env->stand_in;
     (void)lane_enter(LANE_LOOP);
     os_thread_slice_set(OS_SLICE_SHORT_NS);
+    (void)pthread_sigmask(SIG_SETMASK, &s->signals, NULL);
     for (bool is_over = false; !is_over;) {
         struct epoll_event events[2];
         uint64_t rings;
-        /* A signal for a thread that hangs in the kernel is found here, at the next turn. */
-        (void)epoll_pwait(s->poll_fd, events, 2, -1, &s->signals);
+        (void)epoll_wait(s->poll_fd, events, 2, -1);
         pthread_mutex_lock(&s->mutex);
         if (read(s->alarm_fd, &rings, sizeof(rings)) > 0) {
             s->alarm_ns = UINT64_MAX;
@@ -135,6 +135,18 @@ void os_stand_in_done(struct os_env *env, const struct env_job *job)
     }
 }
 
+/* Without signals: the kernel would give them to this thread also while it hangs in there. */
+static void run_as_the_lane(struct env_job *job)
+{
+    sigset_t all, before;
+    sigfillset(&all);
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    (void)lane_enter(LANE_LOG);
+    job->run(job);
+    (void)lane_enter(LANE_LOOP);
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
 static void job_run(struct os_env *env, struct env_job *job)
 {
     struct os_stand_in *s = &env->stand_in;
@@ -143,9 +155,7 @@ static void job_run(struct os_env *env, struct env_job *job)
     loop_leave(env);
     pthread_mutex_unlock(&s->mutex);
 
-    (void)lane_enter(LANE_LOG);
-    job->run(job);
-    (void)lane_enter(LANE_LOOP);
+    run_as_the_lane(job);
 
     atomic_store(&s->is_away, false); /* before the mutex, which a busy stand-in would take again */
     pthread_mutex_lock(&s->mutex);

@@ -243,12 +243,18 @@ static void on_signal(void *arg, int signo)
     disk_answer();
 }
 
-static void tick(struct env_timer *t)
+static void never_idle(void *arg)
 {
-    env->exec->ops->timer_start(env->exec, t, 10);
+    env->exec->ops->defer(env->exec, never_idle, arg);
 }
 
-/* Who waits for the child of a vfork takes no signal, as who waits for a disk; and the kernel still chooses him. */
+static void keep_busy(void)
+{
+    never_idle(NULL);
+    (void)!write(disk[1], "x", 1);
+}
+
+/* Who waits for the child of a vfork takes no signal, as who waits for a disk; and the kernel would still choose him. */
 static bool signal_and_hang(void)
 {
     int status = 1;
@@ -259,13 +265,26 @@ static bool signal_and_hang(void)
     return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
 }
 
-static void signals_arrive(void **state)
+static void a_signal_wakes_it(void **state)
 {
     (void)state;
     assert_int_equal(os_signal_watch(env, SIGUSR1, on_signal, NULL), 0);
-    scene.timer.fire = tick;
-    tick(&scene.timer);
     scene.hang = signal_and_hang;
+    play();
+}
+
+static bool signal_when_busy(void)
+{
+    char byte;
+    return disk_wait() && read(disk[0], &byte, 1) == 1 && signal_and_hang();
+}
+
+static void a_signal_reaches_it_if_it_never_sleeps(void **state)
+{
+    (void)state;
+    assert_int_equal(os_signal_watch(env, SIGUSR1, on_signal, NULL), 0);
+    when_it_hangs(keep_busy);
+    scene.hang = signal_when_busy;
     play();
 }
 
@@ -391,7 +410,8 @@ int os_stand_in_tests(void)
         cmocka_unit_test_setup_teardown(timers_fire, setup, teardown),
         cmocka_unit_test_setup_teardown(other_lanes_and_deferred_calls_go_on, setup, teardown),
         cmocka_unit_test_setup_teardown(clients_are_served, setup, teardown),
-        cmocka_unit_test_setup_teardown(signals_arrive, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_signal_wakes_it, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_signal_reaches_it_if_it_never_sleeps, setup, teardown),
         cmocka_unit_test_setup_teardown(the_next_job_waits_for_it, setup, teardown),
         cmocka_unit_test_setup_teardown(a_stop_waits_for_it_and_loses_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(a_busy_loop_stays, setup, teardown),
