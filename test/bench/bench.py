@@ -1,11 +1,9 @@
 #!/usr/bin/env python3
 """Rates, latencies, CPU and memory of Cairn beside a real etcd, in alternating pairs on one machine.
 
-usage: test/bench/bench.py [--build build] [--quick] [--only TEXT,...] [--pairs N] [--secs S] [--table FILE]
-
 Every row runs its load against etcd, then against Cairn, and so on (--pairs); figures are the medians.
-Rows are chosen by pieces of their names (--only 'put,list'; --list prints the names).  The full run takes
-about 30 minutes, --quick about 10.  The reference is etcd 3.7 where Go or CAIRN_REFERENCE gives it, otherwise
+Rows are chosen by their names or pieces of them (--only 'put,list'; --list prints the names).  The full run takes
+about an hour, --quick three minutes.  The reference is etcd 3.7 where Go or CAIRN_REFERENCE gives it, otherwise
 Debian's etcd; its version is printed.  Loads come from cairn_load (load.c) and, as a second opinion, from
 h2load (package nghttp2-client).
 
@@ -48,6 +46,7 @@ SMALL_KEYS = 10_000
 LARGE_KEYS = 1_000_000
 TRIM_PUTS = 25_000  # push the bulk load out of the raft log that both keep in memory
 QUOTA = 64 << 30
+SLOWER = 0.03  # than an older Cairn: from here on it is told
 
 
 # ---- rows ----
@@ -185,6 +184,7 @@ class Bench:
         self.is_rt = False
         self.servers = {}
         self.results = []
+        self.beside = 'older' if getattr(args, 'beside', None) else 'etcd'  # what people read for servers['etcd']
         self.lines = []  # of the table of watches and leases
 
     def prefix(self, row):
@@ -310,11 +310,12 @@ class Bench:
         self.results.append((row, med))
         e, c = med['etcd'], med['cairn']
         print(f'{row.name}{" [rt]" if self.is_rt else ""}: rate {c["rate"] / e["rate"]:.2f}x, '
-              f'mean {c["mean_us"] / e["mean_us"]:.2f}x{verdict(row, e, c)}')
-        for who, m in med.items():
+              f'mean {c["mean_us"] / e["mean_us"]:.2f}x{verdict(row, e, c, self.beside)}')
+        for who, m in zip((self.beside, 'cairn'), (e, c)):
+            generator = f'  generator {m["load_cpu_us"]:.1f} us/op' if row.generator == 'load' else ''
             print(f'  {who:6} {m["rate"]:9.0f}/s  mean {m["mean_us"]:8.0f} us  p50 {m["p50_us"]:8.0f}  '
                   f'p99 {m["p99_us"]:8.0f}  p99.9 {m["p999_us"]:8.0f}  CPU {m["cpu_us"]:7.1f} us/op  '
-                  f'peak {m["hwm_mib"]:5.0f} MiB  generator {m["load_cpu_us"]:.1f} us/op')
+                  f'peak {m["hwm_mib"]:5.0f} MiB{generator}')
         sys.stdout.flush()
 
     # ---- stores ----
@@ -364,7 +365,7 @@ class Bench:
             if size > 1:
                 for who, server in self.servers.items():
                     peaks = ', '.join(f'{status_mib(pid, "VmHWM"):.0f}' for pid in pids_of(server))
-                    print(f'  {who}: peak memory of the members, last row: {peaks} MiB')
+                    print(f'  {who.replace("etcd", self.beside)}: peak memory of the members, last row: {peaks} MiB')
 
     def small_store(self):
         for server in self.servers.values():
@@ -384,7 +385,7 @@ class Bench:
             self.generate(server, 'put', '--count', TRIM_PUTS, '--keys', SMALL_KEYS)
             time.sleep(2)
             memory[who] = [empty, self.rss(server)]
-            print(f'{who}: filled to a million keys in {secs:.1f} s, peak {status_mib(server.process.pid, "VmHWM"):.0f} MiB')
+            print(f'{who.replace("etcd", self.beside)}: filled to a million keys in {secs:.1f} s, peak {status_mib(server.process.pid, "VmHWM"):.0f} MiB')
         starts = {who: [] for who in self.servers}
         for _ in range(self.args.pairs):
             for who, server in self.servers.items():
@@ -393,14 +394,15 @@ class Bench:
             memory[who].append(self.rss(server))
         for i, what in ((1, 'as filled'), (2, 'after a restart')):
             per = {who: (m[i] - m[0]) * (1 << 20) / LARGE_KEYS for who, m in memory.items()}
-            print(f'memory a key, {what}: etcd {per["etcd"]:.0f} B, cairn {per["cairn"]:.0f} B: '
+            print(f'memory a key, {what}: {self.beside} {per["etcd"]:.0f} B, cairn {per["cairn"]:.0f} B: '
                   f'{per["cairn"] / per["etcd"]:.2f} (at most 0.5)')
         med = {who: statistics.median(s) for who, s in starts.items()}
-        print(f'start with a million keys: etcd {med["etcd"]:.3f} s, cairn {med["cairn"]:.3f} s: '
+        print(f'start with a million keys: {self.beside} {med["etcd"]:.3f} s, cairn {med["cairn"]:.3f} s: '
               f'{med["cairn"] / med["etcd"]:.2f}')
         sys.stdout.flush()
 
     def tell(self, name, what, lines):
+        what = what.replace('etcd', self.beside)
         print(f'{name} ({what})', *lines, sep='\n  ', flush=True)
         self.lines.append(f'| {name} ({what}) | ' + '<br>'.join(lines) + ' |')
 
@@ -424,7 +426,10 @@ class Bench:
 
 # ---- report ----
 
-def verdict(row, e, c):
+def verdict(row, e, c, beside):
+    if beside != 'etcd':
+        is_slower = c['rate'] < e['rate'] * (1 - SLOWER)
+        return f'  [not {SLOWER * 100:.0f} % slower: {"MISSED" if is_slower else "met"}]'
     checks = []
     if row.rate:
         checks.append((c['rate'] / e['rate'] >= row.rate, f'rate >= {row.rate}x'))
@@ -437,15 +442,15 @@ def verdict(row, e, c):
     return ''.join(f'  [{text}: {"met" if ok else "MISSED"}]' for ok, text in checks)
 
 
-def table(results):
-    """The rows as Markdown: etcd / Cairn in each cell."""
-    out = ['| load | rate /s | ratio | mean us | p50 us | p99 us | p99.9 us | CPU us/op | peak MiB | target |',
+def table(results, beside):
+    """The rows as Markdown."""
+    out = [f'| load ({beside} / Cairn) | rate /s | ratio | mean us | p50 us | p99 us | p99.9 us | CPU us/op | peak MiB | target |',
            '|---|---|---|---|---|---|---|---|---|---|']
     for row, med in results:
         e, c = med['etcd'], med['cairn']
         cells = [f'{e[k]:.{d}f} / {c[k]:.{d}f}' for k, d in
                  (('mean_us', 0), ('p50_us', 0), ('p99_us', 0), ('p999_us', 0), ('cpu_us', 1), ('hwm_mib', 0))]
-        goal = verdict(row, e, c).replace('[', '').replace(']', '').strip()
+        goal = verdict(row, e, c, beside).replace('[', '').replace(']', '').strip()
         out.append(f'| {row.name} | {e["rate"]:.0f} / {c["rate"]:.0f} | {c["rate"] / e["rate"]:.2f} | '
                    + ' | '.join(cells) + f' | {goal} |')
     return '\n'.join(out) + '\n'
@@ -459,38 +464,66 @@ def reference_etcd(t):
         return t.bin('debian-etcd')
 
 
+def program(path):
+    if not os.path.isfile(path) or not os.access(path, os.X_OK):
+        raise argparse.ArgumentTypeError(f'{path} is no program: a Cairn is BUILD/bin/cairn')
+    return path
+
+
+def above_zero(kind):
+    def number(text):
+        if not kind(text) > 0:
+            raise ValueError
+        return kind(text)
+    number.__name__ = f'positive {kind.__name__}'
+    return number
+
+
 def options():
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    ap.add_argument('--build', default='build')
-    ap.add_argument('--server', help='the Cairn that is measured (that of the build)')
-    ap.add_argument('--beside', help="what is measured in etcd's place: the Cairn of an older commit")
-    ap.add_argument('--quick', action='store_true', help='the rows that have a target, shorter')
-    ap.add_argument('--only', default='', help='rows whose names hold one of these, comma-separated')
-    ap.add_argument('--pairs', type=int, default=3)
-    ap.add_argument('--secs', type=float, default=1.5, help='of each run')
-    ap.add_argument('--rt', choices=('never', 'single', 'always'), default='single')
-    ap.add_argument('--mib', type=int, default=512, help="of the store beside whose upkeep puts are measured")
+    ap.add_argument('--build', default='build', help='where generators and tools are (%(default)s)')
+    ap.add_argument('--server', type=program, help='the Cairn that is measured (that of the build)')
+    ap.add_argument('--beside', type=program, help="what is measured in etcd's place: the Cairn of an older commit")
+    ap.add_argument('--quick', action='store_true', help='only the loads that have a target, and the start; with --only: those rows, smaller')
+    ap.add_argument('--only', default='', help='the row of this name, or all whose names hold one of these pieces, comma-separated')
+    ap.add_argument('--pairs', type=above_zero(int), default=3, help='runs of each server in a row (%(default)s)')
+    ap.add_argument('--secs', type=above_zero(float), default=1.5, help='of each run (%(default)s)')
+    ap.add_argument('--rt', choices=('never', 'single', 'always'), default='single', help='real-time priority (%(default)s)')
+    ap.add_argument('--mib', type=above_zero(int), default=512, help="of the store beside whose upkeep puts are measured (%(default)s)")
     ap.add_argument('--slow-disk', action='store_true', help="puts beside upkeep: Cairn alone, on a modelled disk (TMPDIR=/dev/shm)")
     ap.add_argument('--table', help='write the results to this file, as Markdown')
     ap.add_argument('--list', action='store_true', help='print the names of the rows')
-    return ap.parse_args()
+    args = ap.parse_args()
+    if args.table and not os.access(pathlib.Path(args.table).parent, os.W_OK):
+        ap.error(f'--table: {args.table} cannot be written')
+    for piece in pieces_of(args):
+        if not any(piece in name for name in all_names()):
+            ap.error(f"--only: no row has '{piece}' in its name; --list prints them")
+    return args
+
+
+def all_names():
+    others = (bench_size, bench_watch, bench_backup, bench_space, bench_abuse, bench_usage)
+    return [r.name for r in ROWS] + [name for kind in others for name in kind.names()]
 
 
 def pieces_of(args):
     """A name that has a comma is one piece, when it is all that was asked for."""
-    is_name = any(args.only.strip() in r.name for r in ROWS)
+    is_name = any(args.only.strip() in name for name in all_names())
     return [p.strip() for p in ([args.only] if is_name else args.only.split(',')) if p.strip()]
 
 
-def chosen(args):
-    pieces = pieces_of(args)
-    rows = [r for r in ROWS if not pieces or any(p in r.name for p in pieces)]
-    return [r for r in rows if r.is_quick] if args.quick and not pieces else rows
-
-
 def chosen_names(args, names):
-    pieces = pieces_of(args)
-    return [n for n in names if not pieces or any(p in n for p in pieces)]
+    pieces, whole = pieces_of(args), all_names()
+    if not pieces:
+        quick = [r.name for r in ROWS if r.is_quick] + [bench_size.START]
+        return [n for n in names if n in quick or not args.quick]
+    return [n for n in names if any(p == n if p in whole else p in n for p in pieces)]
+
+
+def chosen(args):
+    names = chosen_names(args, [r.name for r in ROWS])
+    return [r for r in ROWS if r.name in names]
 
 
 def main():
@@ -499,7 +532,7 @@ def main():
     space_rows, abuse_rows = chosen_names(args, bench_space.names()), chosen_names(args, bench_abuse.names())
     usage_rows, size_rows = chosen_names(args, bench_usage.names()), chosen_names(args, bench_size.names())
     if args.list:
-        print('\n'.join([r.name for r in rows] + size_rows + watch_rows + backup_rows + space_rows + abuse_rows + usage_rows))
+        print('\n'.join(chosen_names(args, all_names())))
         return
     if any(r.generator == 'h2load' for r in rows) and shutil.which('h2load') is None:
         raise SystemExit('h2load is not installed: apt-get install nghttp2-client')
@@ -508,7 +541,7 @@ def main():
     bench = Bench(t, args)
     try:
         etcd = pathlib.Path(args.beside).resolve() if args.beside else reference_etcd(t)
-        print(t.run([str(etcd), '--version'])[0].splitlines()[0], etcd)
+        print('older:' if args.beside else t.run([str(etcd), '--version'])[0].splitlines()[0], etcd)
         binaries = {'etcd': etcd, 'cairn': pathlib.Path(args.server or t.bin('cairn')).resolve()}
         if any(r.store in ('small', '1M') for r in rows):
             bench.start(binaries)
@@ -535,7 +568,7 @@ def main():
         if usage_rows:
             bench_usage.run(bench, binaries['cairn'])
         if args.table:
-            pathlib.Path(args.table).write_text(table(bench.results) + '\n'.join(['', *bench.lines, '']))
+            pathlib.Path(args.table).write_text(table(bench.results, bench.beside) + '\n'.join(['', *bench.lines, '']))
     finally:
         t.close(False)
 

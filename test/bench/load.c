@@ -2,10 +2,6 @@
  *
  * bench/load: the load generator of `make bench`: closed loops over HTTP/2 connections, one thread.
  *
- * usage: load --endpoints 127.0.0.1:2379[,...] --op put [--connections 20] [--streams 20]
- *             [--secs 2 [--rate N] | --count N] [--keys 10000] [--value 256] [--prefix key/] [--limit 1000]
- *             [--batch 50] [--first 0] [--seed 1] [--cacert FILE [--cert FILE --key FILE]]
- *
  * Each stream has one request under way.  The time of a request runs from the turn of the loop that
  * sends it to the turn that has read the whole answer.  With --rate requests are due at even distances,
  * whatever the answers do, and their time runs from then: what a server that stands still does to clients
@@ -115,7 +111,9 @@ static void on_reply(struct load_conn *c, struct load_slot *s)
     if (!is_right) {
         l->errors++;
         (void)snprintf(l->why, sizeof(l->why), "%s",
-                       s->is_ok ? "the answer is not what it must be" : c->why);
+                       s->is_ok
+                           ? "the answer is not what it must be (are the keys there? --op fill)"
+                           : c->why);
     }
     if (is_due(l) && may_start(l, c)) {
         start_one(l, c, s);
@@ -225,16 +223,45 @@ static void endpoints_parse(struct load *l, char *text)
     }
 }
 
+static const char usage[] =
+    "usage: cairn_load --endpoints 127.0.0.1:2379[,...] --op OP [--connections 20] [--streams 20]\n"
+    "         [--secs 2 [--rate N] | --count N] [--keys 10000] [--value 256] [--prefix key/]\n"
+    "         [--limit 1000] [--batch 50] [--first 0] [--seed 1]\n"
+    "         [--cacert FILE [--cert FILE --key FILE]]\n"
+    "Loads an etcd or a Cairn, checks every answer, and prints a line of JSON.\n"
+    "What reads or deletes needs its keys: --op fill --count KEYS/BATCH first.\n"
+    "OP:";
+
+_Noreturn static void help(void)
+{
+    printf("%s", usage);
+    for (size_t i = 0; load_op_at(i) != NULL; i++) {
+        printf(" %s", load_op_at(i)->name);
+    }
+    printf("\n");
+    exit(0);
+}
+
 static const struct option options[] = {
-    {"endpoints", required_argument, NULL, 'e'},   {"op", required_argument, NULL, 'o'},
-    {"connections", required_argument, NULL, 'c'}, {"streams", required_argument, NULL, 'm'},
-    {"secs", required_argument, NULL, 's'},        {"count", required_argument, NULL, 'n'},
-    {"rate", required_argument, NULL, 'R'},        {"keys", required_argument, NULL, 'k'},
-    {"value", required_argument, NULL, 'v'},       {"prefix", required_argument, NULL, 'p'},
-    {"limit", required_argument, NULL, 'l'},       {"batch", required_argument, NULL, 'b'},
-    {"first", required_argument, NULL, 'f'},       {"seed", required_argument, NULL, 'r'},
-    {"cacert", required_argument, NULL, 'A'},      {"cert", required_argument, NULL, 'C'},
-    {"key", required_argument, NULL, 'K'},         {NULL, 0, NULL, 0},
+    {"endpoints", required_argument, NULL, 'e'},
+    {"op", required_argument, NULL, 'o'},
+    {"connections", required_argument, NULL, 'c'},
+    {"streams", required_argument, NULL, 'm'},
+    {"secs", required_argument, NULL, 's'},
+    {"count", required_argument, NULL, 'n'},
+    {"rate", required_argument, NULL, 'R'},
+    {"keys", required_argument, NULL, 'k'},
+    {"value", required_argument, NULL, 'v'},
+    {"prefix", required_argument, NULL, 'p'},
+    {"limit", required_argument, NULL, 'l'},
+    {"batch", required_argument, NULL, 'b'},
+    {"first", required_argument, NULL, 'f'},
+    {"seed", required_argument, NULL, 'r'},
+    {"cacert", required_argument, NULL, 'A'},
+    {"cert", required_argument, NULL, 'C'},
+    {"key", required_argument, NULL, 'K'},
+    {"help", no_argument, NULL, 'h'},
+    {NULL, 0, NULL, 0},
 };
 
 static void option_set(struct load *l, int which, char *text)
@@ -258,7 +285,8 @@ static void option_set(struct load *l, int which, char *text)
     case 'A': l->ca = text; break;
     case 'C': l->cert = text; break;
     case 'K': l->key = text; break;
-    default: load_die("usage: see the top of test/bench/load.c");
+    case 'h': help();
+    default: load_die("--help lists the options");
     }
 }
 
@@ -267,9 +295,15 @@ static void options_parse(struct load *l, int argc, char **argv)
     for (int which; (which = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         option_set(l, which, optarg != NULL ? optarg : argv[0]);
     }
-    if (l->op == NULL || l->endpoint_count == 0 || l->ops.keys == 0 || l->connections == 0 ||
-        l->connections > CONNECTIONS_MAX || l->streams == 0 || l->streams > LOAD_STREAMS_MAX) {
-        load_die("--endpoints and a known --op are needed, and sizes within bounds");
+    if (l->op == NULL || l->endpoint_count == 0) {
+        load_die("--endpoints is needed, and an --op of those that --help lists");
+    }
+    if (l->ops.keys == 0 || !(l->secs > 0)) {
+        load_die("--keys and --secs are numbers above 0");
+    }
+    if (l->connections == 0 || l->connections > CONNECTIONS_MAX || l->streams == 0 ||
+        l->streams > LOAD_STREAMS_MAX) {
+        load_die("--connections is 1 to %d, --streams 1 to %d", CONNECTIONS_MAX, LOAD_STREAMS_MAX);
     }
 }
 

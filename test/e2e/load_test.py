@@ -4,7 +4,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import main  # noqa: E402
+from cairn_test import ROOT, main  # noqa: E402
 
 KEYS, BATCH = 600, 50
 
@@ -39,6 +39,24 @@ def test_wrong_answers_are_told(t):
     server = t.server().start()
     got, err, rc = load(t, server, 'get', '--count', '20', ok=False)
     assert rc == 1 and got['errors'] == 20 and 'answers were wrong' in err, (rc, got, err)
+
+
+def test_bad_options_are_told(t):
+    program = str(t.build / 'test' / 'bench' / 'cairn_load')
+    assert 'OP: put get ' in t.run([program, '--help'])[0]
+    _, err, rc = t.run([program, '--endpoints', '127.0.0.1:1', '--op', 'put', '--secs', 'abc'], ok=False)
+    assert rc != 0 and '--secs' in err, err
+
+
+def test_rows_of_the_bench_are_chosen(t):
+    bench = [sys.executable, str(ROOT / 'test' / 'bench' / 'bench.py'), '--list']
+    name = 'put 256 B 1 x 1 small store'
+    assert t.run([*bench, '--only', name])[0].splitlines() == [name]
+    assert len(t.run([*bench, '--only', 'put 256 B 1 x 1'])[0].splitlines()) > 1
+    assert not any(line.startswith('abuse') for line in t.run([*bench, '--quick'])[0].splitlines())
+    for flag, value in ('--only', 'no such row'), ('--beside', str(t.dir)), ('--pairs', '0'), ('--table', str(t.dir / 'no' / 'x')):
+        _, err, rc = t.run([*bench, flag, value], ok=False)
+        assert rc == 2 and flag in err.splitlines()[-1], err
 
 
 main(globals())
