@@ -9,7 +9,7 @@
  *             own struct (os/ and sim/ implement each once). Disk calls are synchronous and made on
  *             the log, backend and work threads (or at start-up); exec moves work there and back.
  * Thread      disk: any thread, one caller a file for writes, concurrent read_at allowed. exec,
- *             timers and net: the main loop only; job.run is called beside it, on the lane's thread.
+ *             timers and net: the main loop only; job.run is called beside it, on its lane.
  * Failure     int 0 / ERR_*. A failed sync is final for the file: the caller must not try again.
  */
 #ifndef ENV_ENV_H
