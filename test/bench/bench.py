@@ -200,7 +200,8 @@ class Bench:
         before = self.before_exec if self.is_rt else None
         r = subprocess.run(cmd, capture_output=True, text=True, timeout=HANG_S, preexec_fn=before)
         if r.returncode != 0 and (ok or not r.stdout.startswith('{')):
-            raise SystemExit(f'{server.name}: {cmd}: {r.stdout}{r.stderr}\n{server.log()[-2000:]}')
+            logs = ''.join(f'\n{m.name} ({m.binary}):\n{m.log()[-2000:]}' for m in members_of(server))
+            raise SystemExit(f'{cmd}: {r.stdout}{r.stderr}{logs}')
         return json.loads(r.stdout)
 
     @staticmethod
