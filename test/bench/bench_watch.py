@@ -88,7 +88,7 @@ class Watches:
 
     def report(self, name, figures):
         title = f'{name}{" [rt]" if self.bench.is_rt else ""}'
-        print(f'{title} (etcd / Cairn)')
+        print(f'{title} ({self.bench.beside} / Cairn)')
         for f in figures:
             print(f'  {f.text()}')
         self.bench.lines.append(f'| {title} | ' + '<br>'.join(f.text() for f in figures) + ' |')
