@@ -75,7 +75,7 @@ struct os_lane {
     struct list jobs;
     unsigned idle; /* threads that wait */
     bool is_stopping;
-    bool is_borrowed; /* LOG: its thread takes nothing */
+    bool is_borrowed; /* LOG: its thread takes nothing; the loop sets it, and reads it unlocked */
     bool is_left;     /* BACKUP: a job hung at the end */
     pthread_t threads[OS_WORK_THREADS_MAX];
     unsigned thread_count;
@@ -143,7 +143,6 @@ struct os_stand_in {
     uint64_t done_turn_ns; /* when the turn began in which the last one was done */
     bool was_busy;         /* the loop, beside that */
     unsigned in_row;       /* jobs that have not waited for the one before, up to OS_ALONE_JOBS */
-    bool has_lane;         /* borrowed in this turn */
 
     pthread_t thread;
     bool has_thread;

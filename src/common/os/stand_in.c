@@ -118,7 +118,6 @@ void os_stand_in_submit(struct os_env *env, struct env_job *job)
     s->submitted_ns = os_mono_ns();
     s->worked_ns = os_turns_worked_ns(env);
     if (is_alone(env) && lane_now == LANE_LOOP && os_lane_borrow(lane)) {
-        s->has_lane = true;
         uv_stop(&env->loop); /* os_loop_run comes to os_stand_in_run behind this turn */
     }
     os_lane_push(lane, job);
@@ -167,10 +166,9 @@ static void job_run(struct os_env *env, struct env_job *job)
 void os_stand_in_run(struct os_env *env)
 {
     struct os_lane *lane = &env->exec.lanes[ENV_LANE_LOG];
-    if (!env->stand_in.has_lane) {
+    if (!lane->is_borrowed) {
         return;
     }
-    env->stand_in.has_lane = false;
     if (!env->is_stopping && uv_backend_timeout(&env->loop) != 0) {
         struct env_job *job = os_lane_pop(lane);
         job_run(env, job);

@@ -366,7 +366,8 @@ static void stays(void)
 static void work(void)
 {
     struct os_done *done = &os_env_of(env)->exec.done;
-    for (bool is_back = false; !is_back && !os_env_of(env)->stand_in.has_lane;) {
+    const struct os_lane *log = &os_env_of(env)->exec.lanes[ENV_LANE_LOG];
+    for (bool is_back = false; !is_back && !log->is_borrowed;) {
         (void)usleep(10 * SYNC_US);
         pthread_mutex_lock(&done->mutex);
         is_back = !list_is_empty(&done->jobs);
