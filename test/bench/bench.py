@@ -184,8 +184,12 @@ class Bench:
         self.is_rt = False
         self.servers = {}
         self.results = []
-        self.beside = 'older' if getattr(args, 'beside', None) else 'etcd'  # what people read for servers['etcd']
+        self.beside = 'older' if args.beside else 'etcd'  # what people read for servers['etcd']
         self.lines = []  # of the table of watches and leases
+
+    def label(self, text):
+        """With the name of what stands in etcd's place."""
+        return text.replace('etcd', self.beside)
 
     def prefix(self, row):
         return 'key/' if row.value == 256 else 'k1/'
@@ -312,9 +316,9 @@ class Bench:
         e, c = med['etcd'], med['cairn']
         print(f'{row.name}{" [rt]" if self.is_rt else ""}: rate {c["rate"] / e["rate"]:.2f}x, '
               f'mean {c["mean_us"] / e["mean_us"]:.2f}x{verdict(row, e, c, self.beside)}')
-        for who, m in zip((self.beside, 'cairn'), (e, c)):
+        for who, m in med.items():
             generator = f'  generator {m["load_cpu_us"]:.1f} us/op' if row.generator == 'load' else ''
-            print(f'  {who:6} {m["rate"]:9.0f}/s  mean {m["mean_us"]:8.0f} us  p50 {m["p50_us"]:8.0f}  '
+            print(f'  {self.label(who):6} {m["rate"]:9.0f}/s  mean {m["mean_us"]:8.0f} us  p50 {m["p50_us"]:8.0f}  '
                   f'p99 {m["p99_us"]:8.0f}  p99.9 {m["p999_us"]:8.0f}  CPU {m["cpu_us"]:7.1f} us/op  '
                   f'peak {m["hwm_mib"]:5.0f} MiB{generator}')
         sys.stdout.flush()
@@ -366,7 +370,7 @@ class Bench:
             if size > 1:
                 for who, server in self.servers.items():
                     peaks = ', '.join(f'{status_mib(pid, "VmHWM"):.0f}' for pid in pids_of(server))
-                    print(f'  {who.replace("etcd", self.beside)}: peak memory of the members, last row: {peaks} MiB')
+                    print(f'  {self.label(who)}: peak memory of the members, last row: {peaks} MiB')
 
     def small_store(self):
         for server in self.servers.values():
@@ -386,7 +390,7 @@ class Bench:
             self.generate(server, 'put', '--count', TRIM_PUTS, '--keys', SMALL_KEYS)
             time.sleep(2)
             memory[who] = [empty, self.rss(server)]
-            print(f'{who.replace("etcd", self.beside)}: filled to a million keys in {secs:.1f} s, peak {status_mib(server.process.pid, "VmHWM"):.0f} MiB')
+            print(f'{self.label(who)}: filled to a million keys in {secs:.1f} s, peak {status_mib(server.process.pid, "VmHWM"):.0f} MiB')
         starts = {who: [] for who in self.servers}
         for _ in range(self.args.pairs):
             for who, server in self.servers.items():
@@ -403,7 +407,7 @@ class Bench:
         sys.stdout.flush()
 
     def tell(self, name, what, lines):
-        what = what.replace('etcd', self.beside)
+        what = self.label(what)
         print(f'{name} ({what})', *lines, sep='\n  ', flush=True)
         self.lines.append(f'| {name} ({what}) | ' + '<br>'.join(lines) + ' |')
 

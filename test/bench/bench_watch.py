@@ -5,7 +5,6 @@ import json
 import os
 import statistics
 import subprocess
-import sys
 import threading
 import time
 
@@ -88,11 +87,7 @@ class Watches:
 
     def report(self, name, figures):
         title = f'{name}{" [rt]" if self.bench.is_rt else ""}'
-        print(f'{title} ({self.bench.beside} / Cairn)')
-        for f in figures:
-            print(f'  {f.text()}')
-        self.bench.lines.append(f'| {title} | ' + '<br>'.join(f.text() for f in figures) + ' |')
-        sys.stdout.flush()
+        self.bench.tell(title, 'etcd / Cairn', [f.text() for f in figures])
 
     def restart_all(self):
         for server in self.bench.servers.values():
