@@ -40,6 +40,5 @@ def run(bench, tools, binaries, chosen):
                                   (size, tools.status_mib(server.process.pid, 'VmHWM'))):
                 figure.add(who, value)
         figures = [p50, p99, most, wrong, size]
-        print(f'{name} (etcd / Cairn)', *(f.text() for f in figures), sep='\n  ', flush=True)
-        bench.lines.append(f'| {name} | ' + '<br>'.join(f.text() for f in figures) + ' |')
+        bench.tell(name, 'etcd / Cairn', [f.text() for f in figures])
     print(alone.text())
