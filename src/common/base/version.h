@@ -8,7 +8,7 @@
 #ifndef BASE_VERSION_H
 #define BASE_VERSION_H
 
-#define VERSION_CAIRN "0.2.0"
+#define VERSION_CAIRN "0.3.0"
 #define VERSION_ETCD "3.7.1"
 #define VERSION_API "3.7"
 #define VERSION_GIT_SHA "Not provided (Cairn " VERSION_CAIRN ")"
