@@ -145,6 +145,23 @@ static int end_find(struct backup_fetch *f, struct backup_end *end, struct buf *
     return 0;
 }
 
+/* A timeline whose origin object is missing or malformed has no known parent. */
+static int origin_fetch(struct backup_fetch *f, struct backup_end *end, struct buf *why)
+{
+    char name[BACKUP_NAME_BYTES];
+    struct buf text = BUF_INIT;
+    backup_life_under(&end->life, BACKUP_ORIGIN_NAME, name);
+    int err = backup_fetch_get(f, name, &text);
+    end->has_origin =
+        err == 0 && backup_origin_parse(rcbuf_slice(f->call.bytes), &end->origin) == 0;
+    err = err == ERR_NOT_FOUND || err == ERR_CORRUPT ? 0 : err;
+    if (err != 0) {
+        buf_append_slice(why, buf_slice(&text));
+    }
+    buf_deinit(&text);
+    return err;
+}
+
 static int lives_find(struct backup_fetch *f, struct backup_end **ends, size_t *count,
                       struct buf *why)
 {
@@ -179,6 +196,7 @@ int backup_fetch_ends(struct backup_fetch *f, struct backup_end **out_ends, size
     int err = lives_find(f, &ends, &count, why);
     for (size_t i = 0; err == 0 && i < count; i++) {
         err = end_find(f, &ends[i], why);
+        err = err != 0 ? err : origin_fetch(f, &ends[i], why);
     }
     if (err != 0) {
         mem_free(ends);

@@ -23,6 +23,7 @@
 #define BACKUP_PLAN_H
 
 #include "backup/name.h"
+#include "backup/origin.h"
 #include "backup/pack.h"
 
 enum { BACKUP_LIST_MAX = 1 << 20 };
@@ -104,6 +105,8 @@ struct backup_end {
     struct backup_life life;
     int64_t revision;
     int64_t time_s;
+    struct backup_origin origin; /* the timeline's parent and revision bump, if has_origin */
+    bool has_origin;
 };
 
 static inline bool backup_end_is_same(const struct backup_end *a, const struct backup_end *b)
