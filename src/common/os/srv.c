@@ -114,7 +114,7 @@ static int parse_one(const ns_msg *msg, const ns_rr *rr, struct os_srv *out)
     out->priority = (uint16_t)ns_get16(data);
     out->weight = (uint16_t)ns_get16(data + 2);
     out->port = (uint16_t)ns_get16(data + 4);
-    (void)snprintf(out->target, sizeof(out->target), "%s.", target);
+    (void)snprintf(out->target, sizeof(out->target), "%.*s.", (int)sizeof(out->target) - 2, target);
     return 0;
 }
 
