@@ -5,7 +5,7 @@
  * Problem     The line "Thread" of a header is a promise of every caller. A thread sanitizer sees
  *             a broken one only when two threads meet in that moment, a test on one thread never.
  * Design      A thread knows what it is as a set of bits. Who runs code for others says so: env's
- *             two implementations, the kernel's once a thread (and in os/stand_in) and the simulator's around each
+ *             two implementations, the kernel's once a thread and the simulator's around each
  *             event, where one thread plays all of them in turn. ensure_lane() is a load and a
  *             test.
  * Invariants  A thread that was told nothing is all of them: tools, unit tests, and a program

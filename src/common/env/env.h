@@ -9,7 +9,7 @@
  *             own struct (os/ and sim/ implement each once). Disk calls are synchronous and made on
  *             the log, backend and work threads (or at start-up); exec moves work there and back.
  * Thread      disk: any thread, one caller a file for writes, concurrent read_at allowed. exec,
- *             timers and net: the main loop only; job.run is called beside it, on its lane.
+ *             timers and net: the main loop only; job.run is called on the lane's thread.
  * Failure     int 0 / ERR_*. A failed sync is final for the file: the caller must not try again.
  */
 #ifndef ENV_ENV_H
@@ -95,6 +95,9 @@ struct env_file_ops {
     /* Does not wait: ERR_LOCKED when another holder has it. Released by close. */
     int (*lock)(struct env_file *f, enum env_lock kind);
     void (*close)(struct env_file *f);
+    /* Checks that `path` (symbolic links are followed) still names this open file. Returns 0 if it does,
+     * ERR_NOT_FOUND if the path is gone, ERR_EXISTS if it names another file, or the error of stat. May be NULL. */
+    int (*check_path)(struct env_file *f, const char *path);
 };
 
 struct env_stat {

@@ -7,7 +7,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <link.h>
 #include <linux/ioprio.h>
 #include <malloc.h>
 #include <pthread.h>
@@ -96,64 +95,9 @@ uint64_t os_memory_total(void)
     return group < machine ? group : machine;
 }
 
-/* ---- the program's own pages ---- */
-
-/* Of /proc/self/pagemap, which has a word for each page. */
-#define PAGE_IS_PRESENT (UINT64_C(1) << 63)
-#define PAGE_IS_OF_FILE (UINT64_C(1) << 61)
-
-/* False: somebody wrote there, a debugger or a probe of the kernel's, and it would be lost. */
-static bool is_as_in_file(int pagemap, uintptr_t from, uintptr_t to, uintptr_t page)
-{
-    uint64_t words[512];
-    for (uintptr_t at = from / page, end = to / page; at < end;) {
-        size_t count = end - at < ARRAY_LEN(words) ? end - at : ARRAY_LEN(words);
-        ssize_t n = pread(pagemap, words, count * sizeof(words[0]), (off_t)(at * sizeof(words[0])));
-        if (n != (ssize_t)(count * sizeof(words[0]))) {
-            return false;
-        }
-        for (size_t i = 0; i < count; i++) {
-            if ((words[i] & (PAGE_IS_PRESENT | PAGE_IS_OF_FILE)) == PAGE_IS_PRESENT) {
-                return false;
-            }
-        }
-        at += count;
-    }
-    return true;
-}
-
-/* The kernel keeps them, and maps those again that are used. */
-static int code_give_back(struct dl_phdr_info *info, size_t size, void *pagemap)
-{
-    (void)size;
-    for (size_t i = 0; i < info->dlpi_phnum; i++) {
-        const ElfW(Phdr) *p = &info->dlpi_phdr[i];
-        if (p->p_type != PT_LOAD || (p->p_flags & PF_W) != 0) {
-            continue;
-        }
-        uintptr_t page = (uintptr_t)getpagesize();
-        uintptr_t from = (info->dlpi_addr + p->p_vaddr) / page * page;
-        uintptr_t to = (info->dlpi_addr + p->p_vaddr + p->p_filesz + page - 1) / page * page;
-        if (is_as_in_file(*(int *)pagemap, from, to, page)) {
-            (void)madvise((void *)from, to - from, MADV_DONTNEED);
-        }
-    }
-    return 0;
-}
-
-void os_code_give_back(void)
-{
-    int pagemap = open("/proc/self/pagemap", O_RDONLY | O_CLOEXEC);
-    if (pagemap >= 0) {
-        (void)dl_iterate_phdr(code_give_back, &pagemap);
-        (void)close(pagemap);
-    }
-}
-
 void os_memory_give_back(void)
 {
     (void)malloc_trim(0);
-    os_code_give_back();
 }
 
 /* Who moves the end of the heap touches what is new while all others wait for the allocator: seldom, then. */

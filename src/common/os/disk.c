@@ -293,6 +293,16 @@ static void file_close(struct env_file *f)
     mem_free(file_of(f));
 }
 
+static int file_check_path(struct env_file *f, const char *path)
+{
+    struct stat opened, named;
+    if (fstat(file_of(f)->fd, &opened) != 0 || stat(path, &named) != 0) {
+        /* ESTALE: another NFS client removed the file. */
+        return errno == ENOTDIR || errno == ESTALE ? os_fail_with(ENOENT) : os_fail();
+    }
+    return opened.st_dev == named.st_dev && opened.st_ino == named.st_ino ? 0 : ERR_EXISTS;
+}
+
 static const struct env_file_ops file_ops = {
     .read_at = file_read_at,
     .read_now = file_read_now,
@@ -306,6 +316,7 @@ static const struct env_file_ops file_ops = {
     .size = file_size,
     .lock = file_lock,
     .close = file_close,
+    .check_path = file_check_path,
 };
 
 /* Whatever stands against it, a plain copy will do or say why not. */

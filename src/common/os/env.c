@@ -63,7 +63,7 @@ static const struct env_rand_ops rand_ops = {rand_fill};
 
 static void on_stop_async(uv_async_t *async)
 {
-    os_loop_stop(&container_of(async, struct os_env, stop_async)->base);
+    uv_stop(async->loop);
 }
 
 static void tables_init(struct os_env *e)
@@ -111,7 +111,6 @@ int os_env_create(const struct os_options *opts, struct env **out)
     os_disk_init(&e->disk, opts->no_sync);
     os_net_init(e);
     os_turns_init(e);
-    os_stand_in_init(&e->stand_in);
     (void)uv_timer_init(&e->loop, &e->run_timer);
     rc = uv_async_init(&e->loop, &e->stop_async, on_stop_async);
     int err = rc != 0 ? os_fail_uv(rc) : os_exec_init(e, opts);
@@ -145,11 +144,7 @@ void os_loop_run(struct env *env)
     os_assert_owner(e);
     /* Without lanes this thread does their work, too; a net thread has said what it is. */
     unsigned before = lane_enter(e->exec.has_lanes ? LANE_LOOP : lane_now);
-    do {
-        (void)uv_run(&e->loop, UV_RUN_DEFAULT);
-        os_stand_in_run(e);
-    } while (!e->is_stopping);
-    e->is_stopping = false;
+    (void)uv_run(&e->loop, UV_RUN_DEFAULT);
     (void)lane_enter(before);
 }
 
@@ -157,7 +152,6 @@ void os_loop_stop(struct env *env)
 {
     struct os_env *e = os_env_of(env);
     os_assert_owner(e);
-    e->is_stopping = true;
     uv_stop(&e->loop);
 }
 
@@ -168,7 +162,7 @@ void os_loop_stop_async(struct env *env)
 
 static void on_run_timer(uv_timer_t *timer)
 {
-    os_loop_stop(&container_of(timer, struct os_env, run_timer)->base);
+    uv_stop(timer->loop);
 }
 
 void os_loop_run_for(struct env *env, uint64_t ms)

@@ -74,7 +74,6 @@ static void on_done(uv_poll_t *poll, int status, int events)
     for (struct list_node *node; (node = list_first(&ready)) != NULL;) {
         list_remove(node);
         struct env_job *job = LIST_ENTRY(node, struct env_job, node);
-        os_stand_in_done(os_env_of_exec(&x->base), job);
         job->done(job);
     }
     os_turn_spent(os_env_of_exec(&x->base), "finished jobs");
@@ -99,9 +98,7 @@ static void exec_submit(struct env_exec *e, enum env_lane lane, struct env_job *
     struct os_exec *x = container_of(e, struct os_exec, base);
     os_assert_owner(os_env_of_exec(e));
     ensure((unsigned)lane < ENV_LANE_COUNT);
-    if (x->has_lanes && lane == ENV_LANE_LOG) {
-        os_stand_in_submit(os_env_of_exec(e), job);
-    } else if (x->has_lanes) {
+    if (x->has_lanes) {
         os_lane_push(&x->lanes[lane], job);
     } else {
         list_push_back(&x->inline_jobs, &job->node);
@@ -222,17 +219,12 @@ int os_exec_init(struct os_env *env, const struct os_options *opts)
     (void)uv_check_start(&x->check, on_check);
     unsigned work = opts->work_threads == 0 ? OS_WORK_THREADS_DEFAULT : opts->work_threads;
     work = work < OS_WORK_THREADS_MAX ? work : OS_WORK_THREADS_MAX;
-    if (!x->has_lanes) {
-        return 0;
-    }
-    int err = os_lanes_start(env, work);
-    return err != 0 ? err : os_stand_in_start(env);
+    return x->has_lanes ? os_lanes_start(env, work) : 0;
 }
 
 void os_exec_stop(struct os_env *env)
 {
     struct os_exec *x = &env->exec;
-    os_stand_in_deinit(&env->stand_in);
     x->is_left = !os_lanes_stop(env);
     for (struct list_node *node; (node = list_first(&x->inline_jobs)) != NULL;) {
         list_remove(node);

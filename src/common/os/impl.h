@@ -7,7 +7,6 @@
 #define OS_IMPL_H
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <sys/socket.h>
 #include <sys/types.h>
@@ -40,7 +39,7 @@ void os_thread_slice_set(uint64_t ns);
 /* 0: unknown. */
 uint64_t os_thread_slice(void);
 
-/* With all signals blocked: they belong to the main loop. */
+/* With all signals blocked: they belong to the main loop's thread. */
 MUST_USE int os_pthread_create(pthread_t *out, const char *name, void *(*run)(void *arg),
                                void *arg);
 
@@ -75,8 +74,7 @@ struct os_lane {
     struct list jobs;
     unsigned idle; /* threads that wait */
     bool is_stopping;
-    bool is_borrowed; /* LOG: its thread takes nothing; the loop sets it, and reads it unlocked */
-    bool is_left;     /* BACKUP: a job hung at the end */
+    bool is_left; /* BACKUP: a job hung at the end */
     pthread_t threads[OS_WORK_THREADS_MAX];
     unsigned thread_count;
 };
@@ -126,45 +124,6 @@ MUST_USE int os_lanes_start(struct os_env *env, unsigned work_threads);
 /* False: the thread of BACKUP hangs and was left behind. */
 bool os_lanes_stop(struct os_env *env);
 void os_lane_push(struct os_lane *lane, struct env_job *job);
-/* Of a lane with one thread, if it has nothing to do: until it is given back its jobs wait, or are the caller's to
- * pop, run, and push among the done. */
-MUST_USE bool os_lane_borrow(struct os_lane *lane);
-struct env_job *os_lane_pop(struct os_lane *lane);
-void os_lane_give_back(struct os_lane *lane);
-/* Any thread. */
-void os_done_push(struct os_env *env, struct env_job *job);
-
-/* ---- stand_in.c ---- */
-
-struct os_stand_in {
-    const struct env_job *job; /* the log's last, until it is done */
-    uint64_t submitted_ns;
-    uint64_t worked_ns;    /* of the loop, then */
-    uint64_t done_turn_ns; /* when the turn began in which the last one was done */
-    bool was_busy;         /* the loop, beside that */
-    unsigned in_row;       /* jobs that have not waited for the one before, up to OS_ALONE_JOBS */
-
-    pthread_t thread;
-    bool has_thread;
-    sigset_t signals; /* blocked: as in the loop's own thread */
-    int poll_fd;      /* what it sleeps on: the loop's descriptor while is_away, and ... */
-    int alarm_fd;
-    atomic_bool is_away; /* the loop's own thread is with the log */
-
-    pthread_mutex_t mutex; /* of the loop while is_away, and of these: */
-    uint64_t alarm_ns;     /* UINT64_MAX: not set */
-    bool is_over;
-};
-
-void os_stand_in_init(struct os_stand_in *s);
-MUST_USE int os_stand_in_start(struct os_env *env);
-void os_stand_in_deinit(struct os_stand_in *s);
-/* A job of ENV_LANE_LOG: for its thread, or for os_stand_in_run. */
-void os_stand_in_submit(struct os_env *env, struct env_job *job);
-/* Outside of uv_run, behind each return of it. */
-void os_stand_in_run(struct os_env *env);
-/* Of any lane, before its done. */
-void os_stand_in_done(struct os_env *env, const struct env_job *job);
 
 /* ---- host.c ---- */
 
@@ -192,9 +151,6 @@ struct os_turns {
 void os_turns_init(struct os_env *env);
 /* First thing in each callback of the loop: the turn has begun. */
 void os_turn_enter(struct os_env *env);
-/* This thread lets the loop sleep, not in libuv's poll; this one goes on with it. */
-void os_turns_leave(struct os_env *env);
-void os_turns_take(struct os_env *env);
 /* env_exec_ops.spent */
 struct env_lap os_turn_spent(struct os_env *env, const char *what);
 /* env_exec_ops.worked_ns */
@@ -239,13 +195,12 @@ struct os_env {
     struct os_disk disk;
     struct os_exec exec;
     struct os_turns turns;
-    struct os_stand_in stand_in;
     struct os_net net;
     uv_loop_t loop;
     uv_async_t stop_async;
     uv_timer_t run_timer; /* os_loop_run_for */
-    bool is_stopping;     /* os_loop_run is to return */
-    pthread_t owner;      /* has the loop now */
+    bool is_stopping;
+    pthread_t owner;
     struct os_signal signals[OS_SIGNALS_MAX];
 };
 

@@ -22,12 +22,12 @@ static_assert(LANE_LOG == 1 << ENV_LANE_LOG && LANE_BACKEND == 1 << ENV_LANE_BAC
 
 enum { BACKUP_NICE = 10 };
 
-void os_done_push(struct os_env *env, struct env_job *job)
+static void done_push(struct os_env *env, struct list_node *node)
 {
     struct os_done *done = &env->exec.done;
     pthread_mutex_lock(&done->mutex);
     bool was_empty = list_is_empty(&done->jobs);
-    list_push_back(&done->jobs, &job->node);
+    list_push_back(&done->jobs, node);
     pthread_mutex_unlock(&done->mutex);
     if (was_empty) {
         const uint64_t one = 1;
@@ -39,7 +39,7 @@ void os_done_push(struct os_env *env, struct env_job *job)
 static struct list_node *lane_take(struct os_lane *lane)
 {
     pthread_mutex_lock(&lane->mutex);
-    while ((list_is_empty(&lane->jobs) || lane->is_borrowed) && !lane->is_stopping) {
+    while (list_is_empty(&lane->jobs) && !lane->is_stopping) {
         lane->idle++;
         pthread_cond_wait(&lane->wake, &lane->mutex);
         lane->idle--;
@@ -62,7 +62,7 @@ static void *lane_main(void *arg)
     for (struct list_node *node; (node = lane_take(lane)) != NULL;) {
         struct env_job *job = LIST_ENTRY(node, struct env_job, node);
         job->run(job);
-        os_done_push(lane->env, job);
+        done_push(lane->env, node);
     }
     return NULL;
 }
@@ -79,7 +79,7 @@ static void *backup_main(void *arg)
         job->run(job);
         pthread_mutex_lock(&lane->mutex);
         if (!lane->is_left) {
-            os_done_push(lane->env, job);
+            done_push(lane->env, node);
         }
         pthread_mutex_unlock(&lane->mutex);
     }
@@ -90,38 +90,7 @@ void os_lane_push(struct os_lane *lane, struct env_job *job)
 {
     pthread_mutex_lock(&lane->mutex);
     list_push_back(&lane->jobs, &job->node);
-    bool must_wake = lane->idle > 0 && !lane->is_borrowed;
-    pthread_mutex_unlock(&lane->mutex);
-    if (must_wake) {
-        pthread_cond_signal(&lane->wake);
-    }
-}
-
-bool os_lane_borrow(struct os_lane *lane)
-{
-    ensure(lane->thread_count == 1);
-    pthread_mutex_lock(&lane->mutex);
-    bool is_free = lane->idle == 1 && !lane->is_borrowed && list_is_empty(&lane->jobs);
-    lane->is_borrowed |= is_free;
-    pthread_mutex_unlock(&lane->mutex);
-    return is_free;
-}
-
-struct env_job *os_lane_pop(struct os_lane *lane)
-{
-    pthread_mutex_lock(&lane->mutex);
-    struct list_node *node = list_first(&lane->jobs);
-    ensure(lane->is_borrowed && node != NULL);
-    list_remove(node);
-    pthread_mutex_unlock(&lane->mutex);
-    return LIST_ENTRY(node, struct env_job, node);
-}
-
-void os_lane_give_back(struct os_lane *lane)
-{
-    pthread_mutex_lock(&lane->mutex);
-    lane->is_borrowed = false;
-    bool must_wake = !list_is_empty(&lane->jobs);
+    bool must_wake = lane->idle > 0;
     pthread_mutex_unlock(&lane->mutex);
     if (must_wake) {
         pthread_cond_signal(&lane->wake);

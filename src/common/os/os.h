@@ -12,9 +12,8 @@
  *             before sleeping.
  * Ownership   os_env_create .. os_env_destroy.  Conns and listeners belong to the env and are gone
  *             after on_close / close.
- * Thread      disk, clock, rand: any.  Everything else: the main loop (asserted). That is the thread
- *             that called os_env_create or, for some turns within os_loop_run, its stand-in (os/stand_in):
- *             never both, and each sees what the other wrote. Nothing thread-local outlives a turn.
+ * Thread      disk, clock, rand: any.  Everything else: the thread that called os_env_create
+ *             (asserted).
  * Limits      OS_* below, LIMIT_* of base/limits.h.
  * Failure     int 0 / ERR_*; os_last_text() says what the kernel said, for this thread.
  * See         architecture.md, Threads; cli.md 1.2, 1.8, 1.9; test/unit/os.
@@ -39,12 +38,8 @@ enum {
     OS_ACCEPT_RETRY_MS = 100,     /* pause after EMFILE/ENFILE/ENOMEM */
     OS_READ_BUFFER_BYTES = 65536, /* one a loop: the longest slice of on_data */
     OS_TURNS_TELL_MS = 60000,     /* between two lines about long turns */
-    /* Nobody else is there (os/stand_in): so many jobs of the log in a row have not waited for each other, and the loop has
-     * worked for less than this part of the last one's time. */
-    OS_ALONE_JOBS = 4,
-    OS_ALONE_SHARE = 2,
-    OS_READ_BURST = 4,   /* reads a connection and turn */
-    OS_LINGER_MS = 1000, /* wait for the peer's FIN after ours, within flush_ms */
+    OS_READ_BURST = 4,            /* reads a connection and turn */
+    OS_LINGER_MS = 1000,          /* wait for the peer's FIN after ours, within flush_ms */
     OS_HOST_NAME_MAX = 256,
     OS_SRV_MAX = 64,                     /* records of one answer */
     OS_SRV_CLIENTS_MAX = 2 * OS_SRV_MAX, /* of both kinds */
@@ -169,9 +164,6 @@ uint64_t os_memory_own(void);
 /* What was freed goes back to the system.  Whoever allocates meanwhile waits, a millisecond for
  * some ten megabytes.  Any thread. */
 void os_memory_give_back(void);
-/* Of that only the program's own pages and its libraries': what a start needs once is a third of a
- * small member's memory. */
-void os_code_give_back(void);
 /* The next megabytes of the heap are fetched from the system now, so that nobody waits when they are
  * needed: a large page takes 4 ms on a virtual machine.  Linux 5.14; before, nothing.  A work thread. */
 void os_memory_fetch_ahead(void);

@@ -93,8 +93,10 @@ static void count(struct os_turns_stats *s, uint64_t ns, uint64_t computed_ns, c
     }
 }
 
-void os_turns_leave(struct os_env *env)
+/* Before it sleeps. */
+static void on_prepare(uv_prepare_t *prepare)
 {
+    struct os_env *env = container_of(prepare, struct os_env, turns.prepare);
     struct os_turns *t = &env->turns;
     if (t->began_ns == 0) {
         (void)cpu_look(t);
@@ -113,18 +115,6 @@ void os_turns_leave(struct os_env *env)
         t->since_ns - t->told_ns >= OS_TURNS_TELL_MS * UINT64_C(1000000)) {
         tell(t, t->since_ns);
     }
-}
-
-/* What this thread has computed so far is no turn's. */
-void os_turns_take(struct os_env *env)
-{
-    env->turns.polls_left = 0;
-    (void)cpu_look(&env->turns);
-}
-
-static void on_prepare(uv_prepare_t *prepare)
-{
-    os_turns_leave(container_of(prepare, struct os_env, turns.prepare));
 }
 
 void os_turns_init(struct os_env *env)

@@ -106,7 +106,6 @@ void server_memory_start(struct server_memory *m, struct env *env,
         .limit = limit,
         .least = os_memory_own(),
     };
-    os_code_give_back();
     env->exec->ops->timer_start(env->exec, &m->timer, LOOK_MS);
 }
 

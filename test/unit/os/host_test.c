@@ -57,27 +57,6 @@ static void limits_and_names(void **state)
     assert_true(err == 0 || err == ERR_NOT_FOUND);
 }
 
-/* In memory nobody writes to, unless he is a debugger: then it is as he left it. */
-static void code_comes_back_as_it_was(void **state)
-{
-    (void)state;
-    static const char text[8192] = "as in the file";
-    const volatile char *seen = text + 4096;
-    struct os_usage before, after;
-    os_usage_get(&before);
-    os_code_give_back();
-    os_usage_get(&after);
-    assert_true(after.rss_bytes <= before.rss_bytes);
-    assert_string_equal(text, "as in the file");
-    int memory = open("/proc/self/mem", O_WRONLY | O_CLOEXEC);
-    if (memory >= 0 && pwrite(memory, "x", 1, (off_t)(uintptr_t)seen) == 1) {
-        assert_int_equal(*seen, 'x');
-        os_code_give_back();
-        assert_int_equal(*seen, 'x');
-    }
-    (void)close(memory);
-}
-
 /* What every machine knows of itself; names that lead nowhere are no. */
 static void addresses_and_names(void **state)
 {
@@ -383,7 +362,6 @@ int os_host_tests(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(usage_is_plausible),
         cmocka_unit_test(limits_and_names),
-        cmocka_unit_test(code_comes_back_as_it_was),
         cmocka_unit_test(addresses_and_names),
         cmocka_unit_test(the_environment_is_walked),
         cmocka_unit_test(names_become_addresses),

@@ -44,6 +44,6 @@ int main(void)
     int failed = os_disk_tests() + os_exec_tests() + os_net_tests() + os_out_tests() +
                  os_host_tests() + os_log_sink_tests() + os_log_file_tests() +
                  os_late_file_tests() + os_thread_tests() + os_srv_tests() + os_failpoint_tests() +
-                 os_turns_tests() + os_stand_in_tests();
+                 os_turns_tests();
     return failed == 0 ? 0 : 1;
 }

@@ -17,7 +17,6 @@ int os_thread_tests(void);
 int os_srv_tests(void);
 int os_failpoint_tests(void);
 int os_turns_tests(void);
-int os_stand_in_tests(void);
 
 /* A fresh directory below TMPDIR or /tmp; valid until the next call. */
 const char *test_dir_make(void);
