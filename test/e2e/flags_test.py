@@ -156,6 +156,32 @@ def test_environment(t):
          'environment-variable': 'ETCD_BOGUS=1'}], seen
 
 
+def test_kubespray_environment(t):
+    """The variables of Kubespray's etcd.env that are not addresses or certificates."""
+    s = t.server()
+    s.env = {'ETCD_METRICS': 'basic', 'ETCD_ELECTION_TIMEOUT': '5000', 'ETCD_HEARTBEAT_INTERVAL': '250',
+             'ETCD_PROXY': 'off', 'ETCD_ENABLE_V2': 'true', 'ETCD_AUTO_COMPACTION_RETENTION': '8',
+             'ETCD_SNAPSHOT_COUNT': '100000', 'ETCD_QUOTA_BACKEND_BYTES': '2147483648',
+             'ETCD_MAX_REQUEST_BYTES': '1572864', 'ETCD_MAX_SNAPSHOTS': '5', 'ETCD_MAX_WALS': '5',
+             'ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK': 'True',
+             'ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL': '5s'}
+    s.start()
+    s.ctl('put', 'a', 'b')
+    assert 'InitialCorruptCheck=true' in s.log()
+
+
+def test_cairn_variables_with_config_file(t):
+    path = t.dir / 'c.yml'
+    path.write_text('name: m1\n')
+    for name in ('CAIRN_BACKUP_INTERVAL', 'ETCD_BACKUP_INTERVAL'):
+        refused(t, ['--config-file', str(path)], '--backup-interval=2h: between 1s and 1h', env={name: '2h'})
+    _, err, _ = cairn(t, '--config-file', str(path), '--scrub-days=1', env={'CAIRN_DATA_DIR': 'x', 'CAIRN_PAGE_CACHE': 'x'})
+    warnings = [x for x in lines(err) if x['level'] == 'warn']
+    assert warnings[0]['flag'] == 'scrub-days', warnings
+    assert warnings[1]['environment-variable'] == 'CAIRN_DATA_DIR', warnings
+    assert warnings[2]['error'] == 'invalid value "x" for CAIRN_PAGE_CACHE: parse error', warnings
+
+
 def test_config_file(t):
     path = t.dir / 'c.yml'
     refused(t, ['--config-file', 'none'], 'open none: no such file or directory')

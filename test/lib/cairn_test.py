@@ -88,9 +88,11 @@ class Server:
                 '--initial-cluster', f'{self.name}={peer}', *self.args]
 
     def start(self, wait=True):
+        # The server warns about unknown CAIRN_* variables, and the test harness has several.
+        inherited = {k: v for k, v in os.environ.items() if not k.startswith('CAIRN_')}
         log = open(self.log_path, 'ab')
         self.process = subprocess.Popen(self.command(), stdout=log, stderr=log, cwd=self.t.dir,
-                                        env={**os.environ, **self.env})
+                                        env={**inherited, **self.env})
         log.close()
         self.t.processes.append(self.process)
         if wait:
@@ -176,7 +178,7 @@ class Test:
         return self.build / 'bin' / name
 
     def run(self, cmd, ok=True, input=None, env=None, timeout=HANG_S * 5):
-        e = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD_', 'ETCDCTL_'))}
+        e = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD_', 'ETCDCTL_', 'CAIRN_'))}
         e['ETCDCTL_API'] = '3'
         e.update(env or {})
         r = subprocess.run(cmd, input=input, capture_output=True, text=True, errors='surrogateescape',

@@ -25,10 +25,29 @@ static void on_progress(void *arg, size_t done, size_t count)
     }
 }
 
+/* One of the server's own settings: CAIRN_<name>, or else its alias ETCD_<name>. */
+static const char *setting(const char *name)
+{
+    struct buf own = BUF_INIT, alias = BUF_INIT;
+    buf_printf(&own, "CAIRN_%s", name);
+    buf_printf(&alias, "ETCD_%s", name);
+    const char *value = os_getenv(buf_cstr(&own));
+    const char *alias_value = os_getenv(buf_cstr(&alias));
+    if (value == NULL || value[0] == '\0') {
+        value = alias_value;
+    } else if (alias_value != NULL && alias_value[0] != '\0' && strcmp(value, alias_value) != 0) {
+        log_warn("two environment variables have different values", LOG_STR("used", buf_cstr(&own)),
+                 LOG_STR("ignored", buf_cstr(&alias)));
+    }
+    buf_deinit(&own);
+    buf_deinit(&alias);
+    return value;
+}
+
 static const char *url_of(const struct backup_cmd *c, size_t url_at)
 {
     struct cli_ctx *ctx = c->ctx;
-    return ctx->arg_count > url_at ? cli_cstr(ctx, ctx->args[url_at]) : os_getenv("ETCD_BACKUP_TO");
+    return ctx->arg_count > url_at ? cli_cstr(ctx, ctx->args[url_at]) : setting("BACKUP_TO");
 }
 
 int backup_cmd_open(struct backup_cmd *c, size_t url_at)
@@ -36,8 +55,8 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_at)
     const struct object_options o = {
         .env = c->env,
         .url = url_of(c, url_at),
-        .credentials_file = os_getenv("ETCD_BACKUP_CREDENTIALS_FILE"),
-        .ca_file = os_getenv("ETCD_BACKUP_CA_FILE"),
+        .credentials_file = setting("BACKUP_CREDENTIALS_FILE"),
+        .ca_file = setting("BACKUP_CA_FILE"),
         .variable = os_getenv,
     };
     if (o.url == NULL || o.url[0] == '\0') {

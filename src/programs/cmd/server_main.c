@@ -214,7 +214,11 @@ static int take_values(struct program *p, bool *out_is_missing_urls)
     int rc;
     if (file != NULL) {
         p->config_file = mem_strdup(file);
+        server_warn_discarded_flags(&p->flags);
         rc = server_take_file(&p->flags, p->env->disk, p->config_file, &p->error);
+        if (rc == RC_GO_ON) {
+            rc = server_take_extension_variables(&p->flags, &p->error);
+        }
     } else {
         rc = server_take_environment(&p->flags, &p->error);
         if (rc == RC_GO_ON) {

@@ -44,6 +44,11 @@ const struct flag_spec *flag_spec(enum flag_id id)
     return &specs[id];
 }
 
+bool flag_is_extension(enum flag_id id)
+{
+    return id > FLAG_ID_HELP;
+}
+
 /* ---- values ---- */
 
 static int parse_choice(const struct flag_spec *s, const char *text, struct buf *reason)
@@ -171,7 +176,7 @@ int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_sourc
         err = parse_number(s, text, &number, reason);
     }
     if (err == 0) {
-        if (s->type == FLAG_GATES && v->source == source && v->text[0] != 0) {
+        if (s->type == FLAG_GATES && v->text[0] != 0) {
             struct buf sum = BUF_INIT; /* repeated gates add up */
             buf_printf(&sum, "%s,%s", v->text, buf_cstr(&uniform));
             buf_deinit(&uniform);
@@ -203,6 +208,7 @@ void flags_deinit(struct flags *f)
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         mem_free(f->values[i].text);
     }
+    strs_deinit(&f->command_names);
     strs_deinit(&f->unknown_keys);
     *f = (struct flags){0};
 }
@@ -334,6 +340,9 @@ static int set_from_command(struct flags *f, const struct named *n, const char *
                             struct buf *error)
 {
     struct buf reason = BUF_INIT;
+    if (!strs_contains(&f->command_names, n->name)) {
+        strs_add(&f->command_names, slice_cstr(n->name));
+    }
     int err = set_named(f, n, text, FLAG_BY_COMMAND, &reason);
     if (err != 0) {
         buf_append_cstr(error, n->is_bool ? "invalid boolean value " : "invalid value ");
@@ -408,13 +417,10 @@ int flags_parse(struct flags *f, char *const *argv, size_t count, struct buf *er
     return 0;
 }
 
-/* ETCD_SOME_FLAG -> some-flag, in lower case; false: no such form. */
-static bool name_of_variable(const char *variable, struct buf *out)
+/* SOME_FLAG -> some-flag. Returns false if the text is not in that form. */
+static bool name_of_variable(const char *suffix, struct buf *out)
 {
-    if (strncmp(variable, "ETCD_", 5) != 0) {
-        return false;
-    }
-    for (const char *p = variable + 5; *p != 0; p++) {
+    for (const char *p = suffix; *p != 0; p++) {
         if (*p == '-' || (*p >= 'a' && *p <= 'z')) {
             return false;
         }
@@ -425,10 +431,35 @@ static bool name_of_variable(const char *variable, struct buf *out)
     return true;
 }
 
+static bool find_variable(const char *variable, struct named *out)
+{
+    bool is_cairn = strncmp(variable, "CAIRN_", 6) == 0;
+    if (!is_cairn && strncmp(variable, "ETCD_", 5) != 0) {
+        return false;
+    }
+    struct buf flag = BUF_INIT;
+    bool is_found = name_of_variable(strchr(variable, '_') + 1, &flag) &&
+                    find_named(buf_cstr(&flag), flag.len, out) && out->id != FLAG_ID_HELP &&
+                    out->id != FLAG_ID_VERSION && (!is_cairn || flag_is_extension(out->id));
+    buf_deinit(&flag);
+    return is_found;
+}
+
+bool flag_of_variable(const char *variable, enum flag_id *out)
+{
+    struct named n;
+    if (!find_variable(variable, &n)) {
+        return false;
+    }
+    *out = n.id;
+    return true;
+}
+
 static int set_from_variable(struct flags *f, const struct named *n, const char *name,
                              const char *value, struct buf *error)
 {
-    if (f->values[n->id].source == FLAG_BY_COMMAND) {
+    /* Compare names, not values: six --experimental-* flags share --feature-gates. */
+    if (strs_contains(&f->command_names, n->name)) {
         return ERR_EXISTS;
     }
     if (value[0] == 0) {
@@ -447,15 +478,9 @@ static int set_from_variable(struct flags *f, const struct named *n, const char 
 
 int flags_env(struct flags *f, const char *name, const char *value, struct buf *error)
 {
-    struct buf flag = BUF_INIT;
     struct named n;
-    int err = ERR_NOT_FOUND;
     if (value[0] != 0 && is_ignored_variable(name)) {
-        err = 0;
-    } else if (name_of_variable(name, &flag) && find_named(buf_cstr(&flag), flag.len, &n) &&
-               n.id != FLAG_ID_HELP && n.id != FLAG_ID_VERSION) {
-        err = set_from_variable(f, &n, name, value, error);
+        return 0;
     }
-    buf_deinit(&flag);
-    return err;
+    return find_variable(name, &n) ? set_from_variable(f, &n, name, value, error) : ERR_NOT_FOUND;
 }

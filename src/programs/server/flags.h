@@ -71,10 +71,11 @@ enum {
 
 struct flags {
     struct flag_value values[FLAG_COUNT];
-    bool is_own[FLAG_COUNT];        /* given by its present name */
-    bool has_old[FLAG_OLD_COUNT];   /* given by this old name */
-    bool old_value[FLAG_OLD_COUNT]; /* of a gate */
-    struct strs unknown_keys;       /* of the file: without effect; so many are told */
+    bool is_own[FLAG_COUNT];         /* given by its present name */
+    size_t old_uses[FLAG_OLD_COUNT]; /* how often this old name was given */
+    bool old_value[FLAG_OLD_COUNT];  /* of a gate */
+    struct strs command_names;       /* names used on the command line, each once */
+    struct strs unknown_keys;        /* of the file: without effect; so many are told */
 };
 
 struct flag_spec {
@@ -96,7 +97,14 @@ void flags_deinit(struct flags *f);
 /* argv without the program.  ERR_INVALID: usage error, exit 2.  ERR_UNSUPPORTED: a word that is no
  * flag, exit 1 by way of the log.  ERR_END: --help or -h. */
 MUST_USE int flags_parse(struct flags *f, char *const *argv, size_t count, struct buf *error);
-/* One variable; ERR_NOT_FOUND: no flag of that name; ERR_EXISTS: its flag was given too. */
+/* True for a setting that etcd does not have: every row of flags.def after --help. */
+bool flag_is_extension(enum flag_id id);
+/* Finds the setting of an environment variable: ETCD_<NAME> for every flag, and CAIRN_<NAME> for
+ * extensions. Returns false for any other variable. */
+bool flag_of_variable(const char *variable, enum flag_id *out);
+/* Applies one environment variable. Call it once per variable, because feature gates accumulate.
+ * ERR_NOT_FOUND: the name is unknown or the value is empty. ERR_EXISTS: the flag of the same name
+ * is on the command line. ERR_INVALID: bad value, described in *error. */
 MUST_USE int flags_env(struct flags *f, const char *name, const char *value, struct buf *error);
 /* A YAML or JSON file; everything else goes back to its default.  ERR_UNSUPPORTED: etcd says this
  * text as it is on stderr, not in the log. */

@@ -288,7 +288,7 @@ static void set_old(struct reader *r, size_t old, const struct file_value *v)
 {
     struct buf reason = BUF_INIT;
     if (flag_old_id(old) != FLAG_ID_FEATURE_GATES) {
-        r->flags->has_old[old] = true;
+        r->flags->old_uses[old]++;
         set_value(r, flag_old_id(old), v);
     } else if (v->kind != FILE_BOOL && v->kind != FILE_NULL) {
         type_error(r, kind_name(v->kind), flag_old_name(old), "bool");

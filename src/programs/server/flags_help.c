@@ -40,7 +40,8 @@ void flags_usage(struct buf *out, bool is_etcd)
         "\n"
         "  @ --config-file FILE\n"
         "    Take everything from a YAML or JSON file; other flags and variables are\n"
-        "    ignored then.  Durations in it are integers in nanoseconds.\n";
+        "    ignored then, except the variables of Cairn's own settings (CAIRN_*).\n"
+        "    Durations in it are integers in nanoseconds.\n";
     for (const char *p = text; *p != '\0'; p++) {
         if (*p == '@') {
             buf_append_cstr(out, is_etcd ? "etcd" : "cairn");
@@ -99,13 +100,18 @@ static const char man_tail[] =
     ".SH ENVIRONMENT\n"
     "ETCD_ and the name of a flag in upper case, - turned into _: ETCD_DATA_DIR. A variable whose "
     "flag is also on the command line ends the program.\n.PP\n"
+    "Cairn's own settings use the prefix CAIRN_, for example CAIRN_BACKUP_TO. The ETCD_ spelling "
+    "is an alias; setting both to different values is an error. These variables also apply with "
+    "a configuration file. If the file has the same setting, CAIRN_ overrides the file and the "
+    "file overrides ETCD_, each with a warning.\n.PP\n"
     "NOTIFY_SOCKET: gets READY=1 when the member serves.\n"
     ".SH FILES\n"
     "DATA-DIR/member/wal: the write-ahead log. DATA-DIR/member/snap/db: the database. "
     "DATA-DIR/member/snap/*.snap: raft snapshots.\n.PP\n"
     "A configuration file (--config-file, ETCD_CONFIG_FILE) is a YAML or JSON mapping; with it, "
     "other "
-    "flags and variables do not count. Durations in it are integers in nanoseconds.\n"
+    "flags and the variables of etcd's settings are ignored. Durations in it are integers in "
+    "nanoseconds.\n"
     ".SH SIGNALS\n"
     "SIGTERM and SIGINT end the member in order; then it dies by the same signal. Before the "
     "member "

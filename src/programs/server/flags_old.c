@@ -104,7 +104,7 @@ int flag_old_set(struct flags *f, size_t old, const char *text, enum flag_source
         err = flag_set(f, o->id, o->gate != NULL ? buf_cstr(&gate) : text, source, reason);
     }
     if (err == 0) {
-        f->has_old[old] = true;
+        f->old_uses[old]++;
         f->old_value[old] = value;
     }
     buf_deinit(&gate);
@@ -140,7 +140,7 @@ static bool is_gate_twice(const struct flags *f, size_t old, struct buf *error)
 {
     const struct old *o = &olds[old];
     bool value = f->old_value[old], has_other;
-    if (count_gate(flag_text(f, o->id), o->gate, !value, &has_other) < 2) {
+    if (count_gate(flag_text(f, o->id), o->gate, !value, &has_other) <= f->old_uses[old]) {
         return false;
     }
     const char *own = bool_text(has_other ? !value : value);
@@ -155,7 +155,7 @@ int flags_old_check(const struct flags *f, struct buf *error)
 {
     for (size_t i = 0; i < FLAG_OLD_COUNT; i++) {
         const struct old *o = &olds[i];
-        if (!f->has_old[i]) {
+        if (f->old_uses[i] == 0) {
             continue;
         }
         if (o->gate != NULL && is_gate_twice(f, i, error)) {
@@ -173,7 +173,7 @@ int flags_old_check(const struct flags *f, struct buf *error)
 void flags_old_warn(const struct flags *f)
 {
     for (size_t i = 0; i < FLAG_OLD_COUNT; i++) {
-        if (f->has_old[i] && olds[i].warning != NULL) {
+        if (f->old_uses[i] > 0 && olds[i].warning != NULL) {
             log_warn(olds[i].warning);
         }
     }
