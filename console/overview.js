@@ -11,6 +11,10 @@ const SAMPLES_MAX = 1800; // an hour
 const OTHER_MS = 2000;
 const NEAR_FULL = 0.8;
 
+// The style of the most severe backup finding; undefined if there are only notes.
+const BACKUP_LEVEL = { critical: 'bad', warning: 'warn' };
+const backupLevel = (status) => BACKUP_LEVEL[status?.findings?.[0]?.severity];
+
 // ---- out of /metrics ----
 
 function sum(families, name, matches = () => true) {
@@ -114,8 +118,9 @@ export class Overview {
       this.take({ at: start, families }, status);
       const members = await Promise.all(list.members.map((m) => this.look(m, status)));
       this.context.onAnswer();
+      this.backupStatus = await this.askBackup(families, status);
       this.draw(members, status, families);
-      this.drawBackup(...await this.shipper(families, status));
+      this.drawBackup(this.backupStatus);
       await this.costs.turn();
     } catch (e) {
       this.samples.push({ at: start, writes: null, reads: null, sync: null });
@@ -182,16 +187,13 @@ export class Overview {
     this.drawFacts(own, families);
   }
 
-  // [metrics, name] of the member that backs up, which alone knows how far it is: the leader.
-  async shipper(families, own) {
-    const isHere = sum(families, 'cairn_backup_is_shipping') !== 0;
+  // The backup status of the cluster; null without --backup-to. If members do not share their status, the leader uploads.
+  async askBackup(families, own) {
+    if (!families.has('cairn_backup_is_shipping')) return null;
+    const here = await call('cairn/backup');
     const origin = this.where.get(own.leader);
-    if (isHere || !origin) return [families, isHere ? 'this member' : 'another member'];
-    try {
-      return [await metrics(origin), this.names.get(own.leader)];
-    } catch {
-      return [families, 'another member'];
-    }
+    if (here.uploader || !origin) return here;
+    return call('cairn/backup', {}, { origin, ms: OTHER_MS }).catch(() => here);
   }
 
   drawState(rows, own, leader) {
@@ -204,6 +206,7 @@ export class Overview {
     else if ((own.errors || []).length) [level, title] = ['bad', 'Alarm'];
     else if (down.length) [level, title] = ['warn', `${down.map((r) => r.name).join(', ')} ${
       down.length === 1 ? 'does' : 'do'} not answer`];
+    else if (backupLevel(this.backupStatus)) [level, title] = [backupLevel(this.backupStatus), 'The backup needs attention'];
     const text = leader === '0' ? 'Writes and most reads wait until a majority of the members has found one.'
       : voters.length === 1 ? `${name} is alone: what it has is nowhere else.`
         : `${name} leads ${voters.length} voting members. ${
@@ -309,27 +312,27 @@ export class Overview {
       el('dl', {}, facts.map(([name, value]) => [el('dt', {}, name), el('dd', {}, value)]))]);
   }
 
-  drawBackup(families, name) {
-    const get = (name) => sum(families, `cairn_backup_${name}`);
-    const store = (families.get('cairn_backup_is_shipping') || [])[0];
-    if (!store) {
+  drawBackup(status) {
+    if (!status) {
       this.put(this.backup, [], () => [el('h2', {}, 'Backup'), el('p', { class: 'muted' },
         'Not set up. With ', el('code', {}, '--backup-to'), ' the cluster keeps every revision in a folder or in S3.')]);
       return;
     }
-    const image = get('image_timestamp_seconds');
+    const age = (s) => `${span(Math.max(0, Math.round(status.point_s - s + (status.lag_ms || 0) / 1000)))} old`;
+    const findings = status.findings || [];
     const facts = [
-      ['Store', store.labels.store],
-      ['Made by', name],
-      ...(store.value ? [
-        ['Newest point', `${span(Math.round(get('lag_seconds')))} old`],
-        ['Up to revision', count(get('revision'))],
-        ['Newest image', image ? `${span(Math.max(0, Math.round(Date.now() / 1000 - image)))} old` : 'none yet'],
-        ['Failed calls', count(get('failures_total') || 0)],
-        ['Missing points', count(get('holes_total') || 0)],
+      ['Repository', status.repository],
+      ['Uploaded by', status.uploader || 'no known member'],
+      ...(status.uploader && status.revision ? [
+        ['Newest point', age(status.point_s)],
+        ['Up to revision', count(Number(status.revision))],
+        ['Base backup', status.base_s ? age(status.base_s) : 'unknown'],
+        ['Verification', status.verified_s ? age(status.verified_s) : 'pending'],
       ] : []),
     ];
-    this.put(this.backup, facts, () => [el('h2', {}, 'Backup'),
+    this.put(this.backup, [facts, findings], () => [el('h2', {}, 'Backup'),
+      ...findings.map((f) => el('p', { class: BACKUP_LEVEL[f.severity] ? `notice ${BACKUP_LEVEL[f.severity]}` : 'muted' },
+        `${f.text}. ${f.advice || ''}`)),
       el('dl', {}, facts.map(([name, value]) => [el('dt', {}, name), el('dd', {}, value)]))]);
   }
 

@@ -206,8 +206,16 @@ groups:
   # Where --backup-to is set.  One member ships; it knows best.
   - name: backup
     rules:
+      # The findings of `cairnctl backup status`; docs/operations.md explains each `problem`.
+      - alert: cairnBackupProblem
+        expr: max by (cluster, job, problem, severity) (cairn_backup_problems{severity!="note"}) > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.job }}: backup problem {{ $labels.problem }}"
+          description: "`cairnctl backup status` shows the member, the reason and what to do."
       - alert: cairnBackupLate
-        expr: max by (cluster, job, store) (cairn_backup_lag_seconds) > 300
+        # Members of 0.2.0 only.  Newer ones take --backup-interval into account and report log-stopped.
+        expr: max by (cluster, job, store) (cairn_backup_lag_seconds unless on (instance) cairn_backup_problems) > 300
         for: 5m
         labels:
           severity: critical

@@ -164,6 +164,19 @@ tests:
           - {labels: '{alertname="etcdExcessiveDatabaseGrowth", instance="grows"}', value: 1}
           - {labels: '{alertname="etcdDatabaseHighFragmentationRatio", instance="holes"}', value: 1}
 
+  - name: backup findings fire with their own severity, notes do not
+    interval: 1m
+    input_series:
+      - {series: 'cairn_backup_problems{job="cairn", instance="m1", problem="no-access", severity="warning"}', values: '1x20'}
+      - {series: 'cairn_backup_problems{job="cairn", instance="m2", problem="no-access", severity="warning"}', values: '1x20'}
+      - {series: 'cairn_backup_problems{job="cairn", instance="m1", problem="log-stopped", severity="critical"}', values: '0x20'}
+      - {series: 'cairn_backup_problems{job="cairn", instance="m1", problem="no-response", severity="note"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, problem, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="cairnBackupProblem", problem="no-access", severity="warning"}', value: 1}
+
   - name: a hole in the backup
     interval: 1m
     input_series:

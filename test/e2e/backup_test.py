@@ -200,7 +200,7 @@ def test_a_store_that_is_not_there(t):
     s.start()
     s.ctl('put', 'a', '1')
     end = time.monotonic() + HANG_S
-    while 'the backup does not get on' not in s.log() and time.monotonic() < end:
+    while 'cannot use the backup repository' not in s.log() and time.monotonic() < end:
         time.sleep(0.1)
     assert f'{t.dir}/missing' in s.log(), s.log()[-2000:]
     (t.dir / 'missing').mkdir()

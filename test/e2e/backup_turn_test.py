@@ -75,8 +75,12 @@ def check_shipping(t, is_tls):
     rev = c.json('put', 'a', '2')['header']['revision']
     wait_for_revision(t, url, rev)
     assert third is not second and len(newest(t, url)) == 1, utl(t, 'ls', url)[0]
+    out, _, rc = status(c)
+    assert rc == 1 and f'{second.name}: cannot use the backup repository' in out, out
+    (t.dir / f'mount{c.members.index(second) + 1}').symlink_to(t.dir / 'store')
     out, err, rc = until('a young point', lambda: (r := status(c))[2] == 0 and r)
-    assert re.search(r'^store +file://\S+, life 1\nshipped +revision \d+ of 20[-\d]{8}T[:\d]{8}Z, \d+ s ago, by m\d\nchecked +', out), out
+    assert re.search(r'^repository +ok: file://\S+, timeline 1\nchange log +ok: revision \d+ of 20[-\d]{8}T[:\d]{8}Z, \d+ s ago, '
+                     r'by m\d\nbase backup +ok: 20\S+\nverification +', out), out
     seen = json.loads(c.ctl('backup', 'status', '-w', 'json', ok=False)[0])
     assert seen['life'] == 1 and seen['revision'] > 0 and seen['shipper'] == third.name, seen
     # All that was written before the call is there when it returns.
@@ -135,7 +139,7 @@ def test_status_of_nothing(t):
     s.env = {'ETCD_RESTORE': 'none'}  # a first start cannot know whether there is something to bring back
     s.start()
     out, err, rc = s.ctl('backup', 'status', ok=False)
-    assert rc == 1 and 'shipped  nothing yet' in out, (out, err, rc)
+    assert rc == 1 and 'nothing is uploaded yet' in out, (out, err, rc)
     (t.dir / 'missing').mkdir()
     until('it is well', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
     s.stop()

@@ -195,8 +195,8 @@ def test_backup_that_gets_nowhere(t):
     s.env = {'ETCD_RESTORE': 'none'}
     s.start()
     s.ctl('put', 'a', '1')
-    out = until('the backup is found to fail', lambda: re.search('.*backup.*', s.ctl('doctor', ok=False)[0]))
-    assert out[0] == 'critical  no member ships the backup', out
+    out, _, rc = s.ctl('doctor', ok=False)
+    assert rc != 0 and 'cannot use the backup repository' in out and f'{t.dir}/missing' in out, out
 
 
 def test_members_to_be(t):

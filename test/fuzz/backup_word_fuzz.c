@@ -3,10 +3,27 @@
  * What another member says of its backup (/cairn/backup).  What is taken comes back the same.
  * Deps: backup_dep.
  */
-#include "backup/turn.h"
+#include "backup/status.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* The same bytes as a full report, and as a response to a client. */
+static void fuzz_status(struct slice in)
+{
+    struct backup_report reports[4];
+    struct backup_status status;
+    struct buf again = BUF_INIT;
+    size_t count = 1;
+    int64_t revision;
+    if (backup_report_decode(in, &reports[0]) == 0 ||
+        backup_status_decode(in, reports, ARRAY_LEN(reports), &count, &revision) == 0) {
+        backup_status_evaluate(reports, count, true, &status);
+        ensure(status.uploader != NULL || status.severity == BACKUP_CRITICAL);
+        backup_status_encode(&status, &again);
+    }
+    buf_deinit(&again);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -21,5 +38,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         ensure(turn == 2 || (turn == 0 && words[0].is_well));
     }
     buf_deinit(&again);
+    fuzz_status(slice_make(data, size));
     return 0;
 }

@@ -93,8 +93,9 @@ static void downgrade(void *arg, struct peer_request *r)
     peer_request_downgrade(r, false);
 }
 
-static bool backup(void *arg, struct buf *out)
+static bool backup(void *arg, struct slice body, struct buf *out)
 {
+    (void)body;
     text(arg, out);
     return true;
 }

@@ -3,7 +3,7 @@
 protoc_c = find_program('protoc-c')
 proto_sources = []
 proto_headers = []
-foreach name : ['auth', 'authpb', 'cluster', 'header', 'health', 'internal', 'kv', 'lease',
+foreach name : ['auth', 'authpb', 'backup', 'cluster', 'header', 'health', 'internal', 'kv', 'lease',
     'leasepb', 'maintenance', 'membershippb', 'mvccpb', 'top', 'v3electionpb', 'v3lockpb', 'watch']
   generated = custom_target(name + '_proto', input: meson.project_source_root() / 'api' / name + '.proto',
     output: [name + '.pb-c.c', name + '.pb-c.h'],

@@ -192,10 +192,10 @@ static int open_driver(struct assembly *a, char *text)
     return driver_open(&dc, &a->parts.driver, text);
 }
 
-static bool backup_status(void *arg, struct service_backup *out)
+static bool backup_status(void *arg, uint64_t requests, struct buf *out)
 {
-    const struct assembly *a = arg;
-    return assembly_backup_status(&a->backup, out);
+    struct assembly *a = arg;
+    return assembly_backup_status(&a->backup, requests, out);
 }
 
 static void make_service(struct assembly *a)
@@ -372,9 +372,9 @@ enum assembly_stage assembly_stage(const struct assembly *a)
     return a->stage;
 }
 
-void assembly_check_ended(struct assembly *a)
+void assembly_check_ended(struct assembly *a, const char *problem)
 {
-    assembly_backup_checked(&a->backup);
+    assembly_backup_checked(&a->backup, problem);
 }
 
 bool assembly_has_failed(const struct assembly *a)

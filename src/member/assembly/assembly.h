@@ -165,7 +165,7 @@ void assembly_start(struct assembly *a);
 /* Once or more often; on_ended comes later. */
 void assembly_stop(struct assembly *a);
 /* The check that on_backup_proved began: its result is in the store. */
-void assembly_check_ended(struct assembly *a);
+void assembly_check_ended(struct assembly *a, const char *problem); /* "": it has a result */
 /* ENDED, or never started. */
 void assembly_destroy(struct assembly *a);
 

@@ -96,6 +96,7 @@ void assembly_backup_begin(struct assembly_backup *b, struct object_store *to, u
     core_status(driver_core(driver), &st);
     b->driver = driver;
     b->store = to;
+    b->interval_ms = interval_ms;
     struct backup_ship_options o = {
         .env = driver_env(driver),
         .store = to,
@@ -124,6 +125,7 @@ void assembly_backup_begin(struct assembly_backup *b, struct object_store *to, u
     b->audit = (struct backup_audit){.env = o.env, .store = to, .ship = b->ship};
     b->prove = (struct assembly_prove){.driver = driver,
                                        .ship = b->ship,
+                                       .audit = &b->audit,
                                        .peers = b->peers,
                                        .timeout_ms = b->ask_timeout_ms,
                                        .on_proved = on_proved,
@@ -184,6 +186,7 @@ void assembly_backup_start(struct assembly_backup *b)
 void assembly_backup_leave(struct assembly_backup *b)
 {
     if (b->ship != NULL) {
+        b->is_leaving = true;
         assembly_turn_leave(&b->turn);
         assembly_prove_stop(&b->prove); /* while the others can still be reached */
         backup_ship_leave(b->ship);
@@ -202,13 +205,6 @@ static void on_ship_stopped(void *arg)
     assembly_prove_end(&b->prove, on_prove_idle, b);
 }
 
-void assembly_backup_checked(struct assembly_backup *b)
-{
-    if (b->ship != NULL) {
-        backup_audit_hurry(&b->audit);
-    }
-}
-
 void assembly_backup_stop(struct assembly_backup *b, void (*on_stopped)(void *arg), void *arg)
 {
     if (b->ship != NULL) {
@@ -222,43 +218,6 @@ void assembly_backup_stop(struct assembly_backup *b, void (*on_stopped)(void *ar
     } else {
         on_stopped(arg);
     }
-}
-
-bool assembly_backup_word(const struct assembly_backup *b, struct buf *out)
-{
-    struct backup_word word;
-    if (b->ship == NULL) {
-        return false;
-    }
-    assembly_turn_word(&b->turn, &word);
-    backup_word_encode(&word, out);
-    return true;
-}
-
-bool assembly_backup_status(const struct assembly_backup *b, struct service_backup *out)
-{
-    struct backup_word word;
-    if (b->ship == NULL) {
-        return false;
-    }
-    bool is_shipped = assembly_turn_shipper(&b->turn, &word);
-    const struct member *m =
-        is_shipped ? membership_find(core_members(driver_core(b->driver)), word.member_id) : NULL;
-    *out = (struct service_backup){
-        .store = b->store->url,
-        .shipper = m == NULL ? "" : m->name,
-        .life = word.life,
-        .revision = word.revision,
-        .point_s = word.point_s,
-        .lag_ms = word.lag_ms,
-        .is_failing = word.is_failing || !word.has_point,
-        .check_revision = word.check.revision,
-        .check_s = word.check.time_s,
-        .check_found = word.check.found,
-        .pieces = word.pieces,
-        .pieces_of = word.pieces_of,
-    };
-    return true;
 }
 
 void assembly_backup_close(struct assembly_backup *b)
@@ -299,4 +258,5 @@ void assembly_backup_collect(const struct assembly_backup *b, struct metrics *m)
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         metric_set(metrics_with(m, all[i].id, labels), all[i].value);
     }
+    assembly_backup_collect_problems(b, m);
 }

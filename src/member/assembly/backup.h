@@ -33,6 +33,10 @@ struct assembly_backup {
     void *on_proved_arg;
     /* The rest is private. */
     struct cms_readers *readers;
+    uint64_t interval_ms;
+    bool is_leaving;
+    char check_problem[BACKUP_DETAIL_BYTES]; /* why the last verification did not finish; or "" */
+    int64_t check_problem_s;                 /* when, by the repository's clock */
     struct backup_audit audit;
     struct assembly_prove prove;
     void (*on_stopped)(void *arg);
@@ -59,14 +63,28 @@ void assembly_backup_start(struct assembly_backup *b);
 /* The member is about to stop, and then: it has stopped, and everything is in its database. */
 void assembly_backup_leave(struct assembly_backup *b);
 void assembly_backup_stop(struct assembly_backup *b, void (*on_stopped)(void *arg), void *arg);
-/* For the page /cairn/backup; false: there is none. */
-bool assembly_backup_word(const struct assembly_backup *b, struct buf *out);
-/* For cairnpb.Backup; false: there is none. */
-bool assembly_backup_status(const struct assembly_backup *b, struct service_backup *out);
-/* A check has ended: what it says is in the store. */
-void assembly_backup_checked(struct assembly_backup *b);
 /* Before driver_close. */
 void assembly_backup_close(struct assembly_backup *b);
 void assembly_backup_collect(const struct assembly_backup *b, struct metrics *m);
+
+/* ---- status (backup_status.c); the first three return false without --backup-to ---- */
+
+/* About 40 KiB.  Borrows texts that are valid until the loop runs again. */
+struct assembly_backup_status {
+    struct backup_report reports[RAFT_MEMBERS_MAX + 1];
+    struct backup_status status;
+};
+
+/* The backup findings of the whole cluster, as this member knows them. */
+bool assembly_backup_evaluate(const struct assembly_backup *b, struct assembly_backup_status *out);
+/* Appends the response body of /cairn/backup.  `request` is the request body: empty from 0.2.0,
+ * otherwise one byte of enum backup_request bits. */
+bool assembly_backup_word(struct assembly_backup *b, struct slice request, struct buf *out);
+/* Appends the response of cairnpb.Backup/Status.  All members act on the `requests` bits. */
+bool assembly_backup_status(struct assembly_backup *b, uint64_t requests, struct buf *out);
+/* A verification has ended.  `problem` is why it has no result; "": the repository has it. */
+void assembly_backup_checked(struct assembly_backup *b, const char *problem);
+/* Sets cairn_backup_problems; part of assembly_backup_collect. */
+void assembly_backup_collect_problems(const struct assembly_backup *b, struct metrics *m);
 
 #endif

@@ -120,10 +120,10 @@ static void page_lease_ttl(void *arg, int64_t id, bool wants_keys, struct peer_r
     service_page_lease(a->parts.service, id, false, wants_keys, look_done, lease_page_make(id, r));
 }
 
-static bool page_backup(void *arg, struct buf *out)
+static bool page_backup(void *arg, struct slice body, struct buf *out)
 {
-    const struct assembly *a = arg;
-    return assembly_backup_word(&a->backup, out);
+    struct assembly *a = arg;
+    return assembly_backup_word(&a->backup, body, out);
 }
 
 static void page_records(void *arg, struct slice body, struct peer_request *r)

@@ -25,8 +25,9 @@ static void judge(struct assembly_prove *p)
         p->next_ms = now + PROVE_SOON_MS;
         return;
     }
-    if (!backup_proof_judge(p->said, p->said_count, p->member_count, &proof)) {
-        log_info("no majority of the members says the same of this revision, so there is no proof "
+    p->lacks_majority = !backup_proof_judge(p->said, p->said_count, p->member_count, &proof);
+    if (p->lacks_majority) {
+        log_warn("no majority of the members says the same of this revision, so there is no proof "
                  "for the backup yet; they are asked again",
                  LOG_I64("revision", p->revision), LOG_U64("answers", p->said_count),
                  LOG_U64("members", p->member_count));
@@ -34,7 +35,7 @@ static void judge(struct assembly_prove *p)
         return;
     }
     p->images = st.images;
-    p->next_ms = now + PROVE_EACH_MS;
+    p->next_ms = now + PROVE_RETRY_MS; /* a handover may lose the proof */
     backup_ship_prove(p->ship, &proof);
 }
 
@@ -119,9 +120,15 @@ static void ask_all(struct assembly_prove *p, int64_t revision)
 static bool is_due(const struct assembly_prove *p, const struct backup_ship_stats *st,
                    struct backup_ship_claim *claim)
 {
-    return p->open_count == 0 && !p->is_in_core && st->images != p->images &&
-           env_mono_ms(env_of(p)) >= p->next_ms && backup_ship_claims(p->ship, claim) &&
-           st->point_s > st->image_s;
+    const struct backup_audit *a = p->audit;
+    uint64_t now = env_mono_ms(env_of(p));
+    bool has_new_image = st->images != p->images;
+    bool is_overdue = a->has_results && (a->newest.time_s + PROVE_EACH_MS / 1000 < st->image_s ||
+                                         (a->has_failed && a->newest.time_s < st->image_s));
+    uint64_t rest_ms = a->has_failed ? PROVE_FAILED_MS : PROVE_EACH_MS;
+    bool has_rested = p->stored_ms == 0 || now - p->stored_ms >= rest_ms;
+    return p->open_count == 0 && !p->is_in_core && (has_new_image || is_overdue) && has_rested &&
+           now >= p->next_ms && backup_ship_claims(p->ship, claim) && st->point_s > st->image_s;
 }
 
 static void on_tick(struct env_timer *t)
@@ -132,10 +139,15 @@ static void on_tick(struct env_timer *t)
     backup_ship_stats(p->ship, &st);
     if (st.proofs != p->proofs) {
         p->proofs = st.proofs;
+        p->stored_ms = env_mono_ms(env_of(p));
         if (p->on_proved != NULL) {
             p->on_proved(p->arg);
         }
     }
+    if (st.has_point && !p->audit->has_results && st.uploading_ms < AUDIT_SETTLE_MS) {
+        backup_audit_hurry(p->audit); /* a failed verification stays visible across a handover */
+    }
+    p->lacks_majority = p->lacks_majority && st.is_shipping;
     if (is_due(p, &st, &claim)) {
         ask_all(p, claim.revision);
     }

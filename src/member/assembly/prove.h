@@ -8,14 +8,18 @@
  * Ownership   The caller's struct, zeroed, with what is marked as In; it stays until on_ended of
  *             assembly_prove_end.
  * Thread      main loop.
+ * A round is also due when the repository has no recent verification result: the member that
+ * uploaded the base backup may have stopped before it was verified.
+ *
  * Limits      one round at a time, at most one proof in PROVE_EACH_MS: each reads all keys of all
- *             members.
+ *             members.  After a failed verification, one in PROVE_FAILED_MS.
  * Failure     No majority (members are away, or behind): again after PROVE_RETRY_MS.  The revision
  *             was compacted meanwhile: after PROVE_SOON_MS, with a newer one.
  */
 #ifndef ASSEMBLY_PROVE_H
 #define ASSEMBLY_PROVE_H
 
+#include "backup/audit.h"
 #include "backup/ship.h"
 #include "core/driver.h"
 #include "membership/corrupt.h"
@@ -24,6 +28,7 @@
 enum {
     PROVE_TICK_MS = 1000,
     PROVE_EACH_MS = 12 * 3600 * 1000,
+    PROVE_FAILED_MS = 3600 * 1000,
     PROVE_RETRY_MS = 600000,
     PROVE_SOON_MS = 5000
 };
@@ -37,11 +42,14 @@ struct assembly_prove {
     /* In. */
     struct driver *driver;
     struct backup_ship *ship;
+    struct backup_audit *audit;
     const struct service_peers *peers; /* NULL: there is nobody to ask */
     uint64_t timeout_ms;
     /* A proof is in the store: a check has something to compare with.  May be NULL. */
     void (*on_proved)(void *arg);
     void *arg;
+    /* Out. */
+    bool lacks_majority; /* in the last round */
     /* Private. */
     struct env_timer timer;
     struct core_hash own;
@@ -58,6 +66,7 @@ struct assembly_prove {
     uint64_t images; /* that the shipper had sent when the last proof was made */
     uint64_t proofs; /* that were told */
     uint64_t next_ms;
+    uint64_t stored_ms; /* when the last proof reached the repository; 0: never */
 };
 
 void assembly_prove_start(struct assembly_prove *p);

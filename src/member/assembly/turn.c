@@ -9,6 +9,7 @@
 enum {
     TURN_EACH_MS = 2000,
     TURN_URL_MS = 1500,
+    TURN_FORWARD_MS = 100, /* minimum time between polls that clients cause */
     TURN_MISSES = 2,
     TURN_FAILING_MS = 5000, /* shorter ones are not worth a change */
     TURN_DOUBT_MS = 10000,
@@ -90,17 +91,32 @@ static size_t words_gather(const struct assembly_turn *t,
     return n;
 }
 
-bool assembly_turn_shipper(const struct assembly_turn *t, struct backup_word *out)
+static uint64_t add_saturating(uint64_t a, uint64_t b)
 {
-    struct backup_word words[RAFT_MEMBERS_MAX + 1];
-    size_t n = words_gather(t, words);
-    size_t found = n;
-    for (size_t i = 0; i < n; i++) {
-        bool is_better = found == n || (words[found].is_failing && !words[i].is_failing);
-        found = words[i].is_shipping && is_better ? i : found;
+    return a > UINT64_MAX - b ? UINT64_MAX : a + b;
+}
+
+size_t assembly_turn_reports(const struct assembly_turn *t, struct backup_report *out)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < t->peer_count; i++) {
+        const struct turn_peer *p = &t->peers[i];
+        const struct member *m = membership_find(core_members(core_of(t)), p->id);
+        struct backup_report *r = &out[n];
+        if (m == NULL) {
+            continue; /* removed since the last poll */
+        }
+        if (p->has_word && backup_report_decode(buf_slice(&p->report), r) == 0) {
+            r->word.lag_ms = add_saturating(r->word.lag_ms, now_ms(t) - p->heard_ms);
+            r->access_age_ms = add_saturating(r->access_age_ms, now_ms(t) - p->heard_ms);
+        } else {
+            *r = (struct backup_report){.word.member_id = p->id};
+            backup_report_add(r, p->silence, SLICE_NULL);
+        }
+        r->name = slice_cstr(m->name);
+        n++;
     }
-    *out = words[found < n ? found : 0];
-    return found < n;
+    return n;
 }
 
 static bool is_ours(const struct assembly_turn *t)
@@ -165,24 +181,38 @@ static void place_compare(struct assembly_turn *t, struct turn_peer *p)
     p->is_elsewhere = is_elsewhere;
 }
 
+static enum backup_problem_id silence_of(const struct net_answer *a)
+{
+    if (a->err != 0 || (a->status != 403 && a->status != 404)) {
+        return BACKUP_PROBLEM_NO_RESPONSE;
+    }
+    return a->status == 403 ? BACKUP_PROBLEM_STATUS_DENIED
+           : slice_has_prefix(a->body, SLICE_LIT(TURN_NOT_CONFIGURED))
+               ? BACKUP_PROBLEM_NOT_CONFIGURED
+               : BACKUP_PROBLEM_NOT_SUPPORTED;
+}
+
 static void on_answer(void *arg, const struct net_answer *a)
 {
     struct turn_peer *p = arg;
     struct assembly_turn *t = p->owner;
-    struct backup_word word;
+    struct backup_report report;
     p->ask = NULL;
     p->misses = a->err == 0 ? 0 : p->misses + 1;
     p->was_asked = p->was_asked || p->misses == 0 || p->misses >= TURN_MISSES;
     p->is_closed = a->err == 0 ? a->status == 403 : p->is_closed && p->misses < TURN_MISSES;
-    if (a->err == 0 && a->status == 200 && backup_word_decode(a->body, &word) == 0 &&
-        word.member_id == p->id) {
+    if (a->err == 0 && a->status == 200 && backup_report_decode(a->body, &report) == 0 &&
+        report.word.member_id == p->id) {
         p->has_word = true;
-        p->word = word;
+        p->word = report.word;
+        buf_clear(&p->report);
+        buf_append_slice(&p->report, a->body);
         p->heard_ms = now_ms(t);
         place_compare(t, p);
-        t->best = !p->is_elsewhere && is_later(&word, &t->best) ? word : t->best;
+        t->best = !p->is_elsewhere && is_later(&p->word, &t->best) ? p->word : t->best;
     } else if (a->err == 0 || p->misses >= TURN_MISSES) {
         p->has_word = false;
+        p->silence = silence_of(a);
     }
     judge(t);
 }
@@ -196,6 +226,7 @@ static void peer_ask(struct assembly_turn *t, struct turn_peer *p, const struct 
         .urls = &m->peer_urls,
         .method = "GET",
         .path = "/cairn/backup",
+        .body = slice_make(&p->requests, 1), /* any body asks for a full report */
         .cluster_id = core_cluster_id(core_of(t)),
         .url_timeout_ms = TURN_URL_MS,
         .takes_any_status = true,
@@ -204,6 +235,21 @@ static void peer_ask(struct assembly_turn *t, struct turn_peer *p, const struct 
     };
     if (p->ask == NULL) {
         p->ask = net_ask_start(&q);
+        p->asked_ms = now_ms(t);
+        p->requests = 0;
+    }
+}
+
+void assembly_turn_forward(struct assembly_turn *t, uint64_t requests)
+{
+    for (size_t i = 0; i < t->peer_count; i++) {
+        struct turn_peer *p = &t->peers[i];
+        const struct member *m = membership_find(core_members(core_of(t)), p->id);
+        p->requests |= (uint8_t)requests;
+        /* Extra polls must not use up TURN_MISSES faster than the timer does. */
+        if (m != NULL && p->misses == 0 && now_ms(t) - p->asked_ms >= TURN_FORWARD_MS) {
+            peer_ask(t, p, m);
+        }
     }
 }
 
@@ -217,15 +263,18 @@ static void asks_cancel(struct assembly_turn *t)
     }
 }
 
-static struct turn_peer peer_known(struct assembly_turn *t, const struct turn_peer *old,
-                                   size_t count, uint64_t id)
+/* Takes over the report of a known peer. */
+static struct turn_peer peer_known(struct assembly_turn *t, struct turn_peer *old, size_t count,
+                                   uint64_t id)
 {
     for (size_t i = 0; i < count; i++) {
         if (old[i].id == id) {
-            return old[i];
+            struct turn_peer known = old[i];
+            old[i].report = (struct buf)BUF_INIT;
+            return known;
         }
     }
-    return (struct turn_peer){.owner = t, .id = id};
+    return (struct turn_peer){.owner = t, .id = id, .silence = BACKUP_PROBLEM_NO_RESPONSE};
 }
 
 /* The others are those of the list; what they have said stays. */
@@ -240,6 +289,9 @@ static void peers_set(struct assembly_turn *t, const struct membership *ms, uint
         if (ms->members[i].id != own) {
             t->peers[t->peer_count++] = peer_known(t, old, old_count, ms->members[i].id);
         }
+    }
+    for (size_t i = 0; i < old_count; i++) {
+        buf_deinit(&old[i].report);
     }
 }
 
@@ -295,5 +347,8 @@ void assembly_turn_stop(struct assembly_turn *t)
     struct env_exec *exec = driver_env(t->driver)->exec;
     exec->ops->timer_stop(exec, &t->timer);
     asks_cancel(t);
+    for (size_t i = 0; i < t->peer_count; i++) {
+        buf_deinit(&t->peers[i].report);
+    }
     t->peer_count = 0;
 }

@@ -18,10 +18,14 @@
 
 #include "backup/audit.h"
 #include "backup/ship.h"
+#include "backup/status.h"
 #include "backup/survey.h"
 #include "backup/turn.h"
 #include "core/driver.h"
 #include "net/ask.h"
+
+/* The body of the 404 response of a member without --backup-to. */
+#define TURN_NOT_CONFIGURED "this member has no --backup-to"
 
 struct assembly_turn;
 
@@ -36,6 +40,10 @@ struct turn_peer {
     bool is_elsewhere; /* its store is another place, which was told */
     struct backup_word word;
     uint64_t heard_ms;
+    struct buf report;              /* with has_word: its last response (backup/status.h) */
+    enum backup_problem_id silence; /* without: why there is none */
+    uint8_t requests;               /* enum backup_request bits to send with the next poll */
+    uint64_t asked_ms;
 };
 
 struct assembly_turn {
@@ -67,7 +75,10 @@ void assembly_turn_leave(struct assembly_turn *t);
 void assembly_turn_stop(struct assembly_turn *t);
 /* What this member says. */
 void assembly_turn_word(const struct assembly_turn *t, struct backup_word *out);
-/* Who ships, as far as this member knows; false: nobody, and *out is what we say. */
-bool assembly_turn_shipper(const struct assembly_turn *t, struct backup_word *out);
+/* Fills one report per other member, RAFT_MEMBERS_MAX at most, and returns their number.  They
+ * borrow texts that are valid until the loop runs again. */
+size_t assembly_turn_reports(const struct assembly_turn *t, struct backup_report *out);
+/* Polls the other members now and passes on these enum backup_request bits. */
+void assembly_turn_forward(struct assembly_turn *t, uint64_t requests);
 
 #endif

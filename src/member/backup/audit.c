@@ -15,6 +15,7 @@ static void forget(struct backup_audit *a)
     a->checked_s = 0;
     a->intact_s = 0;
     a->has_failed = false;
+    a->has_results = false;
     a->newest = (struct backup_result){0};
     a->told_s = 0;
     a->next_ms = 0;
@@ -77,6 +78,7 @@ static void on_results(struct object_call *c)
         results_list(a);
         return;
     }
+    a->has_results = a->has_results || c->err == 0;
     results_judge(a);
     a->after[0] = '\0'; /* all again: they are by revision, not by time */
     rest(a);

@@ -30,7 +30,8 @@ struct backup_audit {
     int64_t checked_s; /* when one found it equal; 0: none yet */
     int64_t intact_s; /* or that all of it is there and unchanged: without a key no more is known */
     struct backup_result newest;
-    bool has_failed; /* the newest one did not */
+    bool has_failed;  /* the newest one did not */
+    bool has_results; /* they were listed since this member became the uploader */
     /* Private. */
     struct env_timer timer;
     struct backup_look look;

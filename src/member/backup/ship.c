@@ -81,6 +81,7 @@ void ship_call_begins(struct backup_ship *s, void (*on_done)(struct object_call 
     uint64_t ms = SHIP_CALL_MS + bytes / SHIP_SLOWEST_BYTES;
     s->is_busy = true;
     s->call_ms = ship_now_ms(s);
+    s->call_kind = SHIP_CALL_OTHER;
     s->call.on_done = on_done;
     s->call.arg = s;
     s->call.timeout_ms = s->is_stopping              ? SHIP_LAST_MS
@@ -92,22 +93,8 @@ void ship_put(struct backup_ship *s, const char *name, struct rcbuf *body,
               void (*on_done)(struct object_call *c))
 {
     ship_call_begins(s, on_done, body->len);
+    s->call_kind = SHIP_CALL_LOG;
     object_put(s->o.store, name, body, &s->call);
-}
-
-static void tell_failure(struct backup_ship *s)
-{
-    uint64_t now = ship_now_ms(s);
-    uint64_t wait = !s->was_well && s->told_ms == 0 ? 0
-                    : s->told_ms == 0               ? SHIP_TOLD_FIRST_MS
-                                                    : SHIP_TOLD_MS;
-    uint64_t since = s->told_ms == 0 ? s->failing_ms : s->told_ms;
-    if (now - since >= wait) {
-        s->told_ms = now;
-        log_error("the backup does not get on; what is written now is in no backup yet",
-                  LOG_STR("store", s->o.store->url), LOG_STR("error", s->call.why),
-                  LOG_NS("for", (now - s->failing_ms) * 1000000), LOG_I64("revision", s->rev));
-    }
 }
 
 bool ship_call_ended(struct backup_ship *s)
@@ -115,18 +102,17 @@ bool ship_call_ended(struct backup_ship *s)
     uint64_t now = ship_now_ms(s);
     s->is_busy = false;
     if (s->call.err == 0) {
-        if (s->told_ms != 0) {
-            log_info("the backup gets on again", LOG_STR("store", s->o.store->url));
+        ship_failure_clear(s, SHIP_CALL_OTHER);
+        if (s->call_kind == SHIP_CALL_LOG) {
+            ship_failure_clear(s, SHIP_CALL_LOG);
         }
         if (s->call.store_ms > 0) {
             s->store_ms = s->call.store_ms;
             s->store_heard_ms = now;
         }
         s->failing_ms = 0;
-        s->told_ms = 0;
         s->pause_ms = 0;
         s->is_full = false;
-        s->was_well = true;
         return true;
     }
     uint64_t spread;
@@ -136,7 +122,7 @@ bool ship_call_ended(struct backup_ship *s)
     s->pause_ms = s->pause_ms == 0 ? SHIP_RETRY_MS : 2 * s->pause_ms;
     s->pause_ms = s->pause_ms > SHIP_RETRY_MAX_MS ? SHIP_RETRY_MAX_MS : s->pause_ms;
     s->retry_ms = now + s->pause_ms / 2 + spread % (s->pause_ms / 2 + 1);
-    tell_failure(s);
+    ship_failure_set(s, s->call_kind, s->call.why);
     if (s->call.err == ERR_NO_SPACE) {
         ship_image_full(s);
     }
@@ -205,7 +191,10 @@ static void on_log_put(struct object_call *c)
         if (!is_there) {
             memcpy(s->sent, m->state, sizeof(s->sent));
             s->stats.proofs += m->head.proof.revision != 0 ? 1 : 0;
-            s->proof = (struct backup_proof){0};
+            /* A proof that arrived during the upload goes with the next object. */
+            if (m->head.proof.revision == s->proof.revision) {
+                s->proof = (struct backup_proof){0};
+            }
         }
         marks_forget(s);
         s->wants_pin = true;
@@ -237,6 +226,7 @@ static void log_done(struct env_job *job)
         log_hole(s);
     } else {
         log_error("the database cannot be read for the backup", LOG_ERR(s->job_err));
+        ship_failure_set(s, SHIP_CALL_LOG, "the member cannot read its database");
         s->retry_ms = ship_now_ms(s) + SHIP_RETRY_MAX_MS;
     }
     ship_next(s);
@@ -262,6 +252,7 @@ static bool log_begin(struct backup_ship *s)
         return false;
     }
     s->cut_ms = ship_now_ms(s);
+    s->is_hurried = false;
     *m = (struct backup_log_make){.view = view, .newest = newest};
     /* Also when the store's clock went back: that we live is told under a name of its own. */
     int64_t least_s = s->point_s + (is_idle ? 1 : 0);
@@ -285,7 +276,7 @@ static bool log_is_due(const struct backup_ship *s)
     uint64_t age = ship_now_ms(s) - s->log_ms;
     bool is_idle = mvcc_rev(s->mvcc) <= s->rev;
     bool is_waited_for = s->has_pin && mvcc_compact_state(s->mvcc) == MVCC_COMPACT_HELD;
-    return is_waited_for || s->is_stopping ||
+    return is_waited_for || s->is_stopping || (s->is_hurried && age >= SHIP_TICK_MS) ||
            age >= s->o.interval_ms * (is_idle ? SHIP_IDLE_INTERVALS : 1);
 }
 
@@ -308,6 +299,12 @@ static void look_around(struct backup_ship *s)
     const struct backup_source *from = &s->o.source;
     uint64_t turn = s->is_leaving ? s->turn : from->turn(from->arg);
     struct mvcc_store *mvcc = from->store(from->arg);
+    if (turn != s->turn && turn != 0) {
+        memset(s->failures, 0, sizeof(s->failures));
+        s->base_retry_ms = 0;
+        s->failed_piece = 0;
+        s->turn_ms = ship_now_ms(s);
+    }
     if (turn != s->turn || mvcc != s->mvcc) {
         drop_all(s);
         s->failing_ms = turn != s->turn ? 0 : s->failing_ms;
@@ -454,6 +451,10 @@ void backup_ship_stats(const struct backup_ship *s, struct backup_ship_stats *ou
     out->failing_ms = s->failing_ms == 0 ? 0 : ship_now_ms(s) - s->failing_ms;
     out->point_s = s->point_s > 0 ? s->point_s : s->image_s; /* no log object behind it yet */
     out->image_s = s->image_s;
+    out->log_error = s->failures[SHIP_CALL_LOG].why;
+    out->log_error = out->log_error[0] != '\0' ? out->log_error : s->failures[SHIP_CALL_OTHER].why;
+    out->base_error = s->failures[SHIP_CALL_BASE].why;
+    out->uploading_ms = out->is_shipping ? ship_now_ms(s) - s->turn_ms : 0;
     out->lag_ms = out->is_shipping ? ship_now_ms(s) - s->point_ms : 0;
     if (s->image.is_open && !s->has_base) {
         out->pieces_of = s->image.make.name.of;

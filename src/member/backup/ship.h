@@ -26,8 +26,8 @@
  * Thread      main loop.  Files are read on ENV_LANE_WORK, a piece at a time: the lane of the store
  *             may hang, and a view that waits there would keep the file from being cleaned.
  * Limits      one object in memory, and the piece that it is made of.
- * Failure     Tried again after 1 s, doubling to 30 s, for ever.  Told at once the first time, else
- *             after a minute and then every five; numbers in backup_ship_stats.
+ * Failure     Tried again after 1 s, doubling to 30 s, for ever.  The first failure of the change
+ *             log and of a base backup is logged at once, then every five minutes.
  * See         docs/operations.md, Backup; docs/backup-format.md; test/unit/backup/ship_test.c;
  *             sim/ship.c, sim/ship_try.c
  */
@@ -83,6 +83,11 @@ struct backup_ship_stats {
     uint64_t objects;    /* sent */
     uint64_t failures;   /* of calls to the store */
     uint64_t failing_ms; /* for so long none has worked; 0: the last one did */
+    /* Why uploads fail, in the repository's words; "": they work.  Borrowed from the shipper.  They
+     * remain after a handover, until this member uploads again. */
+    const char *log_error;
+    const char *base_error;
+    uint64_t uploading_ms; /* since this member became the uploader */
     uint64_t holes;
     uint64_t images; /* complete ones, sent */
     uint64_t proofs; /* sent */
@@ -115,6 +120,8 @@ struct backup_ship_claim {
 
 /* False: another one ships, or nothing can be restored yet. */
 bool backup_ship_claims(const struct backup_ship *s, struct backup_ship_claim *out);
+/* Uploads the change log without waiting for the interval, but at most once per second. */
+void backup_ship_hurry(struct backup_ship *s);
 /* Goes with the next object of the log. */
 void backup_ship_prove(struct backup_ship *s, const struct backup_proof *proof);
 /* What is in the store is good for nothing: a new image, from which the log goes on. */

@@ -126,7 +126,7 @@ static void image_begin(struct backup_ship *s)
     m->piece_bytes = s->o.piece_bytes;
     int err = backup_image_begin(m, i->view);
     if (err != 0) {
-        log_error("the database is too large for an image", LOG_ERR(err));
+        ship_failure_set(s, SHIP_CALL_BASE, "the database is too large for a base backup");
         ship_image_drop(s);
         s->retry_ms = i->begun_ms + SHIP_IMAGE_MS;
         return;
@@ -226,12 +226,29 @@ void ship_rest_remove(struct backup_ship *s)
     object_remove(s->o.store, name, &s->call);
 }
 
+/* Successful log uploads reset the shared backoff, so pieces have their own: they wait as long as
+ * they have been failing. */
+static void piece_record(struct backup_ship *s, bool is_stored)
+{
+    const struct backup_image *name = &s->image.make.name;
+    const struct ship_failure *f = &s->failures[SHIP_CALL_BASE];
+    if (!is_stored) {
+        uint64_t ms = f->why[0] == '\0' ? 0 : ship_now_ms(s) - f->since_ms;
+        s->base_retry_ms = ship_now_ms(s) + (ms < SHIP_RETRY_MAX_MS ? ms : SHIP_RETRY_MAX_MS);
+        s->failed_piece = name->piece > s->failed_piece ? name->piece : s->failed_piece;
+    } else if (name->piece >= s->failed_piece || name->piece == name->of) {
+        s->failed_piece = 0;
+        ship_failure_clear(s, SHIP_CALL_BASE);
+    }
+}
+
 static void on_piece_put(struct object_call *c)
 {
     struct backup_ship *s = c->arg;
     struct ship_image *i = &s->image;
     uint64_t now = ship_now_ms(s);
     c->err = c->err == ERR_EXISTS ? 0 : c->err; /* the try before had worked */
+    piece_record(s, c->err == 0);
     if (ship_call_ended(s)) {
         s->stats.bytes += i->piece->len;
         s->stats.objects++;
@@ -252,6 +269,7 @@ static void piece_put(struct backup_ship *s)
     char name[BACKUP_NAME_BYTES];
     backup_image_name(&s->life, &s->image.make.name, name);
     ship_put(s, name, s->image.piece, on_piece_put);
+    s->call_kind = SHIP_CALL_BASE;
 }
 
 static void piece_run(struct env_job *job)
@@ -284,6 +302,8 @@ static void piece_done(struct env_job *job)
     s->image.next_ms = now + part * worked;
     if (s->job_err != 0) {
         log_error("the database cannot be read for the backup", LOG_ERR(s->job_err));
+        ship_failure_set(s, SHIP_CALL_BASE, "the member cannot read its database");
+        s->failed_piece = UINT32_MAX;
         ship_image_drop(s);
         s->retry_ms = now + SHIP_RETRY_MAX_MS;
     }
@@ -305,7 +325,9 @@ void ship_image_next(struct backup_ship *s)
         return;
     }
     if (i->piece != NULL) {
-        piece_put(s);
+        if (now >= s->base_retry_ms) {
+            piece_put(s);
+        }
     } else if (i->is_copying) {
         if (s->old_copy == NULL) {
             ship_job(s, copy_run, copy_done);

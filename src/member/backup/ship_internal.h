@@ -28,7 +28,6 @@ enum {
     SHIP_IMAGE_AGE_S = 24 * 3600,
     SHIP_FULL_MS = 10000, /* until the next image when there was no room for one, doubling ... */
     SHIP_FULL_MAX_MS = 600000,
-    SHIP_TOLD_FIRST_MS = 60000,
     SHIP_TOLD_MS = 300000,
     SHIP_PROGRESS_MS = 10000, /* of an image without which nothing can be restored */
 };
@@ -43,6 +42,16 @@ enum ship_state {
     SHIP_COMPARE, /* and is it ours */
     SHIP_BEGIN,   /* no, or there is none: a new life */
     SHIP_GO,
+};
+
+/* Each kind of call has its own failure state: small change log objects may succeed while every
+ * base backup fails, and listings may succeed while every upload fails. */
+enum ship_call_kind { SHIP_CALL_OTHER, SHIP_CALL_LOG, SHIP_CALL_BASE, SHIP_CALL_KINDS };
+
+struct ship_failure {
+    char why[OBJECT_WHY_BYTES]; /* "": no failure */
+    uint64_t since_ms;
+    uint64_t logged_ms;
 };
 
 struct ship_image {
@@ -125,8 +134,12 @@ struct backup_ship {
     uint64_t pause_ms;
     uint64_t call_ms;    /* the last one began */
     uint64_t failing_ms; /* since then; 0: it works */
-    uint64_t told_ms;
-    bool was_well; /* something has worked since the start */
+    enum ship_call_kind call_kind;
+    struct ship_failure failures[SHIP_CALL_KINDS];
+    uint32_t failed_piece;  /* a base backup works again when it gets past this piece */
+    uint64_t base_retry_ms; /* no piece is uploaded before */
+    uint64_t turn_ms;       /* when this member became the uploader */
+    bool is_hurried;        /* the next log object does not wait for the interval */
     struct backup_ship_stats stats;
 };
 
@@ -136,6 +149,9 @@ int64_t ship_store_s(const struct backup_ship *s);
 void ship_next(struct backup_ship *s);
 /* A call to the store has ended: true when it worked; else it was told, and waits. */
 bool ship_call_ended(struct backup_ship *s);
+/* Records a failure for the status.  Logs the first one at once, then one per SHIP_TOLD_MS. */
+void ship_failure_set(struct backup_ship *s, enum ship_call_kind kind, const char *why);
+void ship_failure_clear(struct backup_ship *s, enum ship_call_kind kind);
 /* What is in the store can be restored. */
 static inline bool ship_has_point(const struct backup_ship *s)
 {

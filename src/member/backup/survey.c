@@ -7,6 +7,8 @@
 #include "base/err.h"
 #include "base/log.h"
 
+enum { REFRESH_MS = 1000 };
+
 static void rest(struct backup_survey *s, uint64_t ms)
 {
     s->is_busy = false;
@@ -45,7 +47,7 @@ static void tell(const struct backup_survey *s, const struct backup_birth *b, bo
     backup_time_say(b->origin.time_s, time);
     if (is_child) {
         log_error("this cluster was restored elsewhere, and the restored one writes a backup too; "
-                  "if both serve clients, stop one of them; if it was a drill, remove its folder",
+                  "if both serve clients, stop one of them; give a drill its own --backup-to",
                   LOG_STR("store", s->store->url), LOG_STR("life", name), LOG_STR("since", time),
                   LOG_I64("revision", b->origin.revision));
     } else {
@@ -74,11 +76,39 @@ static void judge(struct backup_survey *s)
 
 /* ---- one look ---- */
 
+static void ended(struct backup_survey *s, bool is_failing)
+{
+    if (is_failing && !s->is_failing) {
+        log_error("this member cannot use the backup repository", LOG_STR("store", s->store->url),
+                  LOG_STR("error", s->call.why));
+    } else if (s->is_failing && !is_failing) {
+        log_info("this member can use the backup repository again",
+                 LOG_STR("store", s->store->url));
+    }
+    memcpy(s->error, s->call.why, sizeof(s->error));
+    s->is_failing = is_failing;
+    s->has_ended = true;
+    s->result_ms = s->begun_ms;
+    rest(s, is_failing ? SURVEY_RETRY_MS : SURVEY_EACH_MS);
+}
+
 static void failed(struct backup_survey *s)
 {
-    log_debug("the store of the backup does not answer", LOG_STR("error", s->call.why));
-    s->is_failing = true;
-    rest(s, SURVEY_RETRY_MS);
+    ended(s, true);
+}
+
+static void on_probe(struct object_call *c)
+{
+    ended(c->arg, c->err != 0 && c->err != ERR_EXISTS);
+}
+
+/* A repository checks permissions before it finds that the name is taken. */
+static void probe(struct backup_survey *s)
+{
+    struct rcbuf *empty = rcbuf_from(SLICE_LIT(""));
+    ask(s, on_probe);
+    object_put(s->store, SURVEY_PROBE_NAME, empty, &s->call);
+    rcbuf_unref(empty);
 }
 
 static void on_origin(struct object_call *c);
@@ -105,10 +135,9 @@ static void origins_read(struct backup_survey *s)
     if (s->read_count == s->next_count) {
         memcpy(s->births, s->next, sizeof(s->births));
         s->birth_count = s->next_count;
-        s->is_failing = false;
         s->has_looked = true;
         judge(s);
-        rest(s, SURVEY_EACH_MS);
+        probe(s);
         return;
     }
     backup_life_under(&s->next[s->read_count].life, BACKUP_ORIGIN_NAME, name);
@@ -226,6 +255,7 @@ static void on_timer(struct env_timer *t)
     struct backup_survey *s = container_of(t, struct backup_survey, timer);
     s->is_busy = true;
     s->has_put = false;
+    s->begun_ms = env_mono_ms(s->env);
     about_get(s);
 }
 
@@ -240,6 +270,18 @@ void backup_survey_hurry(struct backup_survey *s)
     if (!s->is_busy) {
         rest(s, 0);
     }
+}
+
+void backup_survey_refresh(struct backup_survey *s)
+{
+    if (s->has_ended && env_mono_ms(s->env) - s->begun_ms >= REFRESH_MS) {
+        backup_survey_hurry(s);
+    }
+}
+
+uint64_t backup_survey_age_ms(const struct backup_survey *s)
+{
+    return s->has_ended ? env_mono_ms(s->env) - s->result_ms : UINT64_MAX;
 }
 
 void backup_survey_stop(struct backup_survey *s)

@@ -357,10 +357,10 @@ static void dispatch(struct peer_transport *t, struct peer_request *r)
     case PAGE_LEASE_TTL: lease_ttl(t, r); break;
     case PAGE_DOWNGRADE: t->pages->downgrade_enabled(t->arg, r); break;
     case PAGE_BACKUP:
-        if (t->pages->backup(t->arg, &out)) {
+        if (t->pages->backup(t->arg, buf_slice(&r->body), &out)) {
             answer(r, 200, "application/protobuf", false, buf_slice(&out));
         } else {
-            answer_text(r, 404, "404 page not found");
+            answer_text(r, 404, buf_cstr(&out));
         }
         break;
     case PAGE_RECORDS: t->pages->records(t->arg, buf_slice(&r->body), r); break;

@@ -45,8 +45,8 @@ struct peer_pages {
     void (*lease_ttl)(void *arg, int64_t lease_id, bool wants_keys, struct peer_request *r);
     /* After a linearizable read. */
     void (*downgrade_enabled)(void *arg, struct peer_request *r);
-    /* What this member says of its backup (backup/turn.h); false: it makes none, 404. */
-    bool (*backup)(void *arg, struct buf *out);
+    /* This member's backup report (backup/status.h); false: 404, with `out` as its text. */
+    bool (*backup)(void *arg, struct slice body, struct buf *out);
     /* What was put between revisions, for comparing (membership/record_body.h). */
     void (*sums)(void *arg, struct buf *out);
     /* The records of a range (membership/record_body.h); body is borrowed for the call. */

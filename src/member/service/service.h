@@ -58,22 +58,6 @@ enum service_compaction {
     SERVICE_COMPACT_REVISION, /* so many revisions */
 };
 
-/* How the cluster's backup is, as this member knows it.  Borrowed for the call. */
-struct service_backup {
-    const char *store;   /* its URL */
-    const char *shipper; /* name of the member; "": nobody ships */
-    uint32_t life;
-    int64_t revision; /* everything up to it is in the store; 0: nothing yet */
-    int64_t point_s;  /* time of that, by the store's clock */
-    uint64_t lag_ms;  /* its age */
-    bool is_failing;
-    int64_t check_revision; /* of the newest check */
-    int64_t check_s;        /* 0: there was none yet */
-    uint32_t check_found;   /* enum backup_found of backup/name.h */
-    uint32_t pieces;        /* of the image that is on its way, while nothing can be restored */
-    uint32_t pieces_of;     /* 0: there is none such */
-};
-
 struct service_options {
     struct driver *driver;
     uint64_t request_bytes_max;
@@ -89,7 +73,8 @@ struct service_options {
     int64_t compaction_keep; /* above 0 */
     bool client_cert_auth;   /* --client-cert-auth: a certificate's name is a user */
     unsigned bcrypt_cost;    /* --bcrypt-cost; 0: the default */
-    bool (*backup)(void *arg, struct service_backup *out); /* false, or NULL: there is none */
+    /* Appends cairnpb.BackupStatusResponse (api/backup.proto); false, or NULL: no backup. */
+    bool (*backup)(void *arg, uint64_t requests, struct buf *out);
     void *backup_arg;
     /* A stream asks for keys: a watch (refusal: why there is none) or a RangeStream; may be NULL. */
     void (*on_range)(void *arg, struct grpc_call *call, struct slice key, struct slice end,

@@ -5,7 +5,7 @@ endforeach
 
 web_protos = []
 foreach name : ['header', 'mvccpb', 'kv', 'watch', 'lease', 'cluster', 'maintenance',
-    'authpb', 'auth', 'v3lockpb', 'v3electionpb', 'top']
+    'authpb', 'auth', 'v3lockpb', 'v3electionpb', 'top', 'backup']
   web_protos += meson.project_source_root() / 'api' / name + '.proto'
 endforeach
 # web/messages.def

@@ -1,215 +1,246 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cmd/ctl_backup: `backup status` and `backup wait`: is what a cluster writes in its store? Cairn's
- * own; not there under etcd's names.
+ * cmd/ctl_backup: `backup status` and `backup wait`.  Not available under etcd's names.
  *
- * Design      Any member knows it, from whoever ships.  What was written before `wait` was called
- *             is there when the store has the revision of then, and a point that was cut behind
- *             that: users and roles have no revision.
+ * Design      Everything written before `wait` began is backed up when the repository has the
+ *             revision of that moment, in a recovery point that was cut after that moment.  The
+ *             second condition covers users and roles, which have no revision.
  */
+#include "cmd/ctl_backup.h"
+
 #include <inttypes.h>
 
 #include "base/json.h"
-#include "cmd/ctl_state.h"
 
 enum {
-    OLD_MS = 60000,
-    POLL_MS = 500,
-    CUT_MS = 1000, /* what was applied is in the file by then */
+    POLL_MS = 200,
+    CUT_MS = 1000,      /* applied changes are in the uploader's database file by then */
+    PATIENCE_MS = 5000, /* `wait` then prints what holds it up */
     WAIT_MAX_MS = 3600000,
 };
 
-static int status_read(struct ctl *c, struct slice msg, struct ctl_backup *out)
+static const struct backup_report *shown_report(const struct backup_status *s)
 {
-    struct wire_scan s;
-    uint64_t n[14] = {0};
-    *out = (struct ctl_backup){.store = SLICE_NULL};
-    for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
-        if (s.type == WIRE_VARINT && s.field < ARRAY_LEN(n)) {
-            n[s.field] = s.number;
-        } else if (s.type == WIRE_LEN && s.field == 1) {
-            out->store = slice_cstr(ctl_cstr(c, s.bytes));
-        } else if (s.type == WIRE_LEN && s.field == 6) {
-            out->shipper = slice_cstr(ctl_cstr(c, s.bytes));
+    return s->uploader != NULL ? s->uploader : &s->reports[0];
+}
+
+/* "ok" must mean that it is known to work. */
+static const char *area_state(const struct backup_status *s, enum backup_area area)
+{
+    if (s->areas[area] != BACKUP_OK) {
+        return s->areas[area] == BACKUP_NOTE ? "partly unknown"
+                                             : backup_severity_name(s->areas[area]);
+    }
+    if (area == BACKUP_AREA_REPOSITORY) {
+        return "ok";
+    }
+    if (s->uploader == NULL) {
+        return "unknown";
+    }
+    const struct backup_word *w = &s->uploader->word;
+    bool has_result = area == BACKUP_AREA_VERIFICATION ? w->check.time_s > 0 : w->has_point;
+    return has_result ? "ok" : "pending";
+}
+
+/* ---- status as text ---- */
+
+static void show_findings(const struct backup_status *s, enum backup_severity least,
+                          struct buf *out)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        const struct backup_problem *p = &backup_problems[s->findings[i].id];
+        if (p->severity >= least) {
+            buf_printf(out, "%-14s", backup_severity_name(p->severity));
+            backup_finding_text(&s->findings[i], out);
+            buf_printf(out, p->advice[0] != '\0' ? "\n              %s\n" : "%s\n", p->advice);
         }
     }
-    out->life = (uint32_t)n[2];
-    out->revision = (int64_t)n[3];
-    out->point_s = (int64_t)n[4];
-    out->lag_ms = n[5];
-    out->is_failing = n[7] != 0;
-    out->now_rev = (int64_t)n[8];
-    out->check = (struct backup_result){(int64_t)n[9], (int64_t)n[10],
-                                        n[11] <= BACKUP_INTACT ? (enum backup_found)n[11] : 0};
-    out->pieces = n[12];
-    out->pieces_of = n[13];
-    return s.err != 0 ? ctl_bad_reply(c, s.err) : 0;
 }
 
-int ctl_backup_ask(struct ctl *c, struct client *client, bool wants_revision,
-                   struct ctl_backup *out)
-{
-    struct buf body = BUF_INIT, reply = BUF_INIT;
-    wire_append_u64(&body, 1, wants_revision);
-    int rc = ctl_ask(c, client, "/cairnpb.Backup/Status", CTL_READ, buf_slice(&body), &reply);
-    rc = rc != 0 ? rc : status_read(c, buf_slice(&reply), out);
-    buf_deinit(&body);
-    buf_deinit(&reply);
-    return rc;
-}
-
-/* ---- status ---- */
-
-static int judge(struct ctl *c, const struct ctl_backup *s)
-{
-    const char *who = s->shipper.len == 0 ? "" : (const char *)s->shipper.data;
-    if (s->shipper.len == 0) {
-        return ctl_fail(&c->fail, CTL_RC_ERROR,
-                        "no member ships: is there a leader, and --backup-to on every member?");
-    }
-    bool is_old = s->revision == 0 || s->lag_ms > OLD_MS;
-    if (is_old && s->pieces_of > 0) {
-        return ctl_fail(&c->fail, CTL_RC_ERROR,
-                        "nothing new can be restored before all of the image that %s sends is "
-                        "there",
-                        who);
-    }
-    if (is_old) {
-        return ctl_fail(&c->fail, CTL_RC_ERROR,
-                        "nothing has come into the backup for %" PRIu64
-                        " s: the log of %s says why (\"the backup does not get on\")",
-                        s->lag_ms / 1000, who);
-    }
-    if (s->check.time_s > 0 && s->check.found == BACKUP_DIFFERS) {
-        return ctl_fail(&c->fail, CTL_RC_ERROR,
-                        "the newest check found the backup damaged: `cairnutl backup check` says "
-                        "what it is; a new image follows by itself");
-    }
-    return 0;
-}
-
-static void show_check(struct ctl *c, const struct backup_result *r)
+static void show_verification(const struct backup_result *r, struct buf *out)
 {
     static const char *const found[] = {
         [BACKUP_DIFFERS] = "damaged",
         [BACKUP_EQUAL] = "equal to the cluster",
-        [BACKUP_INTACT] = "encrypted; all objects are there and unchanged",
+        [BACKUP_INTACT] = "encrypted; all objects are present and unchanged",
     };
     char time[BACKUP_SAID_BYTES];
-    if (r->time_s == 0) {
-        buf_append_cstr(&c->out, "checked  not yet\n");
-        return;
+    if (r->time_s > 0) {
+        backup_time_say(r->time_s, time);
+        buf_printf(out, ": revision %" PRId64 ", %s: %s", r->revision, time, found[r->found]);
     }
-    backup_time_say(r->time_s, time);
-    buf_printf(&c->out, "checked  revision %" PRId64 ", %s: %s\n", r->revision, time,
-               found[r->found]);
 }
 
-static void show(struct ctl *c, const struct ctl_backup *s)
+static void show(const struct backup_status *s, struct buf *out)
 {
+    const struct backup_report *r = shown_report(s);
+    const struct backup_word *w = &r->word;
     char time[BACKUP_SAID_BYTES];
-    buf_append_cstr(&c->out, "store    ");
-    buf_append_slice(&c->out, s->store);
-    buf_printf(&c->out, ", life %" PRIu32 "\n", s->life);
-    if (s->revision > 0) {
-        backup_time_say(s->point_s, time);
-        buf_printf(&c->out, "shipped  revision %" PRId64 " of %s, %" PRIu64 " s ago, by ",
-                   s->revision, time, s->lag_ms / 1000);
-        buf_append_slice(&c->out, s->shipper.len > 0 ? s->shipper : SLICE_LIT("nobody now"));
-        buf_append_byte(&c->out, '\n');
+    buf_printf(out, "repository    %s: ", area_state(s, BACKUP_AREA_REPOSITORY));
+    buf_append_slice(out, r->url.len > 0 ? r->url : s->reports[0].url);
+    buf_printf(out, ", timeline %" PRIu32 "\nchange log    %s: ", w->life,
+               area_state(s, BACKUP_AREA_LOG));
+    if (w->revision > 0) {
+        backup_time_say(w->point_s, time);
+        buf_printf(out, "revision %" PRId64 " of %s", w->revision, time);
     } else {
-        buf_append_cstr(&c->out, "shipped  nothing yet\n");
+        buf_append_cstr(out, "nothing is uploaded yet");
     }
-    if (s->pieces_of > 0) {
-        buf_printf(&c->out, "image    %" PRIu64 " of %" PRIu64 " pieces are there\n", s->pieces,
-                   s->pieces_of);
+    if (s->uploader != NULL && w->revision > 0) {
+        buf_printf(out, ", %" PRIu64 " s ago, by ", w->lag_ms / 1000);
+        buf_append_slice(out, r->name);
     }
-    show_check(c, &s->check);
+    buf_printf(out, "\nbase backup   %s", area_state(s, BACKUP_AREA_BASE));
+    if (s->uploader != NULL && r->base_s > 0) {
+        backup_time_say(r->base_s, time);
+        buf_printf(out, ": %s", time);
+    }
+    buf_printf(out, "\nverification  %s", area_state(s, BACKUP_AREA_VERIFICATION));
+    show_verification(&w->check, out);
+    buf_append_cstr(out, s->count > 0 ? "\n\n" : "\n");
+    show_findings(s, BACKUP_NOTE, out);
 }
 
-static void show_json(struct ctl *c, const struct ctl_backup *s)
+/* ---- status as JSON; the keys of 0.2.0 stay ---- */
+
+static void show_json_findings(const struct backup_status *s, struct buf *out)
+{
+    struct buf text = BUF_INIT;
+    buf_append_cstr(out, ",\"findings\":[");
+    for (size_t i = 0; i < s->count; i++) {
+        const struct backup_finding *f = &s->findings[i];
+        const struct backup_problem *p = &backup_problems[f->id];
+        buf_printf(out, "%s{\"problem\":\"%s\",\"severity\":\"%s\",\"member\":", i > 0 ? "," : "",
+                   p->name, backup_severity_name(p->severity));
+        json_put_go_string(out, f->member != NULL ? f->member->name : SLICE_NULL);
+        buf_append_cstr(out, ",\"text\":");
+        buf_clear(&text);
+        backup_finding_text(f, &text);
+        json_put_go_string(out, buf_slice(&text));
+        buf_append_byte(out, '}');
+    }
+    buf_append_byte(out, ']');
+    buf_deinit(&text);
+}
+
+static void show_json(const struct backup_status *s, struct buf *out)
 {
     static const char *const found[] = {
         [BACKUP_DIFFERS] = "damaged", [BACKUP_EQUAL] = "equal", [BACKUP_INTACT] = "intact"};
+    const struct backup_report *r = shown_report(s);
+    const struct backup_word *w = &r->word;
     char time[BACKUP_SAID_BYTES];
-    struct buf *out = &c->out;
     buf_append_cstr(out, "{\"store\":");
-    json_put_go_string(out, s->store);
-    buf_printf(out, ",\"life\":%" PRIu32 ",\"revision\":%" PRId64, s->life, s->revision);
-    if (s->revision > 0) {
-        backup_time_say(s->point_s, time);
-        buf_printf(out, ",\"time\":\"%s\",\"age_ms\":%" PRIu64, time, s->lag_ms);
+    json_put_go_string(out, r->url.len > 0 ? r->url : s->reports[0].url);
+    buf_printf(out, ",\"life\":%" PRIu32 ",\"revision\":%" PRId64, w->life, w->revision);
+    if (w->revision > 0) {
+        backup_time_say(w->point_s, time);
+        buf_printf(out, ",\"time\":\"%s\",\"age_ms\":%" PRIu64, time, w->lag_ms);
     }
     buf_append_cstr(out, ",\"shipper\":");
-    json_put_go_string(out, s->shipper);
-    if (s->pieces_of > 0) {
-        buf_printf(out, ",\"pieces\":%" PRIu64 ",\"pieces_of\":%" PRIu64, s->pieces, s->pieces_of);
+    json_put_go_string(out, s->uploader != NULL ? r->name : SLICE_NULL);
+    if (w->pieces_of > 0) {
+        buf_printf(out, ",\"pieces\":%" PRIu32 ",\"pieces_of\":%" PRIu32, w->pieces, w->pieces_of);
     }
-    if (s->check.time_s > 0) {
-        backup_time_say(s->check.time_s, time);
+    if (w->check.time_s > 0) {
+        backup_time_say(w->check.time_s, time);
         buf_printf(out, ",\"checked\":{\"revision\":%" PRId64 ",\"time\":\"%s\",\"found\":\"%s\"}",
-                   s->check.revision, time, found[s->check.found]);
+                   w->check.revision, time, found[w->check.found]);
     }
+    buf_printf(out,
+               ",\"severity\":\"%s\",\"repository\":\"%s\",\"change_log\":\"%s\","
+               "\"base_backup\":\"%s\",\"verification\":\"%s\"",
+               backup_severity_name(s->severity), area_state(s, BACKUP_AREA_REPOSITORY),
+               area_state(s, BACKUP_AREA_LOG), area_state(s, BACKUP_AREA_BASE),
+               area_state(s, BACKUP_AREA_VERIFICATION));
+    show_json_findings(s, out);
     buf_append_cstr(out, "}\n");
 }
 
-int ctl_run_backup_status(struct cli_ctx *ctx)
+static int status_run(struct ctl *c, struct ctl_backup *b)
 {
-    struct ctl *c = ctl_of(ctx);
-    struct client *client;
-    struct ctl_backup s;
-    int rc = ctl_need_args(c, 0, "backup status command accepts no arguments");
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    const struct backup_status *s = &b->status;
+    int rc = ctl_backup_check_access(b);
     if (rc != 0) {
         return rc;
     }
-    rc = ctl_backup_ask(c, client, false, &s);
-    if (rc == 0) {
-        (c->printer.format == PRINT_JSON ? show_json : show)(c, &s);
-        rc = judge(c, &s);
+    (c->printer.format == PRINT_JSON ? show_json : show)(s, &c->out);
+    if (s->severity >= BACKUP_WARNING) {
+        rc = ctl_fail(&c->fail, CTL_RC_ERROR, "the backup needs attention: ");
+        backup_finding_text(&s->findings[0], &c->fail.text);
     }
-    client_destroy(client);
     return rc;
 }
 
 /* ---- wait ---- */
 
-static int wait_for(struct ctl *c, struct client *client, int64_t rev, uint64_t begun_ms)
+/* Asks for an upload until the repository has everything written before the call. */
+static int await_upload(struct ctl *c, struct ctl_backup *b, int64_t revision)
 {
-    struct ctl_backup s;
+    const struct backup_status *s = &b->status;
+    uint64_t begun_ms = env_mono_ms(c->env);
+    bool has_explained = false;
+    ctl_pause(c, CUT_MS);
     while (env_mono_ms(c->env) - begun_ms < WAIT_MAX_MS) {
-        uint64_t asked_ms = env_mono_ms(c->env);
-        int rc = ctl_backup_ask(c, client, false, &s);
+        uint64_t waited_ms = env_mono_ms(c->env) - begun_ms;
+        int rc = ctl_backup_poll(b, false, BACKUP_REQUEST_UPLOAD);
         if (rc != 0) {
             return rc;
         }
-        bool is_cut_behind = s.lag_ms + begun_ms + CUT_MS <= asked_ms;
-        if (s.shipper.len > 0 && !s.is_failing && s.revision >= rev && is_cut_behind) {
+        const struct backup_word *w = s->uploader != NULL ? &s->uploader->word : NULL;
+        if (w != NULL && w->has_point && w->revision >= revision && waited_ms >= CUT_MS &&
+            w->lag_ms <= waited_ms - CUT_MS) {
             return 0;
+        }
+        if (!has_explained && waited_ms >= PATIENCE_MS && s->severity >= BACKUP_WARNING) {
+            has_explained = true;
+            buf_append_cstr(&c->err, "still waiting for the backup:\n");
+            show_findings(s, BACKUP_WARNING, &c->err);
+            ctl_flush(c);
         }
         ctl_pause(c, POLL_MS);
     }
     return ctl_fail(&c->fail, CTL_RC_ERROR,
-                    "revision %" PRId64 " is not in the backup after an hour: `backup status` says "
-                    "who ships, and the log of that member why",
-                    rev);
+                    "revision %" PRId64 " is not in the backup after an hour: `backup status` "
+                    "shows why",
+                    revision);
 }
 
-int ctl_run_backup_wait(struct cli_ctx *ctx)
+static int wait_run(struct ctl *c, struct ctl_backup *b)
 {
-    struct ctl *c = ctl_of(ctx);
+    int rc = ctl_backup_poll(b, true, 0);
+    int64_t revision = b->cluster_revision;
+    rc = rc != 0 ? rc : await_upload(c, b, revision);
+    if (rc == 0) {
+        show_findings(&b->status, BACKUP_WARNING, &c->err);
+        buf_printf(&c->out, "revision %" PRId64 " is in the backup\n", revision);
+    }
+    return rc;
+}
+
+/* ---- the commands ---- */
+
+static int run(struct ctl *c, const char *usage, int (*body)(struct ctl *c, struct ctl_backup *b))
+{
     struct client *client;
-    struct ctl_backup s;
-    int rc = ctl_need_args(c, 0, "backup wait command accepts no arguments");
+    int rc = ctl_need_args(c, 0, usage);
     rc = rc != 0 ? rc : ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }
-    rc = ctl_backup_ask(c, client, true, &s);
-    rc = rc != 0 ? rc : wait_for(c, client, s.now_rev, env_mono_ms(c->env));
-    if (rc == 0) {
-        buf_printf(&c->out, "revision %" PRId64 " is in the backup\n", s.now_rev);
-    }
+    struct ctl_backup *b = ctl_backup_create(c, client, true);
+    rc = body(c, b);
+    ctl_backup_destroy(b);
     client_destroy(client);
     return rc;
+}
+
+int ctl_run_backup_status(struct cli_ctx *ctx)
+{
+    return run(ctl_of(ctx), "backup status command accepts no arguments", status_run);
+}
+
+int ctl_run_backup_wait(struct cli_ctx *ctx)
+{
+    return run(ctl_of(ctx), "backup wait command accepts no arguments", wait_run);
 }

@@ -354,16 +354,15 @@ static const struct cli_cmd upgrade_cmds[] = {
 
 static const struct cli_cmd backup_cmds[] = {
     {.use = "status",
-     .brief = "Say what is in the backup, and who ships it",
-     .detail =
-         "Says how the backup that members make by themselves (--backup-to) is.  Exit status 1\n"
-         "when its newest point is older than a minute.",
+     .brief = "Show the state of the backup and its problems",
+     .detail = "Shows the repository, the change log, base backups and verification, after every\n"
+               "member has checked its access. Exit status 1 on a warning or a critical finding.",
      .run = ctl_run_backup_status},
     {.use = "wait",
      .brief = "Return when everything written until now is in the backup",
-     .detail =
-         "For pipelines, and before dangerous work.  Takes some seconds; as long as the store is\n"
-         "away, up to an hour.",
+     .detail = "Uploads pending changes immediately. Use it in pipelines and before dangerous "
+               "work. If the\n"
+               "repository is unavailable, it waits up to an hour.",
      .run = ctl_run_backup_wait},
     {.use = "undelete [URL] --before-delete {key} --match {pattern}",
      .brief = "Bring deleted or changed keys back out of the backup",

@@ -6,6 +6,7 @@
 #include "base/gotext.h"
 #include "client/endpoint.h"
 #include "cmd/ctl_pick.h"
+#include "cmd/ctl_backup.h"
 #include "cmd/ctl_state.h"
 #include "metrics/read.h"
 #include "net/ask.h"
@@ -365,19 +366,38 @@ static void find_levels(struct ctl_look *l)
     l->state.possible_minor = lowest;
 }
 
-static void find_backup(struct ctl_look *l, struct client *client, double now_s)
+static void take_backup_findings(struct ctl_look *l, const struct backup_status *s)
 {
-    struct ctl_backup b;
-    struct doctor_state *s = &l->state;
-    if (ctl_backup_ask(l->c, client, false, &b) != 0) {
-        return; /* there is none, or we may not know */
+    struct doctor_check *rows = arena_zalloc(&l->c->cli->arena, (s->count + 1) * sizeof(*rows));
+    struct buf text = BUF_INIT;
+    for (size_t i = 0; i < s->count; i++) {
+        const struct backup_problem *p = &backup_problems[s->findings[i].id];
+        buf_clear(&text);
+        backup_finding_text(&s->findings[i], &text);
+        rows[i] = (struct doctor_check){.name = "backup",
+                                        .severity = p->severity == BACKUP_CRITICAL ? DOCTOR_CRITICAL
+                                                    : p->severity == BACKUP_WARNING ? DOCTOR_WARNING
+                                                                                    : DOCTOR_NOTE,
+                                        .what = ctl_cstr(l->c, buf_slice(&text)),
+                                        .mend = p->advice,
+                                        .is_verbatim = true};
     }
-    s->backup_is_orphan = b.shipper.len == 0;
-    s->backup_is_failing = b.is_failing && b.revision > 0; /* before its first point it always is */
-    s->backup_lag_s = (double)b.lag_ms / 1000;
-    if (b.check.time_s > 0) {
-        s->backup_is_damaged = b.check.found == BACKUP_DIFFERS;
-        s->backup_proof_s = now_s - (double)b.check.time_s;
+    buf_deinit(&text);
+    l->state.reported = rows;
+    l->state.reported_count = s->count;
+}
+
+/* The first member that has a backup status knows that of all. */
+static void find_backup(struct ctl_look *l)
+{
+    for (size_t i = 0; i < l->seen_count && l->state.reported == NULL; i++) {
+        if (l->seen[i].status != NULL) {
+            struct ctl_backup *b = ctl_backup_create(l->c, l->seen[i].client, false);
+            if (ctl_backup_check_access(b) == 0) {
+                take_backup_findings(l, &b->status);
+            }
+            ctl_backup_destroy(b);
+        }
     }
 }
 
@@ -405,12 +425,11 @@ static void find_users(struct ctl_look *l, struct client *client)
     }
 }
 
-static void find_rest(struct ctl_look *l, double now_s)
+static void find_rest(struct ctl_look *l)
 {
     for (size_t i = 0; i < l->seen_count; i++) {
         const Etcdserverpb__StatusResponse *st = l->seen[i].status;
         if (st != NULL && st->leader != 0) {
-            find_backup(l, l->seen[i].client, now_s);
             find_users(l, l->seen[i].client);
             if (st->downgradeinfo != NULL && st->downgradeinfo->enabled) {
                 l->state.downgrade = st->downgradeinfo->targetversion;
@@ -439,15 +458,8 @@ int ctl_look_init(struct ctl_look *l, struct ctl *c)
     *l = (struct ctl_look){
         .c = c,
         .seen = arena_zalloc(&c->cli->arena, (c->endpoint_count + 1) * sizeof(*l->seen)),
-        .state = {.downgrade = "",
-                  .certificate_s = NAN,
-                  .cluster_minor = NAN,
-                  .possible_minor = NAN,
-                  .backup_lag_s = NAN,
-                  .backup_is_orphan = NAN,
-                  .backup_is_failing = NAN,
-                  .backup_is_damaged = NAN,
-                  .backup_proof_s = NAN}};
+        .state = {
+            .downgrade = "", .certificate_s = NAN, .cluster_minor = NAN, .possible_minor = NAN}};
     for (size_t i = 0; i < c->endpoint_count; i++) {
         struct slice endpoint = gotext_trim(c->endpoints[i]);
         if (endpoint.len > 0) {
@@ -471,7 +483,8 @@ int ctl_look_init(struct ctl_look *l, struct ctl *c)
     }
     find_alarms(l);
     find_levels(l);
-    find_rest(l, now_s);
+    find_backup(l);
+    find_rest(l);
     find_laggards(l);
     int64_t end_s = c->tls.context == NULL ? 0 : tls_context_end_s(c->tls.context);
     l->state.certificate_s = end_s == 0 ? NAN : (double)end_s - now_s;

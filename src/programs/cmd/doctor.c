@@ -56,6 +56,9 @@ static void sort(struct doctor_findings *f)
 void doctor_judge(const struct doctor_state *s, struct doctor_findings *out)
 {
     out->count = 0;
+    for (size_t i = 0; i < s->reported_count && i < DOCTOR_FINDINGS_MAX / 2; i++) {
+        out->items[out->count++] = (struct doctor_finding){&s->reported[i], NULL, 1};
+    }
     for (size_t i = 0; i < doctor_check_count; i++) {
         const struct doctor_check *check = &doctor_checks[i];
         if (check->of_cluster != NULL) {
@@ -145,7 +148,7 @@ static void fill(struct buf *out, const struct doctor_state *s, const struct doc
     struct buf all = BUF_INIT;
     size_t begin = out->len;
     for (const char *p = template; *p != '\0'; p++) {
-        if (*p == '$') {
+        if (*p == '$' && !f->check->is_verbatim) {
             put_name(&all, s, f, *++p);
         } else {
             buf_append_byte(&all, (uint8_t)*p);

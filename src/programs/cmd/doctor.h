@@ -58,6 +58,8 @@ struct doctor_member {
     bool has_page; /* its /metrics could be read */
 };
 
+struct doctor_check;
+
 struct doctor_state {
     const struct doctor_member *members;
     size_t count;
@@ -67,15 +69,10 @@ struct doctor_state {
     const char *downgrade; /* target of a downgrade that is under way; "": none */
     bool is_auth_on;
     bool is_plain_text; /* passwords go over a network without TLS */
-    /* The backup that members make by themselves; NAN: there is none. */
-    double backup_lag_s;
-    double backup_is_orphan;  /* 1: nobody ships */
-    double backup_is_failing; /* 1: the store refuses */
-    double backup_is_damaged; /* 1: the newest check said so */
-    double backup_proof_s;    /* age of the newest check */
+    /* Findings that were evaluated elsewhere (backup/status.h), as rows with is_verbatim. */
+    const struct doctor_check *reported;
+    size_t reported_count;
 };
-
-struct doctor_check;
 
 struct doctor_finding {
     const struct doctor_check *check;
@@ -116,6 +113,7 @@ struct doctor_check {
      * its endpoint, $W its version, $X the newest version, $D the target of a downgrade */
     const char *what;
     const char *mend;
+    bool is_verbatim; /* '$' in the two texts is an ordinary character */
 };
 
 extern const struct doctor_check doctor_checks[];

@@ -230,31 +230,6 @@ static double are_passwords_open(const struct doctor_state *s)
     return yes_if(s->is_auth_on && s->is_plain_text);
 }
 
-static double backup_is_orphan(const struct doctor_state *s)
-{
-    return s->backup_is_orphan;
-}
-
-static double backup_is_failing(const struct doctor_state *s)
-{
-    return s->backup_is_failing;
-}
-
-static double backup_is_damaged(const struct doctor_state *s)
-{
-    return s->backup_is_damaged;
-}
-
-static double backup_lag_s(const struct doctor_state *s)
-{
-    return s->backup_lag_s;
-}
-
-static double backup_proof_s(const struct doctor_state *s)
-{
-    return s->backup_proof_s;
-}
-
 /* ---- the table ---- */
 
 #define ROOM                                                                                       \
@@ -333,25 +308,6 @@ const struct doctor_check doctor_checks[] = {
     {"metrics", DOCTOR_NOTE, .of_member = is_unread,
      .what = "its /metrics cannot be read: disk, network and clock were not looked at",
      .mend = "Ask from a machine, or as a user, that may read http(s)://$E/metrics."},
-    {"backup", DOCTOR_CRITICAL, .of_cluster = backup_is_orphan,
-     .what = "no member ships the backup",
-     .mend = "Is the store in reach, is there a leader, and has every member --backup-to? The logs "
-             "of the members say why."},
-    {"backup", DOCTOR_CRITICAL, .of_cluster = backup_is_damaged,
-     .what = "the newest check found the backup damaged",
-     .mend = "`cairnutl backup check` says what it is; a new image follows by itself."},
-    {"backup", DOCTOR_CRITICAL, .of_cluster = backup_lag_s, .limit = 300, .unit = DOCTOR_SECONDS,
-     .what = "the backup is $V behind",
-     .mend = "`cairnctl backup status` names who ships; its log says why."},
-    {"backup", DOCTOR_WARNING, .of_cluster = backup_is_failing,
-     .what = "the store of the backup does not take what is sent to it",
-     .mend = "`cairnctl backup status` names who ships; its log says why."},
-    {"backup", DOCTOR_WARNING, .of_cluster = backup_lag_s, .limit = 60, .unit = DOCTOR_SECONDS,
-     .what = "the backup is $V behind",
-     .mend = "`cairnctl backup status` names who ships; its log says why."},
-    {"backup-proof", DOCTOR_WARNING, .of_cluster = backup_proof_s, .limit = 3 * DAY_S,
-     .unit = DOCTOR_SECONDS, .what = "the backup was last checked $V ago",
-     .mend = "`cairnutl backup check` does it now."},
     {"elections", DOCTOR_WARNING, .of_cluster = elections, .limit = 3, .unit = DOCTOR_COUNT,
      .what = "the leader changes $V times an hour",
      .mend =

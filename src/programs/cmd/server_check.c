@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "os/log_sink.h"
 #include "os/os.h"
+#include "server/server.h"
 
 enum { FREE_TIMES = 3, PACE_BYTES_PER_S = 5 << 20, MEMORY_LEAST_BYTES = 128 << 20 };
 
@@ -141,12 +142,14 @@ int server_check_main(int argc, char **argv)
     os_log_sink_install(sink, LOG_INFO);
     const char *encrypted = os_getenv("ETCD_BACKUP_ENCRYPT_TO"); /* then nothing is built */
     bool needs_room = encrypted == NULL || encrypted[0] == '\0';
-    int err = ERR_INVALID;
+    enum server_check_exit rc = SERVER_CHECK_ERROR;
     if (os_getenv("ETCD_BACKUP_TO") != NULL && backup_life_parse(life, &c.life) &&
         os_env_create(&oo, &c.env) == 0) {
         (void)c.env->disk->ops->unlink(c.env->disk, c.file); /* of one that was ended */
-        bool is_time = has_memory() && (!needs_room || has_room(&c));
-        err = is_time ? run(&c, &why) : ERR_AGAIN;
+        rc = !has_memory()                 ? SERVER_CHECK_NO_MEMORY
+             : needs_room && !has_room(&c) ? SERVER_CHECK_NO_SPACE
+             : run(&c, &why) != 0          ? SERVER_CHECK_ERROR
+                                           : SERVER_CHECK_DONE;
         os_env_destroy(c.env);
     }
     if (why.len > 0) {
@@ -155,5 +158,5 @@ int server_check_main(int argc, char **argv)
     }
     buf_deinit(&why);
     os_log_sink_destroy(sink);
-    return err == 0 ? 0 : 1;
+    return (int)rc;
 }

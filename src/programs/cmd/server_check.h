@@ -9,7 +9,7 @@
 #include <stdbool.h>
 
 bool server_check_is_asked(int argc, char **argv);
-/* Exit status: 0 when it was judged, and the store says how; else later again. */
+/* Returns an enum server_check_exit (server/server.h). */
 int server_check_main(int argc, char **argv);
 
 #endif

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "os/os.h"
 #include "server/internal.h"
+#include "server/server.h"
 
 enum { POLL_MS = 1000, LATER_MS = 3600000, VARIABLES = 4 };
 
@@ -23,6 +24,19 @@ static void begin(struct server_check *c);
 static void arm(struct server_check *c, uint64_t ms)
 {
     c->env->exec->ops->timer_start(c->env->exec, &c->timer, ms);
+}
+
+static const char *problem_of(const struct os_exit *how)
+{
+    if (how->signo != 0) {
+        return "the verification process was killed, possibly for lack of memory";
+    }
+    switch (how->code) {
+    case SERVER_CHECK_DONE: return "";
+    case SERVER_CHECK_NO_SPACE: return "it needs free disk space of three times the database size";
+    case SERVER_CHECK_NO_MEMORY: return "too little memory is free";
+    default: return "the verification process failed; the member's log has the reason";
+    }
 }
 
 static void on_timer(struct env_timer *t)
@@ -48,7 +62,7 @@ static void on_timer(struct env_timer *t)
     } else if (how.code != 0) { /* it has said why */
         arm(c, LATER_MS);
     }
-    assembly_check_ended(c->member);
+    assembly_check_ended(c->member, problem_of(&how));
 }
 
 static char *variable(const char *name, const char *value)
@@ -87,6 +101,7 @@ static void begin(struct server_check *c)
     } else {
         c->pid = 0;
         log_warn("the backup cannot be checked", LOG_STR("error", os_last_text_go()));
+        assembly_check_ended(c->member, "the verification process could not be started");
     }
 }
 

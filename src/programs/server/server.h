@@ -48,4 +48,12 @@ void server_destroy(struct server *s);
 /* Tells systemd that the program serves, and the log (cli.md 1.9). */
 void server_notify_init(void);
 
+/* Exit status of the child process that verifies the backup. */
+enum server_check_exit {
+    SERVER_CHECK_DONE, /* the result is in the repository */
+    SERVER_CHECK_ERROR,
+    SERVER_CHECK_NO_SPACE,
+    SERVER_CHECK_NO_MEMORY,
+};
+
 #endif

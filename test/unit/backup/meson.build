@@ -1,4 +1,4 @@
-foreach name : ['name', 'pack', 'plan', 'build', 'keep', 'origin', 'rollcall', 'turn']
+foreach name : ['name', 'pack', 'plan', 'build', 'keep', 'origin', 'rollcall', 'status', 'turn']
   test('backup_' + name, executable('backup_' + name + '_test', name + '_test.c',
     include_directories: inc, dependencies: [backup_dep, sim_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit', timeout: 120)

@@ -53,12 +53,7 @@ static void make_well(void)
                                   .certificate_s = NAN,
                                   .cluster_minor = 7,
                                   .possible_minor = 7,
-                                  .downgrade = "",
-                                  .backup_lag_s = 2,
-                                  .backup_is_orphan = 0,
-                                  .backup_is_failing = 0,
-                                  .backup_is_damaged = 0,
-                                  .backup_proof_s = DAY_S};
+                                  .downgrade = ""};
 }
 
 /* Exactly these, as "severity check member" lines. */
@@ -84,7 +79,6 @@ static void well(void **s)
     make_well();
     expect("", 0);
     state.count = 1; /* alone, without backup, TLS and metrics of time */
-    state.backup_lag_s = state.backup_proof_s = state.backup_is_orphan = NAN;
     members[0].certificate_s = members[0].sync_s = members[0].trip_s = NAN;
     expect("", 0);
 }
@@ -196,15 +190,18 @@ static void backups(void **s)
 {
     (void)s;
     make_well();
-    state.backup_lag_s = 100;
-    expect("warning backup -\n", 1);
-    state.backup_is_failing = 1;
-    expect("warning backup -\n", 1);
-    state.backup_lag_s = 1000;
-    state.backup_is_orphan = 1;
-    expect("critical backup -\n", 2);
-    state.backup_proof_s = 9 * DAY_S;
-    expect("warning backup-proof -\n", 1);
+    /* backup/status_test.c has the conditions. */
+    const struct doctor_check rows[] = {
+        {"backup", DOCTOR_WARNING, .what = "cannot write $HOME", .mend = "", .is_verbatim = true},
+        {"backup", DOCTOR_CRITICAL, .what = "stopped", .mend = "", .is_verbatim = true}};
+    struct buf out = BUF_INIT;
+    state.reported = rows;
+    state.reported_count = ARRAY_LEN(rows);
+    doctor_judge(&state, &found);
+    doctor_print(&state, &found, &out);
+    assert_string_equal(buf_cstr(&out), "critical  stopped\nwarning   cannot write $HOME\n");
+    expect("critical backup -\nwarning backup -\n", 2);
+    buf_deinit(&out);
 }
 
 static void texts(void **s)

@@ -13,6 +13,7 @@
 
 #include "web/desc.h"
 #include "wire/auth.pb-c.h"
+#include "wire/backup.pb-c.h"
 #include "wire/cluster.pb-c.h"
 #include "wire/kv.pb-c.h"
 #include "wire/lease.pb-c.h"
@@ -117,6 +118,7 @@ static const ProtobufCServiceDescriptor *const services[] = {
     &v3lockpb__lock__descriptor,
     &v3electionpb__election__descriptor,
     &cairnpb__top__descriptor,
+    &cairnpb__backup__descriptor,
 };
 
 static const ProtobufCMethodDescriptor *method_of(const char *path)

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/status: the backup status of a cluster, derived from one report per member.
+ *
+ * Design      Each member describes its own part in a report: its election state (backup/turn.h),
+ *             its access to the repository and, on the uploader, the state of base backups, the
+ *             change log and verification.  backup_status_evaluate turns the reports into findings.
+ *             `backup status`, `doctor`, the console, metrics and alerts all show its result, so
+ *             they cannot disagree.  problems.def lists the possible findings.
+ * Ownership   Reports borrow their texts.  A status borrows its reports.
+ * Thread      any.  No I/O.
+ * Limits      BACKUP_DETAIL_BYTES per text, BACKUP_FINDINGS_MAX findings (the least severe are
+ *             dropped).
+ * See         api/backup.proto; test/unit/backup/status_test.c, test/fuzz/backup_word_fuzz.c
+ */
+#ifndef BACKUP_STATUS_H
+#define BACKUP_STATUS_H
+
+#include "backup/turn.h"
+
+enum { BACKUP_DETAIL_BYTES = 512, BACKUP_REPORT_BYTES_MAX = 32768, BACKUP_FINDINGS_MAX = 128 };
+
+enum backup_severity { BACKUP_OK, BACKUP_NOTE, BACKUP_WARNING, BACKUP_CRITICAL };
+
+enum backup_area {
+    BACKUP_AREA_LOG,
+    BACKUP_AREA_BASE,
+    BACKUP_AREA_VERIFICATION,
+    BACKUP_AREA_REPOSITORY,
+    BACKUP_AREA_COUNT,
+};
+
+enum backup_problem_id {
+#define PROBLEM(id, ...) BACKUP_PROBLEM_##id,
+#include "backup/problems.def"
+#undef PROBLEM
+    BACKUP_PROBLEM_COUNT,
+};
+
+struct backup_problem {
+    const char *name;
+    enum backup_area area;
+    enum backup_severity severity;
+    const char *summary;
+    const char *advice; /* "": none */
+};
+
+extern const struct backup_problem backup_problems[BACKUP_PROBLEM_COUNT];
+
+/* "ok", "note", "warning" or "critical". */
+const char *backup_severity_name(enum backup_severity severity);
+
+/* Bits of a status request.  A member acts on each at most once per second. */
+enum backup_request {
+    BACKUP_REQUEST_UPLOAD = 1, /* upload pending changes without waiting for the interval */
+    BACKUP_REQUEST_ACCESS = 2, /* check access to the repository now */
+};
+
+/* ---- one member ---- */
+
+struct backup_report {
+    struct backup_word word;
+    struct slice name;      /* of the member */
+    struct slice url;       /* of its repository */
+    uint64_t interval_ms;   /* --backup-interval; 0: unknown (0.2.0, or no report was received) */
+    uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */
+    int64_t base_s;         /* uploader: time of the newest base backup; 0: unknown */
+    uint64_t problems;      /* bit i: enum backup_problem_id i */
+    struct slice details[BACKUP_PROBLEM_COUNT];
+};
+
+/* Records a problem.  `detail` is the reason, such as the server's error; it is borrowed, may be
+ * empty, and is cut to BACKUP_DETAIL_BYTES. */
+void backup_report_add(struct backup_report *r, enum backup_problem_id id, struct slice detail);
+
+static inline bool backup_report_has(const struct backup_report *r, enum backup_problem_id id)
+{
+    return (r->problems >> id & 1) != 0;
+}
+
+/* Appends the report as a protobuf message. */
+void backup_report_encode(const struct backup_report *r, struct buf *out);
+/* Decodes a report, or the plain election state of 0.2.0.  *out borrows from `in`.
+ * Returns 0 or ERR_MALFORMED. */
+MUST_USE int backup_report_decode(struct slice in, struct backup_report *out);
+
+/* ---- the cluster ---- */
+
+struct backup_finding {
+    enum backup_problem_id id;
+    const struct backup_report *member; /* NULL: the whole cluster */
+};
+
+struct backup_status {
+    const struct backup_report *reports; /* the first is from the member that was asked */
+    size_t report_count;
+    const struct backup_report *uploader; /* NULL: none is known */
+    enum backup_severity severity;        /* of the worst finding */
+    enum backup_severity areas[BACKUP_AREA_COUNT];
+    struct backup_finding findings[BACKUP_FINDINGS_MAX]; /* the most severe first */
+    size_t count;
+};
+
+/* Derives the status from `count` reports, at least one.
+ *
+ * is_final  false on a member.  If other members deny it their status, one of them may be the
+ *           uploader, so an unknown uploader is not a finding.  True for a client that has tried
+ *           those members directly. */
+void backup_status_evaluate(const struct backup_report *reports, size_t count, bool is_final,
+                            struct backup_status *out);
+
+/* Appends one line without a newline: "m2: cannot use the backup repository: <reason>".
+ * Control characters from other machines are replaced. */
+void backup_finding_text(const struct backup_finding *f, struct buf *out);
+
+/* Appends cairnpb.BackupStatusResponse, without the cluster's revision. */
+void backup_status_encode(const struct backup_status *s, struct buf *out);
+/* Decodes up to `max` reports (at least one) from that message, also from the 0.2.0 form.  They
+ * borrow from `in`.  *out_revision is the cluster's revision, or 0.  Returns 0 or ERR_MALFORMED. */
+MUST_USE int backup_status_decode(struct slice in, struct backup_report *out, size_t max,
+                                  size_t *out_count, int64_t *out_revision);
+
+#endif

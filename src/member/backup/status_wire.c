@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/status_wire: reports and the status as protobuf messages (api/backup.proto).
+ */
+#include "backup/status.h"
+
+#include "base/err.h"
+#include "wire/kv.h"
+
+/* A report is the election state as a sub-message, under a field number that 0.2.0 never used. */
+enum report_field { R_WORD = 32, R_NAME, R_URL, R_INTERVAL, R_ACCESS_AGE, R_BASE, R_PROBLEM };
+enum problem_field { P_NAME = 1, P_DETAIL };
+enum finding_field { F_PROBLEM = 1, F_SEVERITY, F_TEXT, F_ADVICE };
+enum status_field {
+    S_URL = 1,
+    S_TIMELINE,
+    S_REVISION,
+    S_POINT,
+    S_LAG,
+    S_UPLOADER,
+    S_IS_FAILING,
+    S_CLUSTER_REVISION,
+    S_CHECK_REVISION,
+    S_CHECK_TIME,
+    S_CHECK_FOUND,
+    S_PIECES,
+    S_PIECES_OF,
+    S_REPORT,
+    S_FINDING,
+    S_BASE,
+};
+
+enum { INTERVAL_MAX_MS = 86400000 };
+
+/* ---- reports ---- */
+
+void backup_report_encode(const struct backup_report *r, struct buf *out)
+{
+    size_t start = out->len;
+    backup_word_encode(&r->word, out);
+    wire_close_message(out, start, R_WORD);
+    wire_append_bytes(out, R_NAME, r->name);
+    wire_append_bytes(out, R_URL, r->url);
+    wire_append_u64(out, R_INTERVAL, r->interval_ms);
+    wire_append_u64(out, R_ACCESS_AGE, r->access_age_ms);
+    wire_append_u64(out, R_BASE, (uint64_t)r->base_s);
+    for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
+        if (backup_report_has(r, id)) {
+            start = out->len;
+            wire_append_bytes(out, P_NAME, slice_cstr(backup_problems[id].name));
+            wire_append_bytes(out, P_DETAIL, r->details[id]);
+            wire_close_message(out, start, R_PROBLEM);
+        }
+    }
+}
+
+static int problem_decode(struct slice in, struct backup_report *r)
+{
+    struct slice name = SLICE_NULL, detail = SLICE_NULL;
+    struct wire_scan s;
+    for (wire_scan_init(&s, in); wire_scan_next(&s);) {
+        name = s.type == WIRE_LEN && s.field == P_NAME ? s.bytes : name;
+        detail = s.type == WIRE_LEN && s.field == P_DETAIL ? s.bytes : detail;
+    }
+    for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
+        if (slice_equal_cstr(name, backup_problems[id].name)) {
+            backup_report_add(r, id, detail);
+            return s.err;
+        }
+    }
+    backup_report_add(r, BACKUP_PROBLEM_UNKNOWN, name);
+    return s.err;
+}
+
+/* 0.2.0 has one flag for all failures, and no reason. */
+static void add_old_failure(struct backup_report *r)
+{
+    if (r->word.is_failing) {
+        backup_report_add(
+            r, r->word.is_shipping ? BACKUP_PROBLEM_LOG_FAILING : BACKUP_PROBLEM_NO_ACCESS,
+            SLICE_NULL);
+    }
+}
+
+int backup_report_decode(struct slice in, struct backup_report *out)
+{
+    struct backup_report r = {0};
+    struct slice word = in;
+    struct wire_scan s;
+    int err = in.len > BACKUP_REPORT_BYTES_MAX ? ERR_MALFORMED : 0;
+    for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
+        if (s.type == WIRE_LEN) {
+            word = s.field == R_WORD ? s.bytes : word;
+            r.name = s.field == R_NAME ? s.bytes : r.name;
+            r.url = s.field == R_URL ? s.bytes : r.url;
+            err = s.field == R_PROBLEM ? problem_decode(s.bytes, &r) : 0;
+        } else if (s.type == WIRE_VARINT) {
+            r.interval_ms = s.field == R_INTERVAL ? s.number : r.interval_ms;
+            r.access_age_ms = s.field == R_ACCESS_AGE ? s.number : r.access_age_ms;
+            r.base_s = s.field == R_BASE ? (int64_t)s.number : r.base_s;
+        }
+    }
+    if (err != 0 || s.err != 0 || backup_word_decode(word, &r.word) != 0 ||
+        r.interval_ms > INTERVAL_MAX_MS || r.base_s < 0 || r.base_s > INT64_MAX / 1000) {
+        return ERR_MALFORMED;
+    }
+    if (word.data == in.data) {
+        add_old_failure(&r);
+    }
+    *out = r;
+    return 0;
+}
+
+/* ---- the status ---- */
+
+static void finding_encode(const struct backup_finding *f, struct buf *out)
+{
+    const struct backup_problem *p = &backup_problems[f->id];
+    size_t start = out->len;
+    wire_append_bytes(out, F_PROBLEM, slice_cstr(p->name));
+    wire_append_bytes(out, F_SEVERITY, slice_cstr(backup_severity_name(p->severity)));
+    size_t text = out->len;
+    backup_finding_text(f, out);
+    wire_close_message(out, text, F_TEXT);
+    wire_append_bytes(out, F_ADVICE, slice_cstr(p->advice));
+    wire_close_message(out, start, S_FINDING);
+}
+
+void backup_status_encode(const struct backup_status *s, struct buf *out)
+{
+    const struct backup_report *r = s->uploader != NULL ? s->uploader : &s->reports[0];
+    const struct backup_word *w = &r->word;
+    wire_append_bytes(out, S_URL, s->reports[0].url);
+    wire_append_u64(out, S_TIMELINE, w->life);
+    wire_append_u64(out, S_REVISION, (uint64_t)w->revision);
+    wire_append_u64(out, S_POINT, (uint64_t)w->point_s);
+    wire_append_u64(out, S_LAG, w->lag_ms);
+    wire_append_bytes(out, S_UPLOADER, s->uploader != NULL ? r->name : SLICE_NULL);
+    wire_append_u64(out, S_IS_FAILING, w->is_failing || !w->has_point);
+    wire_append_u64(out, S_CHECK_REVISION, (uint64_t)w->check.revision);
+    wire_append_u64(out, S_CHECK_TIME, (uint64_t)w->check.time_s);
+    wire_append_u64(out, S_CHECK_FOUND, w->check.found);
+    wire_append_u64(out, S_PIECES, w->pieces);
+    wire_append_u64(out, S_PIECES_OF, w->pieces_of);
+    for (size_t i = 0; i < s->report_count; i++) {
+        size_t start = out->len;
+        backup_report_encode(&s->reports[i], out);
+        wire_close_message(out, start, S_REPORT);
+    }
+    for (size_t i = 0; i < s->count; i++) {
+        finding_encode(&s->findings[i], out);
+    }
+    wire_append_u64(out, S_BASE, (uint64_t)r->base_s);
+}
+
+/* A 0.2.0 member sends only a summary of the uploader's state. */
+static int old_status_decode(const uint64_t n[S_REPORT], struct slice url, struct slice uploader,
+                             struct backup_report *out)
+{
+    if (n[S_REVISION] > (uint64_t)BACKUP_REV_MAX || n[S_POINT] > INT64_MAX / 1000 ||
+        n[S_CHECK_TIME] > INT64_MAX / 1000 || n[S_CHECK_FOUND] > BACKUP_INTACT) {
+        return ERR_MALFORMED;
+    }
+    *out = (struct backup_report){
+        .word = {.member_id = 1,
+                 .is_shipping = uploader.len > 0,
+                 .life = (uint32_t)n[S_TIMELINE],
+                 .revision = (int64_t)n[S_REVISION],
+                 .point_s = (int64_t)n[S_POINT],
+                 .lag_ms = n[S_LAG],
+                 .has_point = n[S_IS_FAILING] == 0,
+                 .check = {(int64_t)n[S_CHECK_REVISION], (int64_t)n[S_CHECK_TIME],
+                           (enum backup_found)n[S_CHECK_FOUND]},
+                 .pieces = (uint32_t)n[S_PIECES],
+                 .pieces_of = (uint32_t)n[S_PIECES_OF]},
+        .name = uploader,
+        .url = url,
+    };
+    return 0;
+}
+
+int backup_status_decode(struct slice in, struct backup_report *out, size_t max, size_t *out_count,
+                         int64_t *out_revision)
+{
+    uint64_t n[S_REPORT] = {0};
+    struct slice url = SLICE_NULL, uploader = SLICE_NULL;
+    struct wire_scan s;
+    size_t count = 0;
+    int err = 0;
+    ensure(max > 0);
+    for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
+        if (s.type == WIRE_VARINT && s.field < S_REPORT) {
+            n[s.field] = s.number;
+        } else if (s.type == WIRE_LEN && s.field == S_REPORT) {
+            err = count < max ? backup_report_decode(s.bytes, &out[count++]) : ERR_MALFORMED;
+        } else if (s.type == WIRE_LEN) {
+            url = s.field == S_URL ? s.bytes : url;
+            uploader = s.field == S_UPLOADER ? s.bytes : uploader;
+        }
+    }
+    if (err == 0 && count == 0) {
+        err = old_status_decode(n, url, uploader, &out[count++]);
+    }
+    if (err != 0 || s.err != 0) {
+        return ERR_MALFORMED;
+    }
+    *out_count = count;
+    *out_revision = (int64_t)n[S_CLUSTER_REVISION];
+    return 0;
+}

@@ -1,0 +1,170 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The backup status is honest: `backup status`, `doctor`, metrics and the console's endpoint report the same problems,
+on every member, and the members keep serving."""
+import base64
+import json
+import os
+import pathlib
+import re
+import sys
+import urllib.request
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+from backup_test import Writer, cluster, newest  # noqa: E402
+from cairn_test import HANG_S, Skip, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from tiny_s3 import KEYS, TinyS3  # noqa: E402
+
+
+def status(m):
+    """(exit status, the JSON output)."""
+    out, err, rc = m.ctl('backup', 'status', '-w', 'json', ok=False)
+    assert out, err
+    return rc, json.loads(out)
+
+
+def problems(m):
+    return {(f['problem'], f['member']) for f in status(m)[1]['findings']}
+
+
+def outputs(m):
+    """The texts of `backup status`, `doctor` and the console; the problem names of `backup status` and metrics."""
+    findings = status(m)[1]['findings']
+    doctor = json.loads(m.ctl('doctor', '-w', 'json', ok=False)[0])['findings']
+    with urllib.request.urlopen(f'{m.url}/v3/cairn/backup', b'{}', timeout=HANG_S) as r:
+        console = json.load(r).get('findings', [])
+    texts = [[(f['severity'], f['text']) for f in findings], [(f['severity'], f['text']) for f in console],
+             [(f['severity'], f['what']) for f in doctor if f['check'] == 'backup']]
+    metrics = re.findall(r'^cairn_backup_problems\{problem="([^"]+)".*\} [1-9]', m.get('/metrics')[1], re.M)
+    return texts, [{f['problem'] for f in findings}, set(metrics)]
+
+
+def expect_everywhere(members, names):
+    def agree(m):
+        texts, found = outputs(m)
+        return texts[0] == texts[1] == texts[2] and found[0] == found[1] == names
+    for m in members:
+        try:
+            until(f'{m.name} reports {names}', lambda m=m: agree(m))
+        except AssertionError as e:
+            raise AssertionError(f'{e}: {outputs(m)}') from None
+        assert (status(m)[0] == 0) == (not names)
+        assert [m.get(probe)[0] for probe in ('/health', '/livez', '/readyz')] == [200] * 3
+
+
+def test_a_body_limit_stops_only_base_backups(t):
+    """nginx's default limit: small change log objects pass, a large base backup does not."""
+    s3 = TinyS3(t)
+    s = t.server(args=['--backup-to', s3.url, '--backup-interval', '1s'])
+    s.env = KEYS
+    s.start()
+    s.ctl('backup', 'wait')
+    until('a verification', lambda: status(s)[1]['verification'] == 'ok')
+    s3.reject = lambda h, body: len(body) > 1 << 20 and (413, b'<html><title>413 Request Entity Too Large</title></html>')
+    for i in range(3):
+        s.ctl('put', f'k{i}', input=base64.b64encode(os.urandom(450000)).decode())
+        s.ctl('backup', 'wait')
+    expect_everywhere([s], set())
+    s.stop()
+    for name in [n for n in s3.objects if '/image/' in n]:  # the next start needs a new base backup
+        del s3.objects[name]
+    s.start()
+    expect_everywhere([s], {'base-failing', 'no-recovery-point'})
+    said = status(s)[1]
+    assert said['base_backup'] == 'warning' and any('413' in f['text'] for f in said['findings']), said
+    assert len(re.findall(r'base backup upload is failing.*413', s.log())) == 1, s.log()[-3000:]
+    s3.reject = lambda h, body: None
+    expect_everywhere([s], set())
+
+
+def test_the_first_change_log_failure_is_logged_at_once(t):
+    s3 = TinyS3(t)
+    s = t.server(args=['--backup-to', s3.url, '--backup-interval', '1s'])
+    s.env = KEYS
+    s.start()
+    s.ctl('backup', 'wait')
+    s3.reject = lambda h, body: h.command == 'PUT' and '/log/' in h.path and (403, b'<Error><Code>Nope</Code></Error>')
+    until('a finding', lambda: ('log-failing', 'default') in problems(s))
+    assert re.search('backup upload is failing.*403 Nope', s.log()), s.log()[-2000:]
+    assert status(s)[1]['base_backup'] == 'ok'
+
+
+def test_one_member_has_a_mistyped_path(t):
+    c, url = cluster(t, interval_s=1)
+    c.start()
+    expect_everywhere(c.members, set())
+    m3 = c.members[2]
+    m3.stop()
+    m3.args = ['--backup-to', f'{url}typo']
+    m3.start()
+    c.wait()
+    expect_everywhere(c.members, {'no-access'})
+    assert problems(c.members[0]) == {('no-access', 'm3')}
+    (t.dir / 'storetypo').mkdir()  # the wrong fix
+    until('another repository', lambda: problems(c.members[0]) == {('other-repository', 'm3')})
+    m3.stop()
+    m3.args = ['--backup-to', '']
+    m3.start()
+    c.wait()
+    until('no repository', lambda: problems(m3) == {('not-configured', 'm3')})
+
+
+def test_one_member_can_read_but_not_write(t):
+    s3 = TinyS3(t)
+    c = Cluster(t, args=['--backup-to', s3.url, '--backup-interval', '1s'])
+    for m in c.members:
+        m.env = {**KEYS, 'AWS_ACCESS_KEY_ID': m.name}
+    c.start()
+    c.ctl('backup', 'wait')
+    idle = next(m for m in c.members if m.name != status(m)[1]['shipper'])
+    s3.reject = lambda h, body: h.command == 'PUT' and f'={idle.name}/' in h.headers['Authorization'] and (403, b'')
+    until('it is reported', lambda: problems(c.members[0]) == {('no-access', idle.name)}, secs=30)  # not by the timer
+
+
+def test_verified_under_steady_writes(t):
+    c, _ = cluster(t, interval_s=1, size=1)
+    c.start()
+    Writer(c.members[0], pause_s=0.01).start()
+    until('a verification', lambda: 'checked' in status(c.members[0])[1])
+    assert status(c.members[0])[1]['checked']['found'] == 'equal'
+
+
+def test_wait_does_not_wait_for_the_interval(t):
+    c, url = cluster(t, interval_s=3600)
+    c.start()
+    c.ctl('backup', 'wait')
+    for m in c.members:
+        revision = c.json('put', 'a', m.name)['header']['revision']
+        m.ctl('backup', 'wait', timeout=HANG_S)
+        assert newest(t, url)[0][0] == revision
+
+
+def check_mixed(t, other):
+    """m1 runs another program.  It comes first among the endpoints, and is also asked alone."""
+    if not other.exists():
+        raise Skip(f'{other} is not there')
+    store = t.dir / 'store'
+    store.mkdir()
+    c = Cluster(t, binary=[other, None, None])
+    for m in c.members[other.name == 'etcd':]:
+        m.args = ['--backup-to', f'file://{store}', '--backup-interval', '1s']
+    c.start()
+    for members in (c.members, c.members, c.members, c.members[:1]):
+        revision = c.json('put', 'a', '1')['header']['revision']
+        c.ctl('backup', 'wait', members=members)
+        assert newest(t, f'file://{store}')[0][0] == revision
+        until('a good status', lambda members=members: c.ctl('backup', 'status', members=members, ok=False)[2] == 0)
+
+
+def test_etcd_among_the_endpoints(t):
+    check_mixed(t, pathlib.Path(os.environ.get('CAIRN_REFERENCE', '/no-reference')) / 'etcd-3.6/bin/etcd')
+
+
+def test_the_previous_release_among_the_members(t):
+    check_mixed(t, pathlib.Path(os.environ.get('CAIRN_REFERENCE', '/no-reference')) / 'cairn-0.2.0/bin/cairn')
+
+
+if __name__ == '__main__':
+    main(globals())

@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/status: which reports lead to which findings, before and after they cross the wire.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "backup/status.h"
+#include "base/err.h"
+
+enum { MEMBERS = 3, DAY_S = 86400, NOW_S = 1766232000 };
+
+static struct backup_report reports[MEMBERS];
+
+/* m2 uploads. */
+static void make_healthy(void)
+{
+    static const char *const names[MEMBERS] = {"m1", "m2", "m3"};
+    for (size_t i = 0; i < MEMBERS; i++) {
+        reports[i] = (struct backup_report){.word = {.member_id = i + 1, .store_id = 7},
+                                            .name = slice_cstr(names[i]),
+                                            .url = SLICE_LIT("file:///r"),
+                                            .interval_ms = 4000};
+    }
+    reports[1].word.is_shipping = reports[1].word.has_point = true;
+    reports[1].word.point_s = reports[1].base_s = NOW_S;
+    reports[1].word.check = (struct backup_result){5, NOW_S, BACKUP_EQUAL};
+}
+
+static void describe(const struct backup_status *s, struct buf *out)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        const struct backup_finding *f = &s->findings[i];
+        buf_printf(out, "%s %d\n", backup_problems[f->id].name,
+                   f->member == NULL ? 0 : (int)f->member->word.member_id);
+    }
+}
+
+/* A member and a client that decodes its response both arrive at `want`. */
+static void expect(const char *want, enum backup_severity severity)
+{
+    struct backup_report decoded[MEMBERS];
+    struct backup_status s;
+    struct buf wire = BUF_INIT, got = BUF_INIT;
+    size_t count;
+    int64_t revision;
+    backup_status_evaluate(reports, MEMBERS, false, &s);
+    describe(&s, &got);
+    assert_string_equal(buf_cstr(&got), want);
+    backup_status_encode(&s, &wire);
+    assert_int_equal(backup_status_decode(buf_slice(&wire), decoded, MEMBERS, &count, &revision),
+                     0);
+    backup_status_evaluate(decoded, count, false, &s);
+    buf_clear(&got);
+    describe(&s, &got);
+    assert_string_equal(buf_cstr(&got), want);
+    assert_int_equal(s.severity, severity);
+    buf_deinit(&wire);
+    buf_deinit(&got);
+    make_healthy();
+}
+
+static void test_uploader(void **state)
+{
+    (void)state;
+    struct backup_word *w = &reports[1].word;
+    make_healthy();
+    expect("", BACKUP_OK);
+    w->lag_ms = 60001;
+    expect("log-late 2\n", BACKUP_WARNING);
+    w->lag_ms = 300001;
+    expect("log-stopped 2\n", BACKUP_CRITICAL);
+    w->lag_ms = 300001;
+    reports[1].interval_ms = 3600000;
+    expect("", BACKUP_OK);
+    w->has_point = false;
+    expect("no-recovery-point 2\n", BACKUP_WARNING);
+    reports[1].base_s -= 3 * DAY_S;
+    w->check.found = BACKUP_DIFFERS;
+    expect("verification-failed 2\nbase-old 2\n", BACKUP_CRITICAL);
+    w->check.time_s -= 4 * DAY_S;
+    expect("verification-old 2\n", BACKUP_WARNING);
+    w->is_shipping = false;
+    expect("no-uploader 0\n", BACKUP_CRITICAL);
+}
+
+static void test_members(void **state)
+{
+    (void)state;
+    struct backup_status s;
+    make_healthy();
+    reports[0].word.store_id = 3;
+    reports[0].word.is_shipping = true; /* into its own repository */
+    expect("other-repository 1\n", BACKUP_CRITICAL);
+    backup_report_add(&reports[0], BACKUP_PROBLEM_NO_RESPONSE, SLICE_NULL);
+    backup_report_add(&reports[2], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("denied"));
+    expect("no-access 3\nno-response 1\n", BACKUP_WARNING);
+    reports[1] = (struct backup_report){.word.member_id = 2};
+    backup_report_add(&reports[1], BACKUP_PROBLEM_STATUS_DENIED, SLICE_NULL);
+    backup_status_evaluate(reports, MEMBERS, true, &s);
+    assert_int_equal(s.findings[0].id, BACKUP_PROBLEM_NO_UPLOADER);
+    expect("status-denied 2\n", BACKUP_NOTE);
+}
+
+static void test_other_versions(void **state)
+{
+    (void)state;
+    struct buf b = BUF_INIT, text = BUF_INIT;
+    struct backup_report r;
+    backup_word_encode(&(struct backup_word){.member_id = 9, .is_failing = true}, &b);
+    assert_int_equal(backup_report_decode(buf_slice(&b), &r), 0);
+    assert_true(r.word.member_id == 9 && backup_report_has(&r, BACKUP_PROBLEM_NO_ACCESS));
+    make_healthy();
+    backup_report_add(&reports[0], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("a\033[2Jb"));
+    backup_finding_text(&(struct backup_finding){BACKUP_PROBLEM_NO_ACCESS, &reports[0]}, &text);
+    assert_string_equal(buf_cstr(&text), "m1: cannot use the backup repository: a [2Jb");
+    buf_clear(&b);
+    backup_report_encode(&reports[0], &b);
+    b.data[b.len - strlen("s..a\033[2Jb")] = 'X'; /* the problem's name is now "no-accesX" */
+    assert_int_equal(backup_report_decode(buf_slice(&b), &r), 0);
+    assert_true(r.problems == UINT64_C(1) << BACKUP_PROBLEM_UNKNOWN);
+    assert_int_equal(backup_report_decode(slice_make(b.data, b.len - 1), &r), ERR_MALFORMED);
+    buf_deinit(&b);
+    buf_deinit(&text);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_uploader),
+        cmocka_unit_test(test_members),
+        cmocka_unit_test(test_other_versions),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
