@@ -369,6 +369,12 @@ static void disk_fault(struct run *r, struct run_slot *s, enum run_fault f)
     undo_later(r, f, s->at, s->at);
 }
 
+void fault_pause(struct run *r, struct run_slot *s)
+{
+    sim_host_pause(s->host, true);
+    undo_later(r, FAULT_PAUSE, s->at, s->at);
+}
+
 static void process_fault(struct run *r, struct run_slot *s, enum run_fault f)
 {
     uint64_t down_ms = run_draw(r, 1, run_chance(r, 40) ? DOWN_SHORT_MS : DOWN_MAX_MS);
@@ -385,8 +391,7 @@ static void process_fault(struct run *r, struct run_slot *s, enum run_fault f)
         s->start_ns = sim_now_ns(r->sim) + down_ms * 1000000;
         slot_stop(s);
     } else {
-        sim_host_pause(s->host, true);
-        undo_later(r, f, s->at, s->at);
+        fault_pause(r, s);
     }
 }
 

@@ -133,6 +133,13 @@ static struct wire_compare compare_draw(struct run *r, struct run_op *op)
         const int64_t numbers[] = {rec->kv.version, rec->kv.create_revision, rec->kv.mod_revision};
         c.number = numbers[c.target];
     }
+    if (rec != NULL && r->o.rots_lagging) { /* applying it then needs the stored record */
+        c.target = WIRE_COMPARE_VALUE;
+        c.operand_field = 7;
+        c.number = 0;
+        c.value = slice_make(arena_strndup(&op->arena, rec->kv.value.data, rec->kv.value.len),
+                             rec->kv.value.len);
+    }
     return c;
 }
 

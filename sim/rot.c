@@ -10,7 +10,8 @@
  * Or its database does not open any more.
  *
  * Or the disk of a member that serves loses leaves of its database: writes that never came, came by half, or
- * to the place of another. The member mends them by itself, out of memory or from the others.
+ * to the place of another. The member repairs them from its cache or from its peers. If a compaction
+ * has changed the peers' records, the administrator restarts it, and it gets a whole database.
  *
  * Turned are only bits that can be found: what a record of the WAL checksums, a `.snap` file, and the
  * database, whose pages vouch for each other (bolt.h I6).  Lengths of records have no checksum.
@@ -32,7 +33,8 @@ enum {
     TRIES = 200,
     DOWN_MAX_MS = 3000,
     LEAVES_MAX = 12,
-    MENDED_MS = 25000, /* with healthy members to ask */
+    MENDED_MS = 25000,  /* with healthy members to ask */
+    RESTART_MS = 12000, /* two rounds of requests to the peers */
     META_PAGES = 2,
 };
 
@@ -181,14 +183,30 @@ static bool is_leaf_of_records(const uint8_t *p, size_t at)
            page_leaf_flags(p, 0) == 0 && page_leaf_key(p, 0).len >= BACKEND_REV_BYTES;
 }
 
-/* Nothing, half of it, or all of another one's. */
+/* Garbage whose CRC32C equals that of a single flipped bit, as 1 in 500 bad sectors of a 1 MB value does.
+ * Adding the CRC's generator polynomial at any position leaves the checksum unchanged. */
+static void mimic_bit_flip(struct run *r, uint8_t *page)
+{
+    static const uint8_t polynomial[] = {0xf1, 0x76, 0xec, 0x05, 0x01};
+    enum { SECTOR = 512 };
+    uint8_t *sector = page + BOLT_PAGE_SIZE_DEFAULT - SECTOR;
+    for (size_t at = 0; at + sizeof(polynomial) <= SECTOR; at += run_draw(r, 1, 8)) {
+        for (size_t i = 0; i < sizeof(polynomial); i++) {
+            sector[at + i] ^= polynomial[i];
+        }
+    }
+    sector[prng_below(&r->prng, SECTOR)] ^= 1;
+}
+
+/* Zeroed, torn, garbage, or the contents of another page. */
 static void leaf_spoil(struct run *r, uint8_t *page, const uint8_t *other)
 {
     size_t half = BOLT_PAGE_SIZE_DEFAULT / 2;
-    switch (prng_below(&r->prng, 3)) {
+    switch (prng_below(&r->prng, 4)) {
     case 0: memset(page, 0, BOLT_PAGE_SIZE_DEFAULT); break;
-    case 1: memcpy(page + half, other + half, half); break;
-    default: memcpy(page + 8, other + 8, BOLT_PAGE_SIZE_DEFAULT - 8); break;
+    case 1: memmove(page + half, other + half, half); break;
+    case 2: mimic_bit_flip(r, page); break;
+    default: memmove(page + 8, other + 8, BOLT_PAGE_SIZE_DEFAULT - 8); break;
     }
 }
 
@@ -238,8 +256,13 @@ static void leaves_look(struct run *r, struct run_slot *s)
         s->lost_ms = 0;
         return;
     }
+    bool may_need_resync = found.lost > 0 && model_compact_rev(r->model) > 0;
     if (!has_healthy_rest(r)) {
         s->mend_by_ms = now_ms + MENDED_MS;
+    } else if (may_need_resync && now_ms > s->lost_ms + RESTART_MS) {
+        trace(r, "%s is restarted: no peer has its pages as they were written", s->name);
+        slot_crash(s, false, 1);
+        s->is_damaged = true;
     } else if (now_ms > s->mend_by_ms + (found.lost + found.mendable > 0 ? 0 : MENDED_MS)) {
         /* A disk that hangs now and then is read more slowly. */
         run_fail(r, "lost leaves come back: %s still has %u of them, %u to be written anew",
@@ -264,6 +287,12 @@ bool rot_is_there(struct run *r)
     return rotten(r) != NULL;
 }
 
+bool rot_is_repaired(struct run *r)
+{
+    const struct run_slot *s = rotten(r);
+    return s == NULL || strcmp(s->rotten, "db") != 0;
+}
+
 /* The others must be able to go on, and to take another member in its place. */
 static bool has_healthy_rest(struct run *r)
 {
@@ -278,12 +307,26 @@ static bool has_healthy_rest(struct run *r)
     return voters >= 3 && r->changes_open == 0;
 }
 
+/* The member with the corrupt leaves, some of its peers, or both. */
+static void pause_some(struct run *r)
+{
+    for (unsigned i = 0; i < r->slot_count; i++) {
+        if (r->slots[i].is_used && run_chance(r, 35)) {
+            trace(r, "%s is paused", r->slots[i].name);
+            fault_pause(r, &r->slots[i]);
+        }
+    }
+}
+
 void rot_now(struct run *r, struct run_slot *s)
 {
     if (rot_is_there(r) || !has_healthy_rest(r)) {
         return;
     }
-    if (!r->o.loses_files && run_chance(r, 40)) {
+    if (r->o.rots_lagging) {
+        leaves_lose(r, s);
+        pause_some(r);
+    } else if (!r->o.loses_files && run_chance(r, 40)) {
         leaves_lose(r, s);
     } else {
         slot_crash(s, run_chance(r, 50), run_draw(r, 1, DOWN_MAX_MS));

@@ -275,6 +275,7 @@ static void heal(struct run *r)
 {
     trace(r, "heal");
     faults_end(r);
+    expect(r, rot_is_repaired, RUN_HEAL_MS, "a corrupt database is repaired or replaced");
     expect(r, is_up, RUN_HEAL_MS, "all members are up when the faults have ended");
     expect(r, level_is_settled, RUN_HEAL_MS, "a downgrade comes to its end");
     r->is_quiet = true;

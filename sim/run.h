@@ -140,6 +140,7 @@ struct run_options {
     bool cuts_leaders;   /* faults_coup */
     bool fells_leaders;  /* some are killed as soon as they are elected */
     bool loses_files;    /* rot is that of a whole database, each time */
+    bool rots_lagging;   /* rot is that of leaves, while members are paused; txns compare values */
     bool is_gentle;      /* one fault at a time, to a whole cluster (failover.c) */
     bool has_lone_signs; /* one follower alone is told of FAULT_SIGN */
     bool ships;          /* members back up into a store, which is judged at the end */
@@ -528,6 +529,8 @@ size_t faults_messages(struct run *r, struct run_slot *s, const struct raft_mess
 const char *fault_name(enum run_fault f);
 /* Once, now (scenarios). */
 void fault_now(struct run *r, enum run_fault f);
+/* Pauses the process for a few seconds. */
+void fault_pause(struct run *r, struct run_slot *s);
 
 /* failover.c */
 /* Some members are told that the leader's process has ended. */
@@ -567,6 +570,8 @@ void past_free(struct run_slot *s);
 /* Ends it, and turns a bit; nothing when the others could not do without it. */
 void rot_now(struct run *r, struct run_slot *s);
 bool rot_is_there(struct run *r);
+/* Returns true when no member has a corrupt database any more. */
+bool rot_is_repaired(struct run *r);
 /* It refuses to start or gives up with this text; false: its files are good. */
 bool rot_told(struct run_slot *s, const char *text);
 void rot_ran(struct run_slot *s);

@@ -197,6 +197,23 @@ static void snapshots_over_tails(struct run_options *o)
     o->cuts_leaders = true;
 }
 
+/* Live values lie on uncached pages, and members are at different revisions and compactions. */
+static void corrupt_and_lagging(struct run_options *o)
+{
+    busy(o);
+    o->rots_lagging = true;
+    o->saves = o->ships = false;
+    o->quota_bytes = 0;
+    o->page_cache_bytes = 1 << 16;
+    o->keys = 120;
+    o->value_bytes_max = 3000;
+    o->think_max_ms = 60;
+    o->fault_min_ms = 500;
+    o->fault_max_ms = 3000;
+    weights(
+        o, (const unsigned[OP_COUNT]){[OP_PUT] = 20, [OP_TXN] = 8, [OP_GET] = 6, [OP_COMPACT] = 1});
+}
+
 static void late_log(struct run_options *o)
 {
     writes(o);
@@ -521,6 +538,10 @@ static const struct scenario scenarios[] = {
     {"bits-turn", "storage-formats 1-4: damage is shown, or harmless", BIT(FAULT_ROT), 3,
      small_segments},
     {"bits-turn-and-crashes", "the same", BIT(FAULT_ROT) | CRASHES, 3, snapshots},
+    {"corrupt-and-lagging", "assembly/mend.h: only the recorded checksum decides a repair",
+     BIT(FAULT_ROT) | BIT(FAULT_PAUSE), 3, corrupt_and_lagging},
+    {"corrupt-and-lagging-five", "the same, with slow links and restarts",
+     BIT(FAULT_ROT) | BIT(FAULT_SLOW_LINK) | BIT(FAULT_KILL), 5, corrupt_and_lagging},
     {"database-lost", "core/repair.h: another member's takes its place", BIT(FAULT_ROT) | CRASHES,
      3, databases_lost},
     {"database-lost-cut-off", "the same; nothing that was acknowledged is forgotten",

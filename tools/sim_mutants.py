@@ -25,6 +25,28 @@ CPU_MAX_S = 300
 MEMORY_MAX = 4 << 30
 OUTPUT_MAX = 16 << 20
 
+# What version 0.2.0 did. `effect` is the change of the CRC32C that flipping `bit` would cause.
+SINGLE_BIT_CORRECTION = '''
+static struct bolt_frame *correct_bit(struct bolt_tx *tx, struct page_ref ref)
+{
+    struct bolt_frame *f;
+    struct why why;
+    if (read_raw(tx, WAIT_GENTLY, ref, &why, &f) != 0) {
+        return NULL;
+    }
+    uint32_t difference = page_sum(f->data, f->len) ^ ref.sum, effect = 1;
+    for (size_t bit = f->len * 8; bit-- > 0;) {
+        effect = effect >> 1 ^ (effect & 1 ? 0x82f63b78u : 0);
+        f->data[bit / 8] ^= (uint8_t)((effect == difference) << bit % 8);
+    }
+    if (check_run(f, ref.sum, &why) == 0) {
+        return f;
+    }
+    frame_unpin(f);
+    return NULL;
+}
+'''
+
 # name, what it breaks, scenario, [(file, old text, new text)].  Each old text is in its file once.
 # Marked *: written without looking at the checkers.
 MUTANTS = [
@@ -295,6 +317,15 @@ MUTANTS = [
      [('src/store/mvcc/compact.c', 's->holds > 0 || is_pinned_below(s, c->target) ?', 's->holds > 0 ?')]),
     ('half-sealed', 'half of a deletion goes into the file', 'deletes-of-many',
      [('src/store/backend/backend.c', 'b->has_part ? b->part : tail_end(t)', 'tail_end(t)')]),
+    ('repair-by-agreement', 'records that fail the page checksum are accepted when two peers agree', 'corrupt-and-lagging',
+     [('src/store/bolt/lost.c', 'if (page_sum(f->data, len) != l->sum) {',
+       'static uint32_t before; uint32_t sum = page_sum(f->data, len); bool agree = sum == before; before = sum;'
+       'if (sum != l->sum && !agree) {'),
+      ('src/store/bolt/tx.c', 'if (db->counted == NULL) {', 'if (db->counted == NULL || db->damage.found > 0) {')]),
+    ('single-bit-correction', 'a bit is flipped back when that makes the page match its checksum', 'corrupt-and-lagging',
+     [('src/store/bolt/pager.c', 'static int recover(', SINGLE_BIT_CORRECTION + 'static int recover('),
+      ('src/store/bolt/pager.c', '(void)report_read(tx, ref.id, err, why);',
+       'f = f != NULL ? f : correct_bit(tx, ref); (void)report_read(tx, ref.id, err, why);')]),
 ]
 
 

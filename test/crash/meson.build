@@ -34,7 +34,7 @@ endforeach
 # Builds that break a rule on purpose: the folders concerned, compiled again with the mutation.
 foreach mutant : ['SEAL_PAST_DURABLE', 'META_FIRST']
   mutant_exe = executable('member_crash_' + mutant.to_lower(), member_crash_sources,
-    '../../src/store/backend/backend.c', '../../src/store/backend/batch.c', '../../src/store/backend/rev.c',
+    '../../src/store/backend/backend.c', '../../src/store/backend/batch.c', '../../src/store/backend/deferred.c', '../../src/store/backend/rev.c',
     '../../src/store/backend/space.c', '../../src/store/backend/tail.c', '../../src/store/backend/view.c',
     '../../src/member/core/apply.c', '../../src/member/machine/commit.c', '../../src/store/bolt/commit.c',
     include_directories: crash_test_inc, c_args: '-DCAIRN_MUTANT_' + mutant,

@@ -82,9 +82,7 @@ static void round_clear(struct assembly_mend *m)
     for (size_t i = 0; i < m->count; i++) {
         bolt_lost_deinit(&m->lost[i]);
     }
-    buf_deinit(&m->said);
     m->count = 0;
-    m->has_said = false;
 }
 
 static void round_end(struct assembly_mend *m)
@@ -92,7 +90,8 @@ static void round_end(struct assembly_mend *m)
     uint64_t mended = m->mended;
     if (m->count > 0) {
         log_warn("asked the other members for records that the disk has lost",
-                 LOG_U64("pages-lost", m->count), LOG_U64("pages-mended", mended));
+                 LOG_U64("pages-lost", m->count), LOG_U64("pages-mended", mended),
+                 LOG_U64("responses-failing-checksum", m->rejected));
     }
     round_clear(m);
     note_look(m);
@@ -103,13 +102,11 @@ static void leaf_end(struct assembly_mend *m)
 {
     m->at++;
     m->next_member = 0;
-    m->has_said = false;
-    buf_clear(&m->said);
     leaf_next(m);
 }
 
 /* 0: the leaf has its records. */
-static int mend(struct assembly_mend *m, struct slice body, bool is_sure)
+static int mend(struct assembly_mend *m, struct slice body)
 {
     struct bolt_item *items = NULL;
     size_t count = 0, cap = 0;
@@ -120,10 +117,7 @@ static int mend(struct assembly_mend *m, struct slice body, bool is_sure)
         items[count++] = (struct bolt_item){.key = key, .value = value};
     }
     if (err == ERR_END) {
-        err = backend_lost_mend(m->backend, &m->lost[m->at], items, count, is_sure);
-    }
-    for (size_t i = 0; err == 0 && i < count; i++) {
-        mvcc_record_back(core_store(core_of(m)), items[i].key, items[i].value);
+        err = backend_lost_mend(m->backend, &m->lost[m->at], items, count);
     }
     mem_free(items);
     return err;
@@ -139,12 +133,8 @@ static void on_answer(void *arg, const struct net_answer *a)
     }
     int err = a->err != 0 ? a->err : (a->status == 200 ? 0 : ERR_NOT_FOUND);
     if (err == 0) {
-        err = mend(m, a->body, m->has_said && slice_equal(a->body, buf_slice(&m->said)));
-    }
-    if (err == ERR_MISMATCH) {
-        m->has_said = true;
-        buf_clear(&m->said);
-        buf_append_slice(&m->said, a->body);
+        err = mend(m, a->body);
+        m->rejected += err != 0;
     }
     if (err == 0) {
         m->mended++;
@@ -227,7 +217,7 @@ static void on_timer(struct env_timer *t)
     ensure(m->view == NULL);
     m->view = backend_view_pin(m->backend);
     m->at = m->next_member = 0;
-    m->mended = 0;
+    m->mended = m->rejected = 0;
     m->job.run = find_run;
     m->job.done = find_done;
     env_of(m)->exec->ops->submit(env_of(m)->exec, ENV_LANE_WORK, &m->job);

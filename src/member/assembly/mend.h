@@ -2,13 +2,12 @@
  *
  * assembly/mend: what this member's disk has lost comes back from the other members.
  *
- * Problem     A page that neither memory nor its checksum brings back keeps records from readers, though
- *             every other member has them.
+ * Problem     A corrupt page that is not cached hides records from readers, although the other members have them.
  * Design      While something is lost (bolt_damage.lost): a work thread finds the leaves and the ranges of
  *             keys that they held, then the others are asked for the records, one after the other, by
- *             /cairn/records. One answer is enough where it makes the page that was written, to the byte;
- *             where a compaction came between, two members must say the same. Ordinary commits write it
- *             anew.
+ *             /cairn/records. A response is accepted only if it rebuilds the page with the checksum recorded
+ *             when it was written. Ordinary commits then write the page to a new place. After a compaction
+ *             has changed the range on all peers, only a whole-database resync repairs it.
  *             The page answers members only: over TLS with a verified certificate, or as peer/pages.h
  *             says. Records are everything that clients have stored.
  * Ownership   The caller's struct, zeroed, with what is marked as In.
@@ -51,10 +50,9 @@ struct assembly_mend {
     size_t at;
     size_t next_member;
     struct net_ask *ask; /* NULL: none is open */
-    struct buf said;     /* records that did not make the page by themselves */
-    bool has_said;
-    uint64_t mended;  /* in this round */
-    unsigned answers; /* that are being read */
+    uint64_t mended;     /* in this round */
+    uint64_t rejected;   /* responses of this round that did not match the page checksum */
+    unsigned answers;    /* that are being read */
     struct env_job note;
     bool is_noted; /* for the next start, or is being */
     bool is_noting;

@@ -225,7 +225,8 @@ static void physical_replies(struct core *c)
             p->is_finished = true;
             p->req.wait = machine_position(c->machine);
         }
-        if (machine_is_in_file(c->machine, p->req.wait)) {
+        if (machine_is_in_file(c->machine, p->req.wait) &&
+            !backend_has_deferred_removals(machine_backend(c->machine))) {
             core_reply(c, &p->req, p->req.err);
         }
     }

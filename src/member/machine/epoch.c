@@ -70,6 +70,7 @@ static int open_backend(struct epoch *e, char *text)
         .path = path,
         .bucket_names = SCHEMA_BUCKET_NAMES,
         .bucket_count = SCHEMA_BUCKET_COUNT,
+        .compaction_end_key = SCHEMA_META_FINISHED_COMPACT,
         .page_cache_bytes = eo->page_cache_bytes,
         .batch_interval_ms = eo->batch_interval_ms,
         .batch_ops = eo->batch_ops,
@@ -95,9 +96,11 @@ static int open_backend(struct epoch *e, char *text)
                      path, err_text(err), error);
     }
     if (err == 0 && backend_has_lost_records(e->backend)) {
-        log_error("the database holds other records than were written to it: compare its hash with "
-                  "that of the other members",
-                  LOG_STR("path", path));
+        err =
+            refuse(text, ERR_CORRUPT,
+                   "cannot open the database %s: its records do not match the checksum of its last "
+                   "commit; keep the file, and " EPOCH_BEGIN_ANEW,
+                   path);
     }
     mem_free(path);
     return err;

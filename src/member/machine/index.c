@@ -76,8 +76,7 @@ static bool is_behind_compaction(const struct machine *m)
 
 static bool needs_file(const struct machine *m)
 {
-    if (m->now_ms < m->index.retry_ms || !backend_takes_index(m->epoch->backend) ||
-        backend_used_bytes(m->epoch->backend) < bytes_min(m)) {
+    if (m->now_ms < m->index.retry_ms || backend_used_bytes(m->epoch->backend) < bytes_min(m)) {
         return false;
     }
     return is_behind_compaction(m) || named_rev(m) == 0 ||
@@ -228,7 +227,7 @@ static void file_ran(struct machine *m, int err)
         job_end(m);
     } else if (mvcc_index_file_is_done(job->file)) {
         struct bolt_index index = mvcc_index_file_name(job->file);
-        name(m, backend_takes_index(m->epoch->backend) ? &index : &NO_INDEX);
+        name(m, &index);
         x->file_bytes = mvcc_index_file_bytes(job->file);
         x->rest_ms = m->now_ms + x->pieces * PIECE_MS * REST_TIMES;
         job_end(m);

@@ -90,6 +90,7 @@ static void options_take(struct backend *b, const struct backend_options *o)
     b->batch_interval_ms = o->batch_interval_ms ? o->batch_interval_ms : LIMIT_BATCH_INTERVAL_MS;
     b->batch_ops = o->batch_ops ? o->batch_ops : LIMIT_BATCH_OPS;
     b->pace = o->pace;
+    b->compaction_end_key = o->compaction_end_key;
     b->on_batch = o->on_batch;
     b->on_batch_arg = o->on_batch_arg;
 }
@@ -133,6 +134,7 @@ void backend_close(struct backend *b)
     backend_view_unpin(b->view);
     ensure(atomic_load(&b->open_views) == 0);
     space_deinit(b);
+    deferred_deinit(&b->deferred);
     backend_file_unref(b->file);
     tail_deinit(&b->tail);
     mem_free(b);
@@ -287,7 +289,7 @@ bool backend_upkeep_waits(const struct backend *b)
 {
     const struct tail *t = &b->tail;
     uint64_t ops_max = (uint64_t)b->batch_ops * LIMIT_TAIL_BATCHES / LIMIT_TAIL_UPKEEP_PART;
-    return t->ops.end - t->ops.first > ops_max ||
+    return b->has_deferred || t->ops.end - t->ops.first > ops_max ||
            t->leaves - t->leaves_dropped >= LIMIT_TAIL_LEAVES_BYTES;
 }
 
@@ -374,17 +376,14 @@ enum bolt_free backend_free(const struct backend *b)
 }
 
 int backend_lost_mend(struct backend *b, const struct bolt_lost *l, const struct bolt_item *items,
-                      size_t count, bool is_sure)
+                      size_t count)
 {
-    static const struct bolt_index NONE = {.rev = 0};
-    int err = bolt_lost_mend(b->file->db, l, items, count, is_sure);
-    if (err == 0 && is_sure) {
-        /* A compaction that others are ahead with may have taken what every index file has, those too
-         * that are made of the index in memory. */
-        backend_index_set(b, &NONE);
-        b->names.is_over = true;
-    }
-    return err;
+    return bolt_lost_mend(b->file->db, l, items, count);
+}
+
+bool backend_has_deferred_removals(const struct backend *b)
+{
+    return b->has_deferred;
 }
 
 uint32_t backend_open_views(const struct backend *b)

@@ -61,6 +61,9 @@ struct backend_options {
     /* Bucket ids are indexes into this; [BACKEND_BUCKET_KEY] is the record bucket. */
     const char *const *bucket_names;
     size_t bucket_count;
+    /* The key whose put marks a compaction as finished. It is never written before the removals
+     * that precede it. Static; NULL: there is none. */
+    const char *compaction_end_key;
     size_t page_cache_bytes;
     uint64_t batch_interval_ms;
     uint32_t batch_ops;
@@ -110,7 +113,7 @@ void backend_part_end(struct backend *b);
 /* True when apply must wait: LIMIT_TAIL_BYTES or LIMIT_TAIL_BATCHES reached. */
 bool backend_is_full(const struct backend *b);
 /* True when a compaction must wait: the rest is for clients, who would wait for its commits; or
- * LIMIT_TAIL_LEAVES_BYTES are reached. */
+ * LIMIT_TAIL_LEAVES_BYTES are reached; or removals are deferred at a corrupt page. */
 bool backend_upkeep_waits(const struct backend *b);
 /* Memory is short: the page cache gives way. */
 void backend_shrink(struct backend *b);
@@ -244,9 +247,6 @@ const struct backend_sweeps *backend_sweeps(const struct backend *b);
 /* Batches name it from the first one on that holds everything applied until now; rev 0: none, from
  * the next one on.  While one is named, no record above its revision is removed. */
 void backend_index_set(struct backend *b, const struct bolt_index *index);
-/* false: records came from other members, without some that the index here still has (backend_lost_mend).
- * Only the next start, which reads them all, has an index of them. */
-bool backend_takes_index(const struct backend *b);
 /* What batches name. */
 struct bolt_index backend_index(const struct backend *b);
 /* How many commits do; 0: what was set last is not named yet. */
@@ -259,9 +259,11 @@ bool backend_has_lost_records(const struct backend *b);
 struct bolt_damage backend_damage(const struct backend *b);
 /* As bolt_db_free. */
 enum bolt_free backend_free(const struct backend *b);
-/* bolt_lost_mend.  is_sure: and no index file is named any more. */
+/* As bolt_lost_mend. */
 MUST_USE int backend_lost_mend(struct backend *b, const struct bolt_lost *l,
-                               const struct bolt_item *items, size_t count, bool is_sure);
+                               const struct bolt_item *items, size_t count);
+/* Returns true while a compaction is blocked by a corrupt page (deferred.c). Thread: main loop. */
+bool backend_has_deferred_removals(const struct backend *b);
 /* hwm * page size, and the part of it that is in use. */
 uint64_t backend_size_bytes(const struct backend *b);
 uint64_t backend_size_in_use_bytes(const struct backend *b);

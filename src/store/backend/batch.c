@@ -52,7 +52,6 @@ void backend_index_set(struct backend *b, const struct bolt_index *index)
     struct index_names *n = &b->names;
     struct bolt_index named = bolt_tx_index(b->view->tx);
     ensure_lane(LANE_LOOP);
-    ensure(index->rev == 0 || !n->is_over);
     if (b->taken_records == 0 && b->taken_ops == 0 && index->rev == named.rev &&
         memcmp(index->id, named.id, sizeof(named.id)) == 0) { /* a start goes on with its own */
         n->now = *index;
@@ -63,11 +62,6 @@ void backend_index_set(struct backend *b, const struct bolt_index *index)
     n->has_next = true;
     n->from_records = index->rev == 0 ? 0 : b->tail.records.end;
     n->from_ops = index->rev == 0 ? 0 : b->tail.ops.end; /* what left the index leaves the file */
-}
-
-bool backend_takes_index(const struct backend *b)
-{
-    return !b->names.is_over;
 }
 
 struct bolt_index backend_index(const struct backend *b)
@@ -176,18 +170,16 @@ void backend_batch_put(struct backend_batch *batch, unsigned bucket, struct slic
     op->key.len = key.len;
 }
 
-static int op_run(struct bolt_bucket *const *buckets, const struct tail_op *op)
+static int op_run(struct backend *b, struct bolt_bucket *const *buckets, const struct tail_op *op)
 {
-    uint8_t rev[BACKEND_TOMBSTONE_BYTES];
     ensure(buckets[op->bucket] != NULL);
     switch (op->kind) {
-    case TAIL_PUT: return bolt_bucket_put_ref(buckets[op->bucket], op->key, op->value);
+    case TAIL_PUT:
+        return deferred_hold_put(b, op)
+                   ? 0
+                   : bolt_bucket_put_ref(buckets[op->bucket], op->key, op->value);
     case TAIL_DELETE: return bolt_bucket_delete_key(buckets[op->bucket], op->key);
-    case TAIL_REMOVE_RECORD: {
-        size_t len = backend_rev_encode(op->rev, rev);
-        int err = bolt_bucket_delete_key(buckets[op->bucket], slice_make(rev, len));
-        return err == ERR_CORRUPT ? 0 : err; /* lost with its page, which somebody else may have */
-    }
+    case TAIL_REMOVE_RECORD: return deferred_remove(b, buckets[op->bucket], op->rev);
     }
     return ERR_INVALID;
 }
@@ -212,12 +204,12 @@ static int records_run(struct bolt_tx *tx, struct bolt_bucket *key_bucket,
 
 static int ops_run(struct bolt_bucket *const *buckets, const struct backend_batch *batch)
 {
-    int err = 0;
+    int err = deferred_retry(batch->backend, buckets);
     for (uint64_t i = batch->ops.first; err == 0 && i < batch->ops.end; i++) {
-        err = op_run(buckets, tail_ring_at(&batch->ops, i));
+        err = op_run(batch->backend, buckets, tail_ring_at(&batch->ops, i));
     }
     for (size_t i = 0; err == 0 && i < batch->extra_count; i++) {
-        err = op_run(buckets, &batch->extra[i]);
+        err = op_run(batch->backend, buckets, &batch->extra[i]);
     }
     return err;
 }
@@ -277,7 +269,9 @@ int backend_batch_commit(struct backend_batch *batch)
         return err;
     }
     space_run(&batch->space, tx);
-    bolt_tx_index_set(tx, &batch->index);
+    if (b->deferred.count == 0) { /* a new index file would omit records that are still stored */
+        bolt_tx_index_set(tx, &batch->index);
+    }
     batch->tx = tx;
     return finish(batch);
 }
@@ -310,6 +304,7 @@ int backend_batch_done(struct backend *b, struct backend_batch *batch, int err)
         batch->view = NULL;
         b->committed_index = batch->mark.index;
         b->names.commits++;
+        b->has_deferred = b->deferred.count > 0;
         tail_drop(&b->tail, &batch->mark);
         space_done(b, &batch->space);
         sums_done(&b->sums, &batch->sums);

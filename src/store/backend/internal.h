@@ -110,10 +110,18 @@ struct index_names {
     struct bolt_index now;
     struct bolt_index next;
     bool has_next;
-    bool is_over;          /* backend_takes_index says no */
     uint64_t from_records; /* next: not before so many are in the batch or in the file, and */
     uint64_t from_ops;     /* so many of those */
     uint64_t commits;      /* that name what is now */
+};
+
+/* Removals that wait for a corrupt page (deferred.c). */
+struct deferred {
+    struct backend_rev *revs; /* in the order in which they were requested */
+    size_t count;
+    size_t cap;
+    struct buf end_value; /* of the latest put to compaction_end_key; empty: none waits */
+    unsigned end_bucket;
 };
 
 struct backend {
@@ -143,6 +151,9 @@ struct backend {
     struct space space;
     struct sums sums;
     struct index_names names;
+    const char *compaction_end_key;
+    struct deferred deferred; /* backend lane */
+    bool has_deferred;        /* main loop: as of the last commit */
 };
 
 struct backend_batch {
@@ -171,6 +182,14 @@ void sums_record(struct sums_work *w, int64_t rev, const struct bolt_records *al
 void sums_begin(struct sums_work *w, const struct bolt_records *all);
 void sums_end(struct sums_work *w, const struct bolt_records *all);
 void sums_done(struct sums *s, struct sums_work *w);
+
+/* deferred.c; backend lane, inside a batch's transaction. */
+MUST_USE int deferred_retry(struct backend *b, struct bolt_bucket *const *buckets);
+MUST_USE int deferred_remove(struct backend *b, struct bolt_bucket *records,
+                             struct backend_rev rev);
+/* Returns true if the put marks the end of a compaction and was deferred with its removals. */
+bool deferred_hold_put(struct backend *b, const struct tail_op *op);
+void deferred_deinit(struct deferred *d);
 
 void space_init(struct backend *b, const struct backend_options *o);
 void space_deinit(struct backend *b);

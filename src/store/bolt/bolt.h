@@ -404,12 +404,13 @@ struct bolt_lost {
 void bolt_lost_deinit(struct bolt_lost *l);
 /* The first ones, at most max; reads all branches.  Any thread that may wait. */
 size_t bolt_lost_find(struct bolt_tx *tx, struct bolt_lost *out, size_t max);
-/* Gives the contents back: all items of the range, in order.  If they are what was written, to the byte,
- * that shows, whoever had them.  ERR_MISMATCH: they are not; is_sure: they are taken all the same, for
- * records that a compaction removes may be there no more.  ERR_TOO_LARGE: they were never there. Then a
- * sweep writes them anew. */
+/* Rebuilds a corrupt leaf from `items`: all records of its range, in key order (copied). On success reads
+ * are served from the rebuilt page, and the next sweep writes it to a new place.
+ *
+ * ERR_MISMATCH: the page does not match the checksum recorded when it was written. ERR_MALFORMED,
+ * ERR_TOO_LARGE: the items cannot have been in this leaf. ERR_NOMEM. Thread: any. */
 MUST_USE int bolt_lost_mend(struct bolt_db *db, const struct bolt_lost *l,
-                            const struct bolt_item *items, size_t count, bool is_sure);
+                            const struct bolt_item *items, size_t count);
 
 /* ---- whole file ---- */
 

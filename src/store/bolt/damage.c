@@ -2,7 +2,6 @@
 #include "bolt/damage.h"
 
 #include "base/buf.h"
-#include "base/hash.h"
 
 struct damaged {
     struct list_node node;
@@ -137,32 +136,4 @@ void damage_settle(struct damage *d, const struct freelist *f)
         }
     }
     (void)pthread_mutex_unlock(&d->mutex);
-}
-
-/* ---- one bit ---- */
-
-/* A checksum is linear: what one turned bit does to it depends on its place alone.  So the places are
- * tried from the end, each a step of eight zeros further than the last. */
-bool damage_turn_bit_back(uint8_t *run, size_t len, uint32_t sum)
-{
-    uint32_t steps[256], bits[8];
-    const uint8_t zero = 0;
-    for (unsigned i = 0; i < 256; i++) {
-        uint8_t byte = (uint8_t)i;
-        steps[i] = crc32c(0, &byte, 1) ^ crc32c(0, &zero, 1);
-    }
-    for (unsigned b = 0; b < 8; b++) {
-        bits[b] = steps[1u << b];
-    }
-    uint32_t diff = crc32c(0, run, len) ^ sum;
-    for (size_t i = len; i > 0; i--) {
-        for (unsigned b = 0; b < 8; b++) {
-            if (bits[b] == diff) {
-                run[i - 1] ^= (uint8_t)(1u << b);
-                return true;
-            }
-            bits[b] = bits[b] >> 8 ^ steps[bits[b] & 0xff];
-        }
-    }
-    return false;
 }

@@ -3,13 +3,12 @@
  * bolt/damage: page runs that the disk does not give back as they were written.
  *
  * Problem     Nothing of such a run may be used, but the tree above and below it is whole, and what was
- *             in it is often still known: the cache has it, or the checksum tells the one bit that
- *             turned.
+ *             in it is often still known: the cache has it, or another member does.
  * Design      An entry a run, with its contents if they are known. Reads are served from them; a sweep
  *             has a commit write the run anew, elsewhere (move.c). When nothing reaches the old pages any
  *             more, the entry goes.
- * Invariants  G1 contents of an entry are those that the run's parent vouches for, or those that other
- *             members have (bolt_lost_mend). G2 mendable counts the
+ * Invariants  G1 the contents of an entry match the checksum in the run's parent. Contents are never
+ *             derived from that checksum: it could not verify them afterwards. G2 mendable counts the
  *             entries with contents that no commit has written anew yet.
  * Ownership   The contents are a pinned frame.
  * Thread      any; a mutex of its own, asked for only where something is damaged.
@@ -56,9 +55,5 @@ static inline bool damage_is_none(const struct damage *d)
 {
     return atomic_load_explicit(&d->len, memory_order_relaxed) == 0;
 }
-
-/* One bit of the run has turned, and turning it back makes its sum what it should be: that is done.
- * Checksums find other damage with all but certainty; one case in 100,000 looks like this. */
-bool damage_turn_bit_back(uint8_t *run, size_t len, uint32_t sum);
 
 #endif

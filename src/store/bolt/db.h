@@ -57,9 +57,8 @@ struct bolt_db {
     uint64_t free_pages_seen; /* freelist counts when no write tx was open, for the numbers */
     uint64_t pending_pages_seen;
     uint64_t held_pages_seen;
-    uint64_t freelist_run_pages;   /* of the stored freelist, 0: none; freed by the first commit */
-    atomic_bool has_other_records; /* than were counted: some came from somebody else */
-    bool has_lost_records;         /* opened with others than were written */
+    uint64_t freelist_run_pages; /* of the stored freelist, 0: none; freed by the first commit */
+    bool has_lost_records;       /* opened with others than were written */
     bool has_writer;
     int failed;
     char error[BOLT_ERROR_TEXT_BYTES];

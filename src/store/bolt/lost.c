@@ -2,12 +2,11 @@
  *
  * bolt/lost: leaves that are gone from this disk, and their contents out of other hands.
  *
- * Problem     What neither cache nor checksum brings back, other members have, but as records: their files
- *             have other pages.
+ * Problem     Other members have the contents of a corrupt leaf, but as records: their files have other pages.
  * Design      The branch above a lost leaf says which keys it held. Records of that range, put into a page
  *             as a commit does it, are the page that was written, to the byte, and the sum that vouches for
- *             it says so. So one answer is enough, and a wrong one cannot pass. But for records that a
- *             compaction has removed elsewhere and could not remove here.
+ *             it says so. One response is therefore enough, and a wrong one is rejected. Agreement between
+ *             peers proves nothing: they may all lag, or all have compacted records that this member still needs.
  * Failure     A branch cannot be asked for.  The cache holds them all (cache.h); one that was lost before
  *             the start stays lost, until the member gets another database.
  */
@@ -112,7 +111,7 @@ static int check_items(const struct bolt_lost *l, const struct bolt_item *items,
 }
 
 int bolt_lost_mend(struct bolt_db *db, const struct bolt_lost *l, const struct bolt_item *items,
-                   size_t count, bool is_sure)
+                   size_t count)
 {
     struct page_ref ref = {l->page, l->sum, l->pages};
     size_t len = (size_t)l->pages * db->page_size;
@@ -128,13 +127,9 @@ int bolt_lost_mend(struct bolt_db *db, const struct bolt_lost *l, const struct b
     for (size_t i = 0; i < count; i++) {
         page_build_leaf(&b, 0, items[i].key, items[i].value);
     }
-    bool is_same = page_sum(f->data, len) == l->sum;
-    if (!is_same && !is_sure) {
+    if (page_sum(f->data, len) != l->sum) {
         frame_unpin(f);
         return ERR_MISMATCH;
-    }
-    if (!is_same) {
-        atomic_store(&db->has_other_records, true);
     }
     damage_add(&db->damage, ref, f);
     return 0;

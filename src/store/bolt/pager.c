@@ -177,28 +177,6 @@ static int read_valid(struct bolt_tx *tx, enum wait wait, struct page_ref ref, s
     return 0;
 }
 
-static int check_whole(struct bolt_tx *tx, const struct bolt_frame *f, uint32_t sum)
-{
-    struct why why;
-    int err = page_validate_header(f->data, f->id, tx->meta.hwm, &why);
-    return err == 0 ? check_run(f, sum, &why) : err;
-}
-
-/* One bit may have turned.  NULL: it is more, or not known what should be there. */
-static struct bolt_frame *mend(struct bolt_tx *tx, struct page_ref ref)
-{
-    struct bolt_frame *f;
-    if (ref.pages == 0 || frame_alloc(tx, ref.id, ref.pages, &f) != 0) {
-        return NULL;
-    }
-    if (pager_read_bytes(tx->db, f->data, f->len, ref.id * tx->db->page_size) == 0 &&
-        damage_turn_bit_back(f->data, f->len, ref.sum) && check_whole(tx, f, ref.sum) == 0) {
-        return f;
-    }
-    frame_unpin(f);
-    return NULL;
-}
-
 static int report_read(struct bolt_tx *tx, uint64_t id, int err, const struct why *why)
 {
     ensure(err != 0);
@@ -225,7 +203,6 @@ static int recover(struct bolt_tx *tx, struct page_ref ref, int err, const struc
             frame_unpin(f);
             f = NULL;
         }
-        f = f == NULL && err == ERR_CORRUPT ? mend(tx, ref) : f;
         (void)report_read(tx, ref.id, err, why);
         damage_add(&db->damage, ref, frame_pin(f));
     }

@@ -49,7 +49,7 @@ static int begin_write(struct bolt_db *db, struct bolt_tx *tx)
     tx->meta = db->meta;
     tx->meta.txid++;
     tx->meta.words.index = (struct bolt_index){.rev = 0};
-    if (db->counted == NULL || atomic_load(&db->has_other_records)) {
+    if (db->counted == NULL) {
         tx->meta.words.records = (struct bolt_records){.is_known = false};
     }
     tx->hwm_before = db->meta.hwm;

@@ -278,18 +278,6 @@ static size_t remove_some(struct mvcc_store *s, size_t records_max, uint64_t *by
     return removed;
 }
 
-void mvcc_record_back(struct mvcc_store *s, struct slice key, struct slice value)
-{
-    struct backend_rev rev;
-    struct wire_kv kv;
-    ensure_lane(LANE_LOOP);
-    if (backend_rev_decode(key, &rev) == 0 && rev.main <= s->compact_rev &&
-        wire_kv_decode(value, &kv) == 0 &&
-        !keyindex_has_rev(&s->index, kv.key, rev.main, rev.sub)) {
-        backend_record_remove(s->opts.backend, rev, value.len);
-    }
-}
-
 size_t mvcc_compact_step(struct mvcc_store *s, size_t records_max, uint64_t *bytes)
 {
     uint64_t all = UINT64_MAX / 2;

@@ -100,18 +100,6 @@ static bool can_follow(const struct keyview *v, int64_t main, int64_t sub)
     return main > last->main || (main == last->main && sub > keyrev_sub(last));
 }
 
-bool keyindex_has_rev(const struct keyindex *x, struct slice key, int64_t main, int64_t sub)
-{
-    struct keyindex_pos pos;
-    keyindex_find(x, key, &pos);
-    bool has_it = false;
-    for (uint32_t i = 0; pos.is_known && i < pos.view.count && !has_it; i++) {
-        const struct keyrev *r = keyview_revs(&pos.view) + i;
-        has_it = r->main == main && keyrev_sub(r) == sub;
-    }
-    return has_it;
-}
-
 bool keyindex_has(const struct keyindex *x, struct slice key, int64_t main, int64_t sub)
 {
     struct keyindex_pos pos;

@@ -67,8 +67,6 @@ void keyindex_put(struct keyindex *x, struct keyindex_pos *pos, struct slice key
 /* The key lives. The way of pos stays valid, for keyindex_next. */
 void keyindex_tombstone(struct keyindex *x, struct keyindex_pos *pos, int64_t main, int64_t sub,
                         uint32_t len);
-/* It has exactly that revision of the key. */
-bool keyindex_has_rev(const struct keyindex *x, struct slice key, int64_t main, int64_t sub);
 /* It has that revision of the key, or a later one. */
 bool keyindex_has(const struct keyindex *x, struct slice key, int64_t main, int64_t sub);
 

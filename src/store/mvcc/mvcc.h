@@ -170,10 +170,6 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s);
 #define MVCC_NO_CHANGE INT64_MIN
 bool mvcc_put_grows(const struct mvcc_store *s, const struct wire_put_req *req, int64_t spare);
 
-/* A record is in the file again that the disk had lost with its page: what a compaction has removed
- * meanwhile goes once more. */
-void mvcc_record_back(struct mvcc_store *s, struct slice key, struct slice value);
-
 /* Walks all invariants; aborts on a broken one. Tests and the simulator. */
 void mvcc_check(const struct mvcc_store *s);
 /* True when the index equals the one that these records would give. */

@@ -42,6 +42,7 @@ static void open_backend(struct fixture *f)
         .path = "db",
         .bucket_names = buckets,
         .bucket_count = 2,
+        .compaction_end_key = "finished",
         .on_batch = on_batch,
         .on_batch_arg = f,
     };
@@ -401,8 +402,8 @@ static void lose_a_leaf(struct fixture *f)
     buf_deinit(&all);
 }
 
-/* What others have of it, but for the first one: their compaction has taken that. */
-static int mend(struct fixture *f, const struct bolt_lost *l, bool is_sure)
+/* Offers the records of the lost leaf, without the first `skip` of them. */
+static int mend(struct fixture *f, const struct bolt_lost *l, size_t skip)
 {
     static uint8_t keys[RECORDS][BACKEND_TOMBSTONE_BYTES];
     struct bolt_item items[RECORDS];
@@ -414,14 +415,12 @@ static int mend(struct fixture *f, const struct bolt_lost *l, bool is_sure)
             items[count++] = (struct bolt_item){.key = key, .value = SLICE_LIT("a record")};
         }
     }
-    assert_true(count > 1);
-    return backend_lost_mend(f->b, l, items + 1, count - 1, is_sure);
+    assert_true(count > skip);
+    return backend_lost_mend(f->b, l, items + skip, count - skip);
 }
 
-static void records_of_others_end_the_index_file(void **state)
+static void fill_and_lose_a_leaf(struct fixture *f, struct bolt_lost *out)
 {
-    struct fixture *f = *state;
-    struct bolt_lost lost[1];
     struct bolt_scrub s;
     for (int64_t i = 0; i < RECORDS; i++) {
         record(f, i + 2, "a record");
@@ -437,14 +436,52 @@ static void records_of_others_end_the_index_file(void **state)
     while (bolt_scrub_step(backend_view_tx(v), &s, PAGE) != ERR_END) {
     }
     bolt_scrub_deinit(&s);
-    size_t found = bolt_lost_find(backend_view_tx(v), lost, 1);
+    size_t found = bolt_lost_find(backend_view_tx(v), out, 1);
     backend_view_unpin(v);
     assert_int_equal(found, 1);
-    assert_int_equal(mend(f, lost, false), ERR_MISMATCH);
-    assert_true(backend_takes_index(f->b));
-    assert_int_equal(mend(f, lost, true), 0);
-    assert_false(backend_takes_index(f->b));
-    bolt_lost_deinit(lost);
+}
+
+static bool is_compaction_finished(struct fixture *f)
+{
+    struct backend_view *v = backend_view_pin(f->b);
+    struct bolt_bucket *meta;
+    struct bolt_value value = {0};
+    assert_int_equal(bolt_bucket_open(backend_view_tx(v), NULL, 0, SLICE_LIT("meta"), &meta), 0);
+    int err = bolt_bucket_get(meta, 0, SLICE_LIT("finished"), &value);
+    bolt_value_release(&value);
+    backend_view_unpin(v);
+    return err == 0;
+}
+
+/* The last record stands for a tombstone: removing it before the first one would revive the key. */
+static void a_compaction_waits_at_a_corrupt_page(void **state)
+{
+    struct fixture *f = *state;
+    struct bolt_lost lost;
+    struct backend_rev first;
+    fill_and_lose_a_leaf(f, &lost);
+    assert_true(lost.to.len > 0);
+    assert_int_equal(backend_rev_decode(buf_slice(&lost.from), &first), 0);
+    backend_record_remove(f->b, first, 0);
+    backend_record_remove(f->b, rev(RECORDS + 1), 0);
+    backend_put(f->b, 1, SLICE_LIT("finished"), SLICE_LIT("yes"));
+    record(f, RECORDS + 2, "later");
+    backend_seal(f->b, 6, 1, 200);
+    assert_int_equal(commit(f, 6, 200), 0);
+    expect(f, RECORDS + 1, "a record");
+    expect(f, RECORDS + 2, "later");
+    assert_false(is_compaction_finished(f));
+    assert_true(backend_has_deferred_removals(f->b) && backend_upkeep_waits(f->b));
+
+    assert_int_equal(mend(f, &lost, 1), ERR_MISMATCH);
+    assert_int_equal(mend(f, &lost, 0), 0);
+    backend_seal(f->b, 7, 1, 300);
+    assert_int_equal(commit(f, 7, 300), 0);
+    expect(f, first.main, NULL);
+    expect(f, RECORDS + 1, NULL);
+    assert_true(is_compaction_finished(f));
+    assert_false(backend_has_deferred_removals(f->b) || backend_upkeep_waits(f->b));
+    bolt_lost_deinit(&lost);
 }
 
 static void rev_keys(void **state)
@@ -489,7 +526,7 @@ int main(void)
         TEST(full_by_bytes),
         TEST(empty_steps_do_not_carry_changes_along),
         TEST(a_failed_commit_is_final),
-        TEST(records_of_others_end_the_index_file),
+        TEST(a_compaction_waits_at_a_corrupt_page),
         cmocka_unit_test(rev_keys),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -331,10 +331,35 @@ static uint64_t scrub(struct fixture *f)
     struct backend_view *v = backend_view_pin(f->b);
     bolt_scrub_init(&s);
     assert_int_equal(bolt_scrub_step(backend_view_tx(v), &s, UINT64_MAX), ERR_END);
-    assert_int_equal(s.damaged, 0);
     bolt_scrub_deinit(&s);
     backend_view_unpin(v);
     return backend_damage(f->b).found;
+}
+
+/* Gives each corrupt leaf its records, as a peer would. */
+static void repair_leaves(struct fixture *f, int64_t last)
+{
+    enum { LEAF_RECORDS_MAX = 16 };
+    static uint8_t keys[LEAF_RECORDS_MAX][BACKEND_TOMBSTONE_BYTES],
+        values[LEAF_RECORDS_MAX][RECORD_BYTES];
+    struct backend_view *v = backend_view_pin(f->b);
+    struct bolt_lost l;
+    while (bolt_lost_find(backend_view_tx(v), &l, 1) == 1) {
+        struct bolt_item items[LEAF_RECORDS_MAX];
+        struct backend_rev from, to = rev(last + 1);
+        assert_int_equal(backend_rev_decode(buf_slice(&l.from), &from), 0);
+        assert_true(l.to.len == 0 || backend_rev_decode(buf_slice(&l.to), &to) == 0);
+        size_t n = 0;
+        for (int64_t i = from.main; i < to.main && n < LEAF_RECORDS_MAX; i++, n++) {
+            memset(values[n], (uint8_t)i, RECORD_BYTES);
+            items[n] =
+                (struct bolt_item){.key = slice_make(keys[n], backend_rev_encode(rev(i), keys[n])),
+                                   .value = slice_make(values[n], RECORD_BYTES)};
+        }
+        assert_int_equal(backend_lost_mend(f->b, &l, items, n), 0);
+        bolt_lost_deinit(&l);
+    }
+    backend_view_unpin(v);
 }
 
 /* Bits turn while the member serves: they are found, never believed, and the disk gets what was there. */
@@ -347,6 +372,8 @@ static void turned_bits_are_mended(void **state)
     }
     uint64_t found = scrub(f);
     assert_true(found > 10);
+    assert_true(backend_damage(f->b).lost > 0);
+    repair_leaves(f, RECORDS / 4);
     assert_int_equal(backend_damage(f->b).mendable, found);
     idle(f, MINUTE_MS);
     assert_true(f->moves > 0);

@@ -190,19 +190,7 @@ static void expect_whole(struct sim_disk *d, const struct buf *want)
     buf_deinit(&found);
 }
 
-/* A member that opens the file has all of its records, and after a sweep so has the disk. */
-static void expect_mended(struct sim_disk *d, const struct buf *want)
-{
-    struct bolt_db *db = fixture_db(d, PAGE);
-    assert_int_equal(bolt_db_damage(db).found, 1);
-    assert_int_equal(bolt_db_damage(db).mendable, 1);
-    assert_false(numbers(db).has_lost_records);
-    sweep_all(db);
-    bolt_db_close(db);
-    expect_whole(d, want);
-}
-
-/* The checksum says which one it was. */
+/* A checksum could locate a single flipped bit, but could not verify the correction afterwards. */
 static void turned_bits(void **state)
 {
     (void)state;
@@ -222,7 +210,7 @@ static void turned_bits(void **state)
         /* One in eight in what a page says of itself. */
         uint64_t bit = page * PAGE * 8 + prng_below(&rng, i % 8 == 0 ? 16 * 8 : PAGE * 8);
         assert_int_equal(sim_disk_flip_bit(d, "db", bit), 0);
-        expect_mended(d, &want);
+        expect_found(d, &want, run_of(&runs, page));
         sim_disk_destroy(d);
         i++;
     }
@@ -412,12 +400,11 @@ static void mend_all(struct bolt_db *db, struct bolt_db *other)
             struct copy c;
             ask(other, &lost[i], &c);
             if (c.count > 1) {
-                assert_int_equal(bolt_lost_mend(db, &lost[i], c.items, c.count - 1, false),
-                                 ERR_MISMATCH);
+                assert_int_equal(bolt_lost_mend(db, &lost[i], c.items, c.count - 1), ERR_MISMATCH);
                 struct bolt_item twice[2] = {c.items[1], c.items[0]};
-                assert_int_equal(bolt_lost_mend(db, &lost[i], twice, 2, true), ERR_MALFORMED);
+                assert_int_equal(bolt_lost_mend(db, &lost[i], twice, 2), ERR_MALFORMED);
             }
-            assert_int_equal(bolt_lost_mend(db, &lost[i], c.items, c.count, false), 0);
+            assert_int_equal(bolt_lost_mend(db, &lost[i], c.items, c.count), 0);
             copy_free(&c);
             bolt_lost_deinit(&lost[i]);
         }
