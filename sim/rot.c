@@ -243,14 +243,32 @@ static void leaves_lose(struct run *r, struct run_slot *s)
     }
 }
 
-/* Twice all of the file was read since: once from the beginning at least. */
+static bool is_file_clean(struct backend *b)
+{
+    struct backend_view *view = backend_view_pin(b);
+    int err = bolt_check(backend_view_tx(view), NULL, NULL);
+    backend_view_unpin(view);
+    return err == 0;
+}
+
+static void restart_for_resync(struct run *r, struct run_slot *s)
+{
+    trace(r, "%s is restarted to get a whole database", s->name);
+    slot_crash(s, false, 1);
+    s->is_damaged = true;
+}
+
+/* Twice all of the file was read since: once from the beginning at least. A throttled scrub may never
+ * catch up with the clients, so after the faults have ended the administrator checks the file. */
 static void leaves_look(struct run *r, struct run_slot *s)
 {
     struct driver *d = s->member->parts->driver;
-    const struct bolt_damage found = backend_damage(core_backend(driver_core(d)));
+    struct backend *b = core_backend(driver_core(d));
+    const struct bolt_damage found = backend_damage(b);
     uint64_t now_ms = env_mono_ms(sim_host_env(s->host));
     bool is_read = driver_stats(d)->scrubbed_ms > s->lost_ms + 2 * SLOT_SCRUB_MS;
-    if (is_read && found.lost == 0 && found.mendable == 0) {
+    bool is_checked = !r->has_faults && !backend_is_busy(b) && !bolt_damage_is_in_file(found);
+    if ((is_read && !bolt_damage_is_in_file(found)) || (is_checked && is_file_clean(b))) {
         trace(r, "%s has mended its database", s->name);
         s->rotten[0] = 0;
         s->lost_ms = 0;
@@ -259,10 +277,8 @@ static void leaves_look(struct run *r, struct run_slot *s)
     bool may_need_resync = found.lost > 0 && model_compact_rev(r->model) > 0;
     if (!has_healthy_rest(r)) {
         s->mend_by_ms = now_ms + MENDED_MS;
-    } else if (may_need_resync && now_ms > s->lost_ms + RESTART_MS) {
-        trace(r, "%s is restarted: no peer has its pages as they were written", s->name);
-        slot_crash(s, false, 1);
-        s->is_damaged = true;
+    } else if (is_checked || (may_need_resync && now_ms > s->lost_ms + RESTART_MS)) {
+        restart_for_resync(r, s);
     } else if (now_ms > s->mend_by_ms + (found.lost + found.mendable > 0 ? 0 : MENDED_MS)) {
         /* A disk that hangs now and then is read more slowly. */
         run_fail(r, "lost leaves come back: %s still has %u of them, %u to be written anew",

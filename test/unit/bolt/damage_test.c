@@ -127,7 +127,7 @@ static void bit_flips(void **state)
         look(d, &refused);
         sim_disk_destroy(d);
     }
-    assert_int_equal(refused, 0); /* one bit is turned back wherever it is (sums_test.c) */
+    assert_true(refused > 0 && refused < FLIPS); /* the others hit free pages; see sums_test.c */
     sim_disk_destroy(good);
 }
 
