@@ -42,7 +42,7 @@ floors = {
   'network': ['tls', 'http', 'grpc', 'net', 'object'],
   'consensus': ['raft', 'replica', 'wal', 'snap'],
   'store': ['bolt', 'backend', 'schema', 'lease', 'auth', 'mvcc'],
-  'member': ['usage', 'membership', 'restore', 'backup', 'apply', 'machine', 'core', 'peer', 'service', 'web', 'assembly'],
+  'member': ['usage', 'health', 'membership', 'restore', 'backup', 'apply', 'machine', 'core', 'peer', 'service', 'web', 'assembly'],
   'programs': ['client', 'proxy', 'server', 'cmd'],
 }
 inc_paths = ['.', 'include']

@@ -61,6 +61,15 @@ const ALARM_TEXT = {
     'Stop it, remove it and add it again; do not write before you know which one is right.'],
 };
 
+// These conditions have a title or a notice of their own.
+const SHOWN_ELSEWHERE = ['no_leader', 'alarm_nospace', 'alarm_corrupt'];
+
+// The active warnings and critical conditions of one member (src/member/health/conditions.def).
+function conditionsOf(families) {
+  return (families.get('cairn_condition') || []).filter((r) => r.value > 0 && r.labels.severity !== 'note')
+    .map((r) => r.labels);
+}
+
 function percent(share) {
   return share < 0.01 ? 'Less than 1 %' : `${Math.round(share * 100)} %`;
 }
@@ -116,7 +125,7 @@ export class Overview {
       const [families, status, list] = await Promise.all([
         metrics(), call('maintenance/status'), call('cluster/member/list')]);
       this.take({ at: start, families }, status);
-      const members = await Promise.all(list.members.map((m) => this.look(m, status)));
+      const members = await Promise.all(list.members.map((m) => this.look(m, status, families)));
       this.context.onAnswer();
       this.backupStatus = await this.askBackup(families, status);
       this.draw(members, status, families);
@@ -149,16 +158,16 @@ export class Overview {
     this.leaders.splice(8);
   }
 
-  // {member, status or null}
-  async look(member, own) {
-    if (member.ID === own.header.member_id) return { member, status: own, isOwn: true };
+  // {member, status or null, conditions}
+  async look(member, own, families) {
+    if (member.ID === own.header.member_id) return { member, status: own, isOwn: true, conditions: conditionsOf(families) };
     const urls = (member.clientURLs || []).filter((u) => /^https?:/.test(u));
     const known = this.where.get(member.ID);
     for (const origin of known && urls.includes(known) ? [known] : urls) {
       try {
         const status = await call('maintenance/status', {}, { origin, ms: OTHER_MS });
         this.where.set(member.ID, origin);
-        return { member, status };
+        return { member, status, conditions: await metrics(origin).then(conditionsOf, () => []) };
       } catch (e) {
         if (e.code !== 0) return { member, status: {} }; // it speaks, but not to this user
         this.where.delete(member.ID);
@@ -170,10 +179,10 @@ export class Overview {
   draw(members, own, families) {
     const leader = own.leader || '0';
     const isConnected = (m) => sum(families, 'etcd_network_active_peers', (l) => l.Remote === idText(m.ID)) > 0;
-    const rows = members.map(({ member, status, isOwn }) => {
+    const rows = members.map(({ member, status, isOwn, conditions = [] }) => {
       const state = status ? 'up' : !member.name ? 'new' : isConnected(member) ? 'seen' : 'down';
       return {
-        id: idText(member.ID), name: member.name || '', role: roleOf(member, leader, status), isOwn: Boolean(isOwn), status, state,
+        id: idText(member.ID), name: member.name || '', role: roleOf(member, leader, status), isOwn: Boolean(isOwn), status, state, conditions,
         url: (member.clientURLs || []).join(' '), rtt: isOwn || state === 'down' || !this.rtt ? null : this.rtt(idText(member.ID)),
       };
     });
@@ -201,12 +210,15 @@ export class Overview {
     const down = rows.filter((r) => r.state === 'down');
     const spare = voters.filter((r) => r.state !== 'down').length - (Math.floor(voters.length / 2) + 1);
     const name = this.names.get(leader);
+    const conditions = rows.flatMap((r) => r.conditions);
     let [level, title] = ['good', 'Healthy'];
     if (leader === '0') [level, title] = ['bad', 'No leader'];
-    else if ((own.errors || []).length) [level, title] = ['bad', 'Alarm'];
+    else if ((own.errors || []).some((e) => ALARM.test(e))) [level, title] = ['bad', 'Alarm'];
+    else if (conditions.some((c) => c.severity === 'critical')) [level, title] = ['bad', 'Unhealthy'];
     else if (down.length) [level, title] = ['warn', `${down.map((r) => r.name).join(', ')} ${
       down.length === 1 ? 'does' : 'do'} not answer`];
     else if (backupLevel(this.backupStatus)) [level, title] = [backupLevel(this.backupStatus), 'The backup needs attention'];
+    else if (conditions.length) [level, title] = ['warn', 'Needs attention'];
     const text = leader === '0' ? 'Writes and most reads wait until a majority of the members has found one.'
       : voters.length === 1 ? `${name} is alone: what it has is nowhere else.`
         : `${name} leads ${voters.length} voting members. ${
@@ -220,8 +232,13 @@ export class Overview {
     const alarms = (own.errors || []).map((e) => ALARM.exec(e)).filter(Boolean);
     const space = own.dbSizeQuota && own.dbSizeInUse / own.dbSizeQuota;
     const isNear = alarms.length === 0 && space > NEAR_FULL;
-    this.put(this.notices, [alarms, isNear, this.context.writes], () => [
+    const conditions = rows.flatMap((r) => r.conditions
+      .filter((c) => !SHOWN_ELSEWHERE.includes(c.condition) || (c.condition === 'no_leader' && !r.isOwn))
+      .map((c) => ({ ...c, member: r.name })));
+    this.put(this.notices, [alarms, isNear, conditions, this.context.writes], () => [
       ...alarms.map(([, id, type]) => this.alarm(id, type)),
+      ...conditions.map((c) => el('div', { class: `notice ${c.severity === 'critical' ? 'bad' : 'warn'}`, role: 'alert' },
+        el('p', {}, el('strong', {}, `${c.member}: ${c.summary}. `), c.action))),
       isNear && el('div', { class: 'notice warn' }, el('p', {},
         el('strong', {}, 'The database is nearly as large as its quota. '),
         'Compact and defragment, or raise --quota-backend-bytes, before writes are refused.')),

@@ -13,7 +13,7 @@ FLOORS = {
     'network': {'tls': 2, 'http': 2, 'grpc': 3, 'net': 4, 'object': 5},
     'consensus': {'raft': 1, 'replica': 2, 'wal': 2, 'snap': 3},
     'store': {'bolt': 2, 'backend': 3, 'schema': 4, 'lease': 5, 'auth': 5, 'mvcc': 6},
-    'member': {'usage': 2, 'membership': 5, 'restore': 6, 'backup': 7, 'apply': 7, 'machine': 8, 'core': 9, 'peer': 10, 'service': 10,
+    'member': {'usage': 2, 'health': 2, 'membership': 5, 'restore': 6, 'backup': 7, 'apply': 7, 'machine': 8, 'core': 9, 'peer': 10, 'service': 10,
                'web': 11, 'assembly': 12},
     'programs': {'client': 5, 'proxy': 11, 'server': 13, 'cmd': 14},
 }

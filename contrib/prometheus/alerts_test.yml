@@ -30,6 +30,18 @@ tests:
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 290m, exp_samples: []}
 
+  - name: a member reports conditions
+    interval: 1m
+    input_series:
+      - {series: 'cairn_condition{job="cairn", instance="m1", condition="disk_full", severity="critical"}', values: '1x10'}
+      - {series: 'cairn_condition{job="cairn", instance="m1", condition="cpu_starved", severity="warning"}', values: '1 0x9'}
+      - {series: 'cairn_condition{job="cairn", instance="m2", condition="learner", severity="note"}', values: '1x10'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="cairnCondition", alertstate="firing", condition="disk_full", instance="m1", job="cairn", severity="critical"}', value: 1}
+
   - name: one member of three is down, then two
     interval: 1m
     input_series:

@@ -94,6 +94,14 @@ def test_when_it_is_there(t):
 
 # ---- what it shows ----
 
+def test_conditions_of_another_member(t):
+    c = Cluster(t)
+    c.members[1].args = ['--memory-limit', '100000']
+    b = open_console(t, c.start().members[0])
+    b.wait_text('Needs attention')
+    b.wait_text('m2: this member is above its memory limit')
+
+
 def test_overview(t):
     c = Cluster(t).start()
     leader = c.leader()

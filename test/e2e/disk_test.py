@@ -12,6 +12,7 @@ import urllib.request
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, Skip, free_port, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
+from conditions import expect_condition  # noqa: E402
 
 BEGINS, ENDS = 'the disk stands still', 'the disk goes on'
 
@@ -36,11 +37,14 @@ def test_pages_of_an_idle_member(t):
     arm(s, 'raftBeforeSave', '1*sleep("20s")')  # nobody writes: the member looks by itself
     until('a bad health page', lambda: s.get('/health')[0] == 503)
     assert s.get('/health') == (503, '{"health":"false","reason":"DISK STALLED"}\n')
-    for page in ('/livez', '/readyz', '/readyz?verbose'):
+    expect_condition(s, 'disk_stalled')
+    for page in ('/readyz', '/readyz?verbose'):
         status, body = s.get(page)
-        assert status == 503 and '[-]disk failed: nothing that was written has become durable for ' in body, body
+        assert status == 503 and '[-]disk failed: cairn: the disk of this member is stalled: no write has' in body, body
         assert '[+]serializable_read ok\n' in body, body
-    assert s.get('/livez?exclude=disk') == (200, 'ok\n')
+    assert s.get('/readyz?exclude=disk&exclude=linearizable_read') == (200, 'ok\n')
+    for liveness in ('/livez', '/health?exclude=NOSPACE&serializable=true'):  # a restart would not help
+        assert s.get(liveness)[0] == 200, liveness
     assert 'cairn_disk_stalled_seconds{data_dir=' in s.get('/metrics')[1]
     assert BEGINS in s.log() and ENDS not in s.log()
     until('a good health page', lambda: s.get('/health')[0] == 200)
@@ -83,6 +87,7 @@ def test_a_member_that_starves(t):
     thief.start()
     try:
         until('said', lambda: starves in s.log())
+        expect_condition(s, 'cpu_starved', ctl=lambda *a, **kw: s.ctl(*a, '--command-timeout', '30s', **kw))
         status, body = s.get('/readyz')
         assert status == 503 and f'[-]work failed: cairn: {starves}' in body, body
         out, err, rc = s.ctl('endpoint', 'health', '--command-timeout', '30s', ok=False)
@@ -106,6 +111,7 @@ def test_a_full_disk(t):
     s.command = lambda: command
     s.start(wait=False).wait_listening()
     until('full', lambda: s.get('/health') == (503, '{"health":"false","reason":"DISK FULL"}\n'))
+    expect_condition(s, 'disk_full')
     full = 'the disk of this member is full'
     status, body = s.get('/readyz')
     assert status == 503 and f'[-]disk failed: cairn: {full}' in body, body

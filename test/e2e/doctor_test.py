@@ -96,7 +96,7 @@ def test_causes_of_refusals(t):
 
 
 # True of the machine that a test runs on, whatever the test does.
-SLOW_MACHINE = {'disk', 'network', 'stall'}
+SLOW_MACHINE = {'disk', 'network', 'stall', 'disk_stalled', 'cpu_starved'}
 RC = {'note': 0, 'warning': 1, 'critical': 2}
 
 

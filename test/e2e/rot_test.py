@@ -13,6 +13,7 @@ import bolt_file  # noqa: E402
 from bolt_file import PAGE, wipe  # noqa: E402
 from cairn_test import HANG_S, Server, free_port, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
+from conditions import expect_condition  # noqa: E402
 
 FLIPS, WRITES = 1000, 200
 KEYS, VALUE, LEASES = 40_000, 1000, 60
@@ -177,6 +178,9 @@ def test_what_stays_lost_is_told_and_a_restart_mends_it(t):
     status, text = page.get('/readyz')[:2]
     assert status == 503 and 'restart this one' in text and page.get('/livez')[0] == 200 and metric(page, LOST) == 1, text
     assert 'damaged its database' in ''.join(c.ctl('endpoint', 'health', members=[m], ok=False)[:2])
+    for_m = {'page': page, 'ctl': lambda *a, **kw: c.ctl(*a, members=[m], **kw)}
+    expect_condition(m, 'corrupt_pages_unrepaired', **for_m)
+    expect_condition(m, 'corrupt_pages_found', **for_m)
     assert 'has lost 1 place(s)' in c.ctl('doctor', ok=False)[0]
     _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
     assert rc != 0 and 'ask another member' in err and not saved.exists(), err

@@ -209,6 +209,8 @@ static void make_service(struct assembly *a)
     so.election_ms = dc->election_ms;
     so.backup = backup_status;
     so.backup_arg = a;
+    so.conditions = assembly_conditions;
+    so.conditions_arg = a;
     a->parts.service = service_create(&so);
 }
 

@@ -86,6 +86,8 @@ struct assembly_events {
     /* What a majority of the members had is in the backup, in the folder of that life: it can be
      * checked; then assembly_check_ended. */
     void (*on_backup_proved)(void *arg, const char *life);
+    /* Raises the conditions that only the process knows. */
+    void (*on_conditions)(void *arg, struct condition_set *set);
     /* Instead of peer_send: it may lose, double and reorder them (tests). */
     void (*on_messages)(void *arg, const struct raft_message *messages, size_t count);
 };

@@ -51,6 +51,7 @@ struct assembly {
     struct assembly_version_ask asks[ASSEMBLY_ASKS_MAX];
     size_t ask_count; /* of the version round */
     size_t asks_open;
+    uint64_t peers_changed_ms; /* the start, or when a peer last connected or disconnected */
     void (*on_peers_ended)(void *arg); /* of assembly_peers_stop */
 };
 
@@ -71,6 +72,9 @@ void assembly_peers_open(struct assembly *a);
 /* on_ended(assembly) once, later. */
 void assembly_peers_stop(struct assembly *a, void (*on_ended)(void *arg));
 void assembly_peers_close(struct assembly *a);
+
+/* conditions.c: for service_options; arg is the assembly. */
+void assembly_conditions(void *arg, struct condition_set *set);
 
 /* pages.c: for peer_config; the same arg. */
 extern const struct peer_pages assembly_pages;

@@ -52,6 +52,7 @@ static void on_snapshot_status(void *arg, uint64_t id, bool has_failed)
 static void on_active(void *arg, uint64_t id, bool is_active)
 {
     struct assembly *a = arg;
+    a->peers_changed_ms = env_mono_ms(a->config.env);
     driver_peer_active(a->parts.driver, id, is_active);
 }
 
@@ -316,6 +317,7 @@ void assembly_peers_open(struct assembly *a)
     pc.pages = &assembly_pages;
     pc.arg = a;
     a->parts.transport = peer_transport_create(&pc);
+    a->peers_changed_ms = env_mono_ms(c->env);
     a->pool = net_ask_pool_create(c->env);
     a->asker = (struct service_peers){.ask = ask, .cancel = ask_cancel, .arg = a};
     a->peer_rpc = assembly_peer_server_create(c);

@@ -198,7 +198,8 @@ struct driver_stats {
     uint64_t lost_runs;    /* of them, now, whose contents are not known */
     uint64_t scrubbed_ms;  /* env_mono_ms when all of the database file had been read; 0: not yet */
     uint64_t slow_applies;
-    uint64_t late_heartbeats; /* a leader's turn came later than two heartbeats after the last */
+    uint64_t late_heartbeats;  /* a leader's turn came later than two heartbeats after the last */
+    int wal_preallocation_err; /* of the last attempt to create the next WAL segment */
 };
 const struct driver_stats *driver_stats(const struct driver *d);
 /* In the last seconds it came to its work less than half of the time. */

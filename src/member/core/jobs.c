@@ -237,6 +237,7 @@ static void log_done(struct env_job *job)
         l->has_spare = false;
         d->spare.is_running = false;
         d->spare.is_made = false;
+        d->stats.wal_preallocation_err = l->spare_err;
         if (l->spare_err != 0) {
             d->spare_retry_ms = env_mono_ms(d->env) + SPARE_RETRY_MS;
         }
@@ -375,7 +376,8 @@ static void spare_submit(struct driver *d)
 /* Writes stand still for want of space: only a new try can tell that there is some again. */
 void driver_spare_retry(struct driver *d)
 {
-    if (d->is_log_short && !d->spare.is_running && env_mono_ms(d->env) >= d->spare_retry_ms) {
+    bool is_missing = d->is_log_short || d->stats.wal_preallocation_err != 0;
+    if (is_missing && !d->spare.is_running && env_mono_ms(d->env) >= d->spare_retry_ms) {
         d->wants_log_job = true;
         driver_log_start(d);
     }

@@ -16,6 +16,7 @@
 #define BACKUP_SERVICE "cairnpb.Backup"
 #define SPACE_SERVICE "cairnpb.Space"
 #define TOP_SERVICE "cairnpb.Top"
+#define CONDITIONS_SERVICE "cairnpb.Health"
 
 enum {
     SERVICE_INLINE_BYTES = 64 * 1024,   /* range answers up to this are written at once */
@@ -193,6 +194,7 @@ void election_register(struct service *s, struct grpc_server *server);
 void upgrade_register(struct service *s, struct grpc_server *server);
 void backup_register(struct service *s, struct grpc_server *server);
 void space_register(struct service *s, struct grpc_server *server);
+void conditions_register(struct service *s, struct grpc_server *server);
 void top_register(struct service *s, struct grpc_server *server);
 
 /* The heaviest prefixes (mvcc_heavy_prefixes) as field `field`: space.c, and TopSize of api/. */

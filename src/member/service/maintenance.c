@@ -27,10 +27,6 @@ enum status_field {
     STATUS_DOWNGRADE = 13,
 };
 
-#define NEARLY_FULL                                                                                \
-    "cairn: the database is nearly as large as its quota: new keys are refused, deletes and "      \
-    "compactions go on"
-
 /* The text form of an AlarmMember: what is zero is left out, an unknown type is a number. */
 static void alarm_text(struct schema_alarm alarm, struct buf *out)
 {
@@ -45,24 +41,28 @@ static void alarm_text(struct schema_alarm alarm, struct buf *out)
     }
 }
 
+static void status_conditions(const struct service *s, struct buf *out)
+{
+    struct condition_set set;
+    struct buf text = BUF_INIT;
+    service_conditions(s, &set);
+    for (enum condition_id id = 0; id < CONDITION_COUNT; id++) {
+        if (set.is_active[id] && (conditions[id].probes & PROBE_STATUS) != 0) {
+            buf_clear(&text);
+            condition_text(&set, id, &text);
+            wire_append_bytes(out, STATUS_ERRORS, buf_slice(&text));
+        }
+    }
+    buf_deinit(&text);
+}
+
 static void status_errors(struct service *s, const struct core_status *st, struct buf *out)
 {
     struct apply *a = core_apply(s->core);
     if (st->leader == 0) {
         wire_append_bytes(out, STATUS_ERRORS, slice_cstr(err_text(ERR_RPC_NO_LEADER)));
     }
-    if (core_disk_is_full(s->core)) {
-        wire_append_bytes(out, STATUS_ERRORS, slice_cstr(err_text(ERR_RPC_DISK_FULL)));
-    }
-    if (core_is_nearly_full(s->core)) {
-        wire_append_bytes(out, STATUS_ERRORS, SLICE_LIT(NEARLY_FULL));
-    }
-    if (driver_is_damaged(s->driver)) {
-        wire_append_bytes(out, STATUS_ERRORS, slice_cstr(err_text(ERR_RPC_DAMAGED)));
-    }
-    if (driver_starves(s->driver)) {
-        wire_append_bytes(out, STATUS_ERRORS, slice_cstr(err_text(ERR_RPC_STARVES)));
-    }
+    status_conditions(s, out);
     for (size_t i = 0; i < apply_alarm_count(a); i++) {
         struct buf text = BUF_INIT;
         alarm_text(apply_alarm_at(a, i), &text);

@@ -73,6 +73,7 @@ void service_register(struct service *s, struct grpc_server *server)
     space_register(s, server);
     top_register(s, server);
     health_register(s, server);
+    conditions_register(s, server);
     usages_create(s, server);
 }
 

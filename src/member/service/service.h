@@ -18,6 +18,7 @@
 
 #include "core/driver.h"
 #include "grpc/grpc.h"
+#include "health/conditions.h"
 #include "schema/level.h"
 
 struct service;
@@ -80,6 +81,9 @@ struct service_options {
     void (*on_range)(void *arg, struct grpc_call *call, struct slice key, struct slice end,
                      const char *refusal);
     void *on_range_arg;
+    /* Raises the member's active conditions in an empty set; may be NULL. */
+    void (*conditions)(void *arg, struct condition_set *set);
+    void *conditions_arg;
 };
 
 struct service *service_create(const struct service_options *opts);
@@ -149,6 +153,9 @@ struct slice service_user(struct grpc_call *call);
 
 /* Whether requests need a user now. */
 bool service_auth_enabled(const struct service *s);
+
+/* Fills `out` with the conditions that are active now. Never blocks. */
+void service_conditions(const struct service *s, struct condition_set *out);
 
 /* Open Watch streams. */
 size_t service_watch_streams(const struct service *s);

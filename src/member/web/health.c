@@ -2,24 +2,16 @@
  *
  * web/health: /health, /livez and /readyz (client-api 6.1, 6.2).
  *
- * A page is a list of checks; those that read the store answer later, the page is written when the
- * last one has.
+ * The results come from the table of conditions (health/conditions.def) and from a read of the store,
+ * which completes later. etcd's checks always have a line. Cairn's own checks have one only while they
+ * fail, so a healthy member's responses are identical to etcd's.
  */
-#include <inttypes.h>
 #include <stdio.h>
 
-#include "apply/apply.h"
 #include "base/log.h"
 #include "web/internal.h"
 
-enum check_kind {
-    CHECK_SERIALIZABLE,
-    CHECK_LINEARIZABLE,
-    CHECK_CORRUPTION,
-    CHECK_LEARNER,
-    CHECK_DISK,
-    CHECK_WORK
-};
+enum check_kind { CHECK_SERIALIZABLE, CHECK_LINEARIZABLE, CHECK_CONDITIONS };
 
 struct check {
     const char *name;
@@ -28,22 +20,19 @@ struct check {
 
 static const struct check livez_checks[] = {{"serializable_read", CHECK_SERIALIZABLE}};
 static const struct check readyz_checks[] = {
-    {"data_corruption", CHECK_CORRUPTION},
+    {"data_corruption", CHECK_CONDITIONS},
     {"serializable_read", CHECK_SERIALIZABLE},
     {"linearizable_read", CHECK_LINEARIZABLE},
-    {"non_learner", CHECK_LEARNER},
+    {"non_learner", CHECK_CONDITIONS},
 };
 
-/* Ours, as long as they fail; else the pages are etcd's, line for line. */
-static const struct check disk_check = {"disk", CHECK_DISK};
-static const struct check work_check = {"work", CHECK_WORK};
-
-enum { CHECKS_MAX = 6 };
+enum { CHECKS_MAX = ARRAY_LEN(readyz_checks) + CONDITION_COUNT };
 
 struct check_run {
     struct page *page;
-    const struct check *check;
-    char text[160]; /* empty: ok */
+    struct check check;
+    bool is_own;     /* etcd has no such check */
+    struct buf text; /* empty: ok */
 };
 
 /* One page under way. */
@@ -88,21 +77,31 @@ static void health_probed(void *arg, int err)
     mem_free(p);
 }
 
-static const char *alarm_reason(struct web *g, struct net_http_req *req)
+/* kubeadm before 1.31 uses exactly this query as its liveness probe. */
+static bool is_liveness_query(struct net_http_req *req)
 {
-    struct apply *a = core_apply(driver_core(g->o.driver));
-    for (size_t i = 0; i < apply_alarm_count(a); i++) {
-        int32_t type = apply_alarm_at(a, i).type;
-        if (type == SCHEMA_ALARM_NOSPACE) {
-            if (!web_query_has(req, "exclude", "NOSPACE")) {
-                return "ALARM NOSPACE";
-            }
-        } else if (type == SCHEMA_ALARM_CORRUPT) {
-            if (!web_query_has(req, "exclude", "CORRUPT")) {
-                return "ALARM CORRUPT";
-            }
-        } else {
-            return "ALARM UNKNOWN";
+    return web_query_has(req, "serializable", "true") && web_query_has(req, "exclude", "NOSPACE");
+}
+
+static bool fails_health(struct net_http_req *req, enum condition_id id)
+{
+    const struct condition *c = &conditions[id];
+    const char *exclude = c->is_etcd ? c->alarm : c->check;
+    unsigned probe = !c->is_etcd && is_liveness_query(req) ? PROBE_LIVEZ : PROBE_HEALTH;
+    if (id == CONDITION_NO_LEADER && web_query_has(req, "serializable", "true")) {
+        return false;
+    }
+    return (c->probes & probe) != 0 && (exclude == NULL || !web_query_has(req, "exclude", exclude));
+}
+
+/* NULL: no condition fails this request. */
+static const char *health_reason(struct web *g, struct net_http_req *req)
+{
+    struct condition_set set;
+    service_conditions(g->o.service, &set);
+    for (enum condition_id id = 0; id < CONDITION_COUNT; id++) {
+        if (set.is_active[id] && fails_health(req, id)) {
+            return conditions[id].reason;
         }
     }
     return NULL;
@@ -115,18 +114,7 @@ void web_health(void *arg, struct net_http_req *req)
         return;
     }
     bool is_serializable = web_query_has(req, "serializable", "true");
-    const char *reason = alarm_reason(g, req);
-    struct core_status st;
-    core_status(driver_core(g->o.driver), &st);
-    if (reason == NULL && !is_serializable && st.leader == 0) {
-        reason = "RAFT NO LEADER";
-    }
-    if (reason == NULL && core_disk_hangs_ms(driver_core(g->o.driver)) > 0) {
-        reason = "DISK STALLED"; /* reads go on without it */
-    }
-    if (reason == NULL && core_disk_is_full(driver_core(g->o.driver))) {
-        reason = "DISK FULL"; /* the quota's is ALARM NOSPACE */
-    }
+    const char *reason = health_reason(g, req);
     if (reason != NULL) {
         health_body(req, g, reason);
         return;
@@ -151,13 +139,13 @@ void web_health_gone(void *arg, struct net_http_req *req)
 
 static void count_check(const struct page *p, const struct check_run *run)
 {
-    if (run->check->kind == CHECK_DISK || run->check->kind == CHECK_WORK) {
-        return; /* the disk has a metric of its own */
+    if (run->is_own) {
+        return; /* cairn_condition has it */
     }
     struct metrics *m = p->web->o.metrics;
-    bool is_ok = run->text[0] == 0;
-    const char *state[] = {run->check->name, p->type};
-    const char *total[] = {run->check->name, is_ok ? "success" : "error", p->type};
+    bool is_ok = run->text.len == 0;
+    const char *state[] = {run->check.name, p->type};
+    const char *total[] = {run->check.name, is_ok ? "success" : "error", p->type};
     metric_set(metrics_with(m, METRIC_SERVER_HEALTHCHECK, state), is_ok ? 1 : 0);
     metric_add(metrics_with(m, METRIC_SERVER_HEALTHCHECKS_TOTAL, total), 1);
 }
@@ -167,14 +155,15 @@ static void page_write(struct page *p)
     struct buf out = BUF_INIT;
     bool is_ok = true;
     for (size_t i = 0; i < p->count; i++) {
-        const struct check_run *run = &p->runs[i];
+        struct check_run *run = &p->runs[i];
         count_check(p, run);
-        if (run->text[0] == 0) {
-            buf_printf(&out, "[+]%s ok\n", run->check->name);
+        if (run->text.len == 0) {
+            buf_printf(&out, "[+]%s ok\n", run->check.name);
         } else {
-            buf_printf(&out, "[-]%s failed: %s\n", run->check->name, run->text);
+            buf_printf(&out, "[-]%s failed: %s\n", run->check.name, buf_cstr(&run->text));
             is_ok = false;
         }
+        buf_deinit(&run->text);
     }
     if (is_ok && !p->is_verbose) {
         buf_clear(&out);
@@ -191,93 +180,79 @@ static void check_probed(void *arg, int err)
 {
     struct check_run *run = arg;
     if (err != 0) {
-        (void)snprintf(run->text, sizeof(run->text), "%s", err_text(err));
+        buf_append_cstr(&run->text, err_text(err));
     }
     if (--run->page->waiting == 0) {
         page_write(run->page);
     }
 }
 
-/* What no new start would mend: that is for readyz only.  0: nothing. */
-static int disk_trouble(const struct page *p)
-{
-    struct driver *driver = p->web->o.driver;
-    if (strcmp(p->type, "readyz") != 0) {
-        return 0;
-    }
-    if (core_disk_is_full(driver_core(driver))) {
-        return ERR_RPC_DISK_FULL;
-    }
-    return driver_is_damaged(driver) ? ERR_RPC_DAMAGED : 0;
-}
-
-/* Why the disk is bad, into run (if there is one); false: it is not. */
-static bool disk_fails(const struct page *p, struct check_run *run)
-{
-    uint64_t hangs_ms = core_disk_hangs_ms(driver_core(p->web->o.driver));
-    int trouble = disk_trouble(p);
-    if (run != NULL && hangs_ms > 0) {
-        (void)snprintf(run->text, sizeof(run->text),
-                       "nothing that was written has become durable for %" PRIu64 "s",
-                       hangs_ms / 1000);
-    } else if (run != NULL && trouble != 0) {
-        (void)snprintf(run->text, sizeof(run->text), "%s", err_text(trouble));
-    }
-    return hangs_ms > 0 || trouble != 0;
-}
-
-static void check_start(struct check_run *run)
-{
-    struct web *g = run->page->web;
-    struct core *core = driver_core(g->o.driver);
-    struct core_status st;
-    switch (run->check->kind) {
-    case CHECK_SERIALIZABLE:
-    case CHECK_LINEARIZABLE:
-        run->page->waiting++;
-        service_probe(g->o.service, run->check->kind == CHECK_SERIALIZABLE, check_probed, run);
-        break;
-    case CHECK_CORRUPTION:
-        if (apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT)) {
-            (void)snprintf(run->text, sizeof(run->text), "alarm activated: CORRUPT");
-        }
-        break;
-    case CHECK_LEARNER:
-        core_status(core, &st);
-        if (st.raft.is_learner) {
-            (void)snprintf(run->text, sizeof(run->text), "not supported for learner");
-        }
-        break;
-    case CHECK_DISK: (void)disk_fails(run->page, run); break;
-    case CHECK_WORK:
-        (void)snprintf(run->text, sizeof(run->text), "%s", err_text(ERR_RPC_STARVES));
-        break;
-    }
-}
-
-/* The check named behind the prefix, all when there is none; false: unknown name. */
-static bool page_select(struct page *p, const struct check *checks, size_t count)
+/* The check named after the prefix; empty: all of them. */
+static struct slice page_check_name(const struct page *p)
 {
     struct slice path = net_http_path(p->req);
     size_t prefix = 1 + strlen(p->type);
-    struct slice name = path.len > prefix + 1 ? slice_skip(path, prefix + 1) : SLICE_NULL;
+    return path.len > prefix + 1 ? slice_skip(path, prefix + 1) : SLICE_NULL;
+}
+
+/* Returns false if the request names an unknown check. */
+static bool page_select(struct page *p, const struct check *checks, size_t count)
+{
+    struct slice name = page_check_name(p);
     for (size_t i = 0; i < count; i++) {
         bool is_wanted = name.len > 0 ? slice_equal_cstr(name, checks[i].name)
                                       : !web_query_has(p->req, "exclude", checks[i].name);
         if (is_wanted) {
-            p->runs[p->count++] = (struct check_run){.page = p, .check = &checks[i]};
+            p->runs[p->count++] = (struct check_run){.page = p, .check = checks[i]};
         }
     }
-    if (name.len == 0 && disk_fails(p, NULL) &&
-        !web_query_has(p->req, "exclude", disk_check.name)) {
-        p->runs[p->count++] = (struct check_run){.page = p, .check = &disk_check};
-    }
-    /* Started anew it would have no more. */
-    if (name.len == 0 && driver_starves(p->web->o.driver) && strcmp(p->type, "readyz") == 0 &&
-        !web_query_has(p->req, "exclude", work_check.name)) {
-        p->runs[p->count++] = (struct check_run){.page = p, .check = &work_check};
-    }
     return name.len == 0 || p->count > 0;
+}
+
+/* Finds or adds the line of a condition's check. NULL: the request does not want that check. */
+static struct check_run *page_line(struct page *p, const char *name)
+{
+    for (size_t i = 0; i < p->count; i++) {
+        if (strcmp(p->runs[i].check.name, name) == 0) {
+            return &p->runs[i];
+        }
+    }
+    if (page_check_name(p).len > 0 || web_query_has(p->req, "exclude", name)) {
+        return NULL;
+    }
+    ensure(p->count < CHECKS_MAX);
+    p->runs[p->count] =
+        (struct check_run){.page = p, .check = {name, CHECK_CONDITIONS}, .is_own = true};
+    return &p->runs[p->count++];
+}
+
+static void page_add_conditions(struct page *p)
+{
+    unsigned probe = strcmp(p->type, "livez") == 0 ? PROBE_LIVEZ : PROBE_READYZ;
+    struct condition_set set;
+    service_conditions(p->web->o.service, &set);
+    for (enum condition_id id = 0; id < CONDITION_COUNT; id++) {
+        const struct condition *c = &conditions[id];
+        bool fails = set.is_active[id] && (c->probes & probe) != 0;
+        struct check_run *run = fails ? page_line(p, c->check) : NULL;
+        if (run == NULL || run->text.len > 0) {
+            continue;
+        }
+        if (c->check_text != NULL) {
+            buf_append_cstr(&run->text, c->check_text);
+        } else {
+            condition_text(&set, id, &run->text);
+        }
+    }
+}
+
+static void check_start(struct check_run *run)
+{
+    if (run->check.kind != CHECK_CONDITIONS) {
+        run->page->waiting++;
+        service_probe(run->page->web->o.service, run->check.kind == CHECK_SERIALIZABLE,
+                      check_probed, run);
+    }
 }
 
 static void checks_page(struct web *g, struct net_http_req *req, const char *type,
@@ -297,6 +272,7 @@ static void checks_page(struct web *g, struct net_http_req *req, const char *typ
         return;
     }
     net_http_set_user(req, p);
+    page_add_conditions(p);
     p->waiting = 1; /* this loop */
     for (size_t i = 0; i < p->count; i++) {
         check_start(&p->runs[i]);

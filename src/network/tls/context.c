@@ -19,6 +19,7 @@ struct tls_context {
     /* Only reload touches these. */
     uint8_t in_use[SHA256_BYTES];  /* digest of the contents of state */
     uint8_t refused[SHA256_BYTES]; /* of the contents that were refused last */
+    struct buf rejection; /* why the latest reload failed; empty: it did not. Under the lock. */
 };
 
 /* ---- configuration ---- */
@@ -147,6 +148,7 @@ void tls_context_unref(struct tls_context *c)
     tls_state_unref(c->state);
     CRYPTO_THREAD_lock_free(c->lock);
     config_free(&c->conf);
+    buf_deinit(&c->rejection);
     mem_free(c);
 }
 
@@ -335,6 +337,19 @@ int tls_context_reload(struct tls_context *c, bool is_asked, bool *out_changed, 
     } else {
         *out_changed = is_changed;
     }
+    lock(c);
+    buf_clear(&c->rejection);
+    buf_append_slice(&c->rejection, buf_slice(&why));
+    unlock(c);
     buf_deinit(&why);
     return err;
+}
+
+bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_why)
+{
+    lock(c);
+    bool is_rejected = c->rejection.len > 0;
+    buf_append_slice(out_why, buf_slice(&c->rejection));
+    unlock(c);
+    return is_rejected;
 }

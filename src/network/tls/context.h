@@ -70,6 +70,8 @@ int64_t tls_context_end_s(struct tls_context *c);
  * again each time. */
 MUST_USE int tls_context_reload(struct tls_context *c, bool is_asked, bool *out_changed,
                                 struct buf *error);
+/* Returns true, and appends the reason to `out_why`, if the latest reload rejected the files. Any thread. */
+bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_why);
 
 /* The system's CAs are read once a process, as in Go, by the first handshake that wants them: more
  * than a hundred certificates, which takes 60 ms.  Now instead: for who has no time later. */

@@ -162,6 +162,63 @@ static void judge_page(struct slice page, double now_s, struct doctor_member *m)
     }
 }
 
+/* ---- conditions (service/conditions.c) ---- */
+
+static int condition_decode(struct ctl *c, struct slice msg, struct doctor_check *out)
+{
+    const char *texts[6] = {"", "", "", "", "", ""};
+    uint64_t numbers[7] = {0};
+    struct wire_scan s;
+    for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
+        if (s.type == WIRE_LEN && s.field < ARRAY_LEN(texts)) {
+            texts[s.field] = ctl_cstr(c, s.bytes);
+        } else if (s.type == WIRE_VARINT && s.field < ARRAY_LEN(numbers)) {
+            numbers[s.field] = s.number;
+        }
+    }
+    struct buf what = BUF_INIT;
+    buf_printf(&what, "%s%s%s", texts[3], texts[4][0] != '\0' ? ": " : "", texts[4]);
+    *out = (struct doctor_check){
+        .name = texts[1],
+        .severity =
+            numbers[2] < DOCTOR_CRITICAL ? (enum doctor_severity)numbers[2] : DOCTOR_CRITICAL,
+        .what = keep_text(c, &what),
+        .mend = texts[5],
+        .is_verbatim = true,
+        .is_cluster_wide = numbers[6] != 0,
+    };
+    buf_deinit(&what);
+    return s.err;
+}
+
+static int conditions_decode(struct ctl *c, struct slice msg, struct doctor_member *m)
+{
+    struct doctor_check *all = arena_alloc(&c->cli->arena, DOCTOR_FINDINGS_MAX * sizeof(*all));
+    struct wire_scan s;
+    int err = 0;
+    m->conditions = all;
+    for (wire_scan_init(&s, msg); err == 0 && wire_scan_next(&s);) {
+        if (s.type == WIRE_LEN && s.field == 1 && m->condition_count < DOCTOR_FINDINGS_MAX) {
+            err = condition_decode(c, s.bytes, &all[m->condition_count++]);
+        }
+    }
+    return err != 0 ? err : s.err;
+}
+
+/* etcd and Cairn 0.2.0 do not implement the method. */
+static void find_conditions(struct ctl *c, struct client *client, struct doctor_member *m)
+{
+    struct buf reply = BUF_INIT;
+    struct client_request req = {
+        .method = "/cairnpb.Health/Status", .is_read = true, .timeout_ms = LOOK_TIMEOUT_MS};
+    if (client_ask(client, &c->runner, &req, &reply, &c->error) == 0) {
+        m->has_unread_conditions = conditions_decode(c, buf_slice(&reply), m) != 0;
+    } else {
+        m->has_unread_conditions = c->error.code != GRPC_UNIMPLEMENTED;
+    }
+    buf_deinit(&reply);
+}
+
 /* ---- members ---- */
 
 static bool ask_members(struct ctl_look *l, Etcdserverpb__MemberListResponse *out)
@@ -295,7 +352,7 @@ static void find_members(struct ctl_look *l)
     struct ctl *c = l->c;
     Etcdserverpb__MemberListResponse list = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
     size_t given = l->seen_count;
-    (void)ask_members(l, &list);
+    bool has_list = ask_members(l, &list);
     size_t most = given + list.n_members;
     struct ctl_seen *seen = arena_zalloc(&c->cli->arena, (most + 1) * sizeof(*seen));
     memcpy(seen, l->seen, given * sizeof(*seen));
@@ -308,6 +365,12 @@ static void find_members(struct ctl_look *l)
     for (size_t i = 0; i < given; i++) {
         if (l->seen[i].status == NULL && !is_url_of(&list, l->seen[i].endpoint)) {
             member_init(&l->members[l->state.count++], &l->seen[i]);
+        } else if (l->seen[i].status != NULL && !has_list) { /* a learner rejects MemberList */
+            struct doctor_member *m = &l->members[l->state.count++];
+            member_init(m, &l->seen[i]);
+            m->id = l->seen[i].status->header->member_id;
+            m->name = m->endpoint;
+            l->state.is_member_list_missing = true;
         }
     }
 }
@@ -479,6 +542,7 @@ int ctl_look_init(struct ctl_look *l, struct ctl *c)
         struct ctl_seen *s = seen_member(l, l->members[i].id);
         if (s != NULL) {
             status_facts(s, now_s, &l->members[i]);
+            find_conditions(c, s->client, &l->members[i]);
         }
     }
     find_alarms(l);

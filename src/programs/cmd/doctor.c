@@ -40,6 +40,32 @@ static void add(struct doctor_findings *f, struct doctor_finding one)
     }
 }
 
+/* member: NULL for a cluster-wide condition. */
+static bool is_covered(const struct doctor_findings *f, const struct doctor_check *condition,
+                       const struct doctor_member *member)
+{
+    for (size_t i = 0; i < f->count; i++) {
+        const struct doctor_check *check = f->items[i].check;
+        if (check->covers != NULL && check->severity >= condition->severity &&
+            (member == NULL || f->items[i].member == member) &&
+            slice_has_prefix(slice_cstr(condition->name), slice_cstr(check->covers))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_conditions(struct doctor_findings *f, const struct doctor_member *m)
+{
+    for (size_t i = 0; i < m->condition_count; i++) {
+        const struct doctor_check *condition = &m->conditions[i];
+        const struct doctor_member *about = condition->is_cluster_wide ? NULL : m;
+        if (!is_covered(f, condition, about)) {
+            add(f, (struct doctor_finding){condition, about, 1});
+        }
+    }
+}
+
 /* Equal ones stay in the order of the table. */
 static void sort(struct doctor_findings *f)
 {
@@ -69,6 +95,9 @@ void doctor_judge(const struct doctor_state *s, struct doctor_findings *out)
             const struct doctor_member *m = &s->members[k];
             add(out, (struct doctor_finding){check, m, check->of_member(s, m)});
         }
+    }
+    for (size_t k = 0; k < s->count; k++) {
+        add_conditions(out, &s->members[k]);
     }
     sort(out);
 }
@@ -245,8 +274,9 @@ static void put_finding(struct buf *out, const struct doctor_state *s,
                         const struct doctor_finding *f)
 {
     struct buf text = BUF_INIT;
-    buf_printf(out, "{\"check\":\"%s\",\"severity\":\"%s\"", f->check->name,
-               severities[f->check->severity]);
+    buf_append_cstr(out, "{\"check\":");
+    json_put_go_string(out, slice_cstr(f->check->name));
+    put_field(out, "severity", slice_cstr(severities[f->check->severity]));
     if (f->member != NULL) {
         put_field(out, "member", slice_cstr(f->member->name));
         buf_printf(out, ",\"id\":\"%" PRIx64 "\"", f->member->id);

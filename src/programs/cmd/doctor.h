@@ -6,7 +6,8 @@
  *             table (doctor_checks.c): what is measured, from which value on it is a finding, what
  *             is said and what helps. A fact that nobody could find out is NAN and no finding. Of
  *             several rows of one name the first that applies counts for a member: the worse one
- *             stands first.
+ *             stands first. The conditions that members report about themselves are added, unless a
+ *             finding of at least the same severity covers them.
  * Ownership   All texts are the caller's and outlive the findings.
  * Thread      any.
  * Limits      DOCTOR_FINDINGS_MAX: further findings are not kept.
@@ -24,6 +25,8 @@
 enum { DOCTOR_FINDINGS_MAX = 256 };
 
 enum doctor_severity { DOCTOR_NOTE, DOCTOR_WARNING, DOCTOR_CRITICAL };
+
+struct doctor_check;
 
 enum doctor_alarm { DOCTOR_NOSPACE = 1, DOCTOR_CORRUPT = 2 };
 
@@ -56,17 +59,20 @@ struct doctor_member {
     double descriptors_share; /* open of allowed */
     double elections_per_hour;
     bool has_page; /* its /metrics could be read */
+    /* The conditions that the member reports as active (health/conditions.def), each as a check. */
+    const struct doctor_check *conditions;
+    size_t condition_count;
+    bool has_unread_conditions; /* it has cairnpb.Health, but the call failed */
 };
-
-struct doctor_check;
 
 struct doctor_state {
     const struct doctor_member *members;
     size_t count;
-    double certificate_s;  /* until our own certificate ends */
-    double cluster_minor;  /* of the cluster's version, 3.X */
-    double possible_minor; /* that all members can be */
-    const char *downgrade; /* target of a downgrade that is under way; "": none */
+    double certificate_s;        /* until our own certificate ends */
+    double cluster_minor;        /* of the cluster's version, 3.X */
+    double possible_minor;       /* that all members can be */
+    const char *downgrade;       /* target of a downgrade that is under way; "": none */
+    bool is_member_list_missing; /* `members` has only the given endpoints */
     bool is_auth_on;
     bool is_plain_text; /* passwords go over a network without TLS */
     /* Findings that were evaluated elsewhere (backup/status.h), as rows with is_verbatim. */
@@ -114,6 +120,9 @@ struct doctor_check {
     const char *what;
     const char *mend;
     bool is_verbatim; /* '$' in the two texts is an ordinary character */
+    /* A finding of this check makes conditions redundant whose names start with this; or NULL. */
+    const char *covers;
+    bool is_cluster_wide; /* of a condition: printed once, whichever members report it */
 };
 
 extern const struct doctor_check doctor_checks[];

@@ -180,6 +180,12 @@ static double is_unread(const struct doctor_state *s, const struct doctor_member
     return yes_if(m->has_status && !m->has_page);
 }
 
+static double has_unread_conditions(const struct doctor_state *s, const struct doctor_member *m)
+{
+    (void)s;
+    return yes_if(m->has_unread_conditions);
+}
+
 /* ---- of the cluster ---- */
 
 static double missing_votes(const struct doctor_state *s)
@@ -187,6 +193,11 @@ static double missing_votes(const struct doctor_state *s)
     size_t answering;
     size_t voters = doctor_voters(s, &answering);
     return voters == 0 ? NAN : (double)(voters / 2 + 1) - (double)answering;
+}
+
+static double is_member_list_missing(const struct doctor_state *s)
+{
+    return yes_if(s->is_member_list_missing);
 }
 
 static double is_even(const struct doctor_state *s)
@@ -250,33 +261,40 @@ const struct doctor_check doctor_checks[] = {
          "Start the members below. `cairnctl snapshot save FILE` of one that answers comes before "
          "anything else is stopped."},
     {"endpoint", DOCTOR_CRITICAL, .of_member = is_nobody, .what = "$R", .mend = "$A"},
-    {"member", DOCTOR_WARNING, .of_member = is_silent, .what = "does not answer: $R",
-     .mend = "$A $L"},
+    {"member", DOCTOR_WARNING, .of_member = is_silent, .covers = "peer_unreachable",
+     .what = "does not answer: $R", .mend = "$A $L"},
+    {"member-list", DOCTOR_WARNING, .of_cluster = is_member_list_missing,
+     .what = "no endpoint returned the member list, so only the given endpoints were checked",
+     .mend = "Add a voting member to --endpoints."},
     {"unstarted", DOCTOR_WARNING, .of_member = is_unstarted, .what = "was added, but never started",
      .mend = "Start it with --initial-cluster-state=existing, or `cairnctl member remove $I`."},
-    {"leader", DOCTOR_CRITICAL, .of_member = is_leaderless, .what = "knows no leader",
+    {"leader", DOCTOR_CRITICAL, .of_member = is_leaderless, .covers = "no_leader",
+     .what = "knows no leader",
      .mend = "Its log names the members that it cannot reach; look at the peer port between them."},
-    {"corrupt", DOCTOR_CRITICAL, .of_member = is_corrupt,
+    {"corrupt", DOCTOR_CRITICAL, .of_member = is_corrupt, .covers = "alarm_corrupt",
      .what = "holds other data than the others", .mend = REPLACE " Then `cairnctl alarm disarm`."},
-    {"nospace", DOCTOR_CRITICAL, .of_member = has_no_space,
+    {"nospace", DOCTOR_CRITICAL, .of_member = has_no_space, .covers = "alarm_nospace",
      .what = "has reached its quota (alarm NOSPACE): the cluster takes no writes",
      .mend = ROOM " The alarm goes then; that of an etcd, or of a quota below 64 MiB, after "
                   "`cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
-    {"quota", DOCTOR_CRITICAL, .of_member = quota_share, .limit = 0.95, .unit = DOCTOR_SHARE,
+    {"quota", DOCTOR_CRITICAL, .of_member = quota_share, .covers = "quota_nearly_full",
+     .limit = 0.95, .unit = DOCTOR_SHARE,
      .what = "$V of its quota is used; new keys are refused, or soon will be", .mend = ROOM},
     {"quota", DOCTOR_WARNING, .of_member = quota_share, .limit = 0.80, .unit = DOCTOR_SHARE,
      .what = "$V of its quota is used; new keys will be refused near the end of it", .mend = ROOM},
     {"space", DOCTOR_NOTE, .of_member = unused_share, .limit = 0.50, .unit = DOCTOR_SHARE,
      .what = "$V of its database file is empty", .mend = "`cairnctl --endpoints=$E defrag`"},
-    {"stall", DOCTOR_CRITICAL, .of_member = stalled_s, .limit = 1, .unit = DOCTOR_SECONDS,
-     .what = "its disk has stood still for $V",
+    {"stall", DOCTOR_CRITICAL, .of_member = stalled_s, .covers = "disk_stalled", .limit = 1,
+     .unit = DOCTOR_SECONDS, .what = "its disk has stood still for $V",
      .mend = "Look at the disk (`dmesg`), or move the member."},
-    {"damage", DOCTOR_CRITICAL, .of_member = lost_runs, .unit = DOCTOR_COUNT,
+    {"damage", DOCTOR_CRITICAL, .of_member = lost_runs, .covers = "corrupt_pages",
+     .unit = DOCTOR_COUNT,
      .what = "its disk has lost $V place(s) of the database, which have not come back",
      .mend = "If that stays so for a minute, restart it: it gets another member's database then. "
              "Where that "
              "fails, " REPLACE " The only member needs a backup."},
-    {"damage", DOCTOR_WARNING, .of_member = damaged_runs, .unit = DOCTOR_COUNT,
+    {"damage", DOCTOR_WARNING, .of_member = damaged_runs, .covers = "corrupt_pages",
+     .unit = DOCTOR_COUNT,
      .what = "its disk has damaged $V place(s) of the database; they were mended",
      .mend = "Replace the disk before it loses more. This is told until a start without "
              "`member/cairn/db.damaged`, the file that a repair has set aside."},
@@ -303,8 +321,11 @@ const struct doctor_check doctor_checks[] = {
     {"version", DOCTOR_WARNING, .of_member = is_older,
      .what = "is $W and can be no more, while others can be $X",
      .mend = "Replace its program; until then it holds the cluster at its version."},
-    {"learner", DOCTOR_NOTE, .of_member = is_learner, .what = "is a learner: it has no vote",
-     .mend = "`cairnctl member promote $N`"},
+    {"learner", DOCTOR_NOTE, .of_member = is_learner, .covers = "learner",
+     .what = "is a learner: it has no vote", .mend = "`cairnctl member promote $N`"},
+    {"conditions", DOCTOR_WARNING, .of_member = has_unread_conditions,
+     .what = "did not return its list of problems",
+     .mend = "Run `doctor` again, and read its log."},
     {"metrics", DOCTOR_NOTE, .of_member = is_unread,
      .what = "its /metrics cannot be read: disk, network and clock were not looked at",
      .mend = "Ask from a machine, or as a user, that may read http(s)://$E/metrics."},

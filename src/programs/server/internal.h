@@ -70,9 +70,10 @@ struct server {
     struct server_tell tell;
     struct metrics_grpc_method grpc_metrics[SERVER_METHODS_MAX];
     struct metric_series *cluster_version_series;
-    struct metric_series *disk_series;                      /* NULL: it never hung */
-    struct metric_series *used_series;                      /* NULL: the quota was never near */
-    struct metric_series *stage_series[DRIVER_STAGE_COUNT]; /* NULL: there was none */
+    struct metric_series *disk_series;                       /* NULL: it never hung */
+    struct metric_series *used_series;                       /* NULL: the quota was never near */
+    struct metric_series *stage_series[DRIVER_STAGE_COUNT];  /* NULL: there was none */
+    struct metric_series *condition_series[CONDITION_COUNT]; /* NULL: never seen active */
     struct server_call_series call_series[SERVER_METHODS_MAX];
     struct metric_series *apply_series[SERVER_OPS_MAX][2]; /* by success; NULL: not yet seen */
     struct server_client_cache client_cache;
@@ -93,6 +94,8 @@ struct server {
 /* backup_check.c: for assembly_events; and at the end. */
 void server_check_begin(void *arg, const char *life);
 void server_check_stop(struct server_check *c);
+/* conditions.c: for assembly_events. */
+void server_conditions(void *arg, struct condition_set *set);
 /* resolve.c */
 void server_resolver_init(struct server_resolver *r, struct env *env);
 /* metrics.c */

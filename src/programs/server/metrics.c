@@ -354,6 +354,23 @@ static void collect_features(struct server *s, struct metrics *m)
     }
 }
 
+static void collect_conditions(struct server *s, struct metrics *m)
+{
+    struct condition_set set;
+    service_conditions(s->parts->service, &set);
+    for (size_t id = 0; id < CONDITION_COUNT; id++) {
+        const struct condition *c = &conditions[id];
+        const char *labels[] = {c->action, c->name, condition_severity_name(c->severity),
+                                c->summary};
+        if (set.is_active[id] && s->condition_series[id] == NULL) {
+            s->condition_series[id] = metrics_with(m, METRIC_CONDITION, labels);
+        }
+        if (s->condition_series[id] != NULL) {
+            metric_set(s->condition_series[id], set.is_active[id]);
+        }
+    }
+}
+
 static void collect(void *arg, struct metrics *m)
 {
     struct server *s = arg;
@@ -361,6 +378,7 @@ static void collect(void *arg, struct metrics *m)
     collect_features(s, m);
     collect_core(s, m);
     collect_alarms(s, m);
+    collect_conditions(s, m);
     collect_leases(s, m);
     server_metrics_collect_peers(s, m);
     assembly_backup_collect(s->parts->backup, m);

@@ -61,6 +61,7 @@ static const struct assembly_events events = {
     .on_ended = on_ended,
     .on_call = server_call_begun,
     .on_handled = server_call_handled,
+    .on_conditions = server_conditions,
     .on_rtt = server_metrics_rtt,
     .on_backup_proved = server_check_begin,
 };

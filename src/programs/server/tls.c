@@ -515,23 +515,28 @@ bool server_tls_is_used(const struct server_tls *t)
 
 /* ---- renewing ---- */
 
-void server_tls_reload(struct server_tls *t, bool is_asked)
+const char *server_tls_context_name(const struct server_tls *t, size_t i)
 {
     static const char *const own[SERVER_TLS_CONTEXTS] = {"client", "peer", "peer dialling"};
-    const char *const *names = t->names != NULL ? t->names : own;
+    return t->names != NULL ? t->names[i] : own[i];
+}
+
+void server_tls_reload(struct server_tls *t, bool is_asked)
+{
     for (size_t i = 0; i < SERVER_TLS_CONTEXTS; i++) {
         struct buf error = BUF_INIT;
+        const char *name = server_tls_context_name(t, i);
         bool is_changed = false;
         if (t->contexts[i] == NULL) {
             continue;
         }
         if (tls_context_reload(t->contexts[i], is_asked, &is_changed, &error) != 0) {
             log_error("TLS files were not reloaded; the ones in use stay",
-                      LOG_STR("endpoint", names[i]), LOG_STR("error", buf_cstr(&error)));
+                      LOG_STR("endpoint", name), LOG_STR("error", buf_cstr(&error)));
         } else if (is_changed) {
-            log_info("reloaded TLS files; new connections use them", LOG_STR("endpoint", names[i]));
+            log_info("reloaded TLS files; new connections use them", LOG_STR("endpoint", name));
         } else if (is_asked) {
-            log_info("TLS files have not changed", LOG_STR("endpoint", names[i]));
+            log_info("TLS files have not changed", LOG_STR("endpoint", name));
         }
         buf_deinit(&error);
     }

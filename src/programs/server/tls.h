@@ -61,6 +61,8 @@ void server_tls_close(struct server_tls *t);
 
 /* Reads all files again, on any thread; is_asked: also what was refused before is told. */
 void server_tls_reload(struct server_tls *t, bool is_asked);
+/* The name of contexts[i] in messages; static. */
+const char *server_tls_context_name(const struct server_tls *t, size_t i);
 bool server_tls_is_used(const struct server_tls *t);
 
 /* ---- the watch ---- */

@@ -204,6 +204,34 @@ static void backups(void **s)
     buf_deinit(&out);
 }
 
+static void conditions_of_members(void **s)
+{
+    (void)s;
+    static const struct doctor_check reported[] = {
+        {"disk_full", DOCTOR_CRITICAL, .what = "costs $1", .mend = "", .is_verbatim = true},
+        {"disk_stalled", DOCTOR_CRITICAL, .what = "", .mend = "", .is_verbatim = true},
+        {"alarm_corrupt", DOCTOR_CRITICAL, .what = "", .mend = "", .is_verbatim = true,
+         .is_cluster_wide = true},
+    };
+    make_well();
+    for (size_t i = 0; i < 2; i++) {
+        members[i].conditions = &reported[1];
+        members[i].condition_count = 2;
+    }
+    members[0].stalled_s = 5; /* covers the first member's condition only */
+    expect("critical stall m1\ncritical alarm_corrupt -\ncritical disk_stalled m2\n", 2);
+    members[1].has_unread_conditions = true;
+    expect("warning conditions m2\n", 1);
+
+    struct buf out = BUF_INIT;
+    members[0].conditions = reported;
+    members[0].condition_count = 1;
+    doctor_judge(&state, &found);
+    doctor_print(&state, &found, &out);
+    assert_string_equal(buf_cstr(&out), "critical  m1: costs $1\n"); /* not a template */
+    buf_deinit(&out);
+}
+
 static void texts(void **s)
 {
     (void)s;
@@ -262,11 +290,17 @@ static void all_texts(void **s)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(well),     cmocka_unit_test(members_that_are_away),
-        cmocka_unit_test(space),    cmocka_unit_test(time_and_trust),
-        cmocka_unit_test(slowness), cmocka_unit_test(damage),
-        cmocka_unit_test(versions), cmocka_unit_test(backups),
-        cmocka_unit_test(texts),    cmocka_unit_test(all_texts),
+        cmocka_unit_test(well),
+        cmocka_unit_test(members_that_are_away),
+        cmocka_unit_test(space),
+        cmocka_unit_test(time_and_trust),
+        cmocka_unit_test(slowness),
+        cmocka_unit_test(damage),
+        cmocka_unit_test(versions),
+        cmocka_unit_test(backups),
+        cmocka_unit_test(conditions_of_members),
+        cmocka_unit_test(texts),
+        cmocka_unit_test(all_texts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

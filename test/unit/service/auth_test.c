@@ -173,6 +173,7 @@ static void what_this_member_answers_itself(void **state)
         {"/etcdserverpb.Cluster/MemberRemove", true},
         {"/etcdserverpb.Cluster/MemberPromote", true},
         {"/cairnpb.Upgrade/Status", false},
+        {"/cairnpb.Health/Status", false},
     };
     struct buf token = BUF_INIT, none = BUF_INIT;
     token_make("u", 5, &token);

@@ -179,12 +179,6 @@ raft_term core_term(const struct core *c)
     return fake.status.raft.hard.term;
 }
 
-bool core_disk_is_full(const struct core *c)
-{
-    (void)c;
-    return false;
-}
-
 int64_t core_rev(const struct core *c)
 {
     (void)c;
@@ -331,23 +325,11 @@ void driver_cancel(struct driver *d, struct core_request *r)
     fake.canceled++;
 }
 
-bool driver_is_damaged(const struct driver *d)
-{
-    (void)d;
-    return false;
-}
-
 bool driver_waits_for_page(const struct driver *d, int err, unsigned tries)
 {
     (void)d;
     (void)err;
     (void)tries;
-    return false;
-}
-
-bool driver_starves(const struct driver *d)
-{
-    (void)d;
     return false;
 }
 

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * assembly/conditions: collects the active conditions (health/conditions.def) from the parts of the member.
+ * Runs on the main loop for every probe, scrape and Status call, so it only reads state.
+ */
+#include <inttypes.h>
+
+#include "apply/apply.h"
+#include "assembly/internal.h"
+
+/* Connections between members are reestablished within this time after a start or a restart. */
+enum { PEER_SETTLE_MS = 5000 };
+
+static void collect_alarms(struct core *core, struct condition_set *set)
+{
+    const struct apply *state = core_apply(core);
+    for (size_t i = 0; i < apply_alarm_count(state); i++) {
+        struct schema_alarm alarm = apply_alarm_at(state, i);
+        enum condition_id id = alarm.type == SCHEMA_ALARM_NOSPACE   ? CONDITION_ALARM_NOSPACE
+                               : alarm.type == SCHEMA_ALARM_CORRUPT ? CONDITION_ALARM_CORRUPT
+                                                                    : CONDITION_ALARM_UNKNOWN;
+        condition_raise(set, id, "for member %" PRIx64, alarm.member_id);
+    }
+}
+
+static void collect_raft(const struct core *core, struct condition_set *set)
+{
+    struct core_status st;
+    core_status(core, &st);
+    condition_raise_if(set, CONDITION_NO_LEADER, st.leader == 0);
+    condition_raise_if(set, CONDITION_LEARNER, st.raft.is_learner);
+}
+
+static void collect_storage(struct driver *driver, struct condition_set *set)
+{
+    const struct core *core = driver_core(driver);
+    const struct driver_stats *stats = driver_stats(driver);
+    uint64_t stalled_ms = core_disk_hangs_ms(core);
+    if (stalled_ms > 0) {
+        condition_raise(set, CONDITION_DISK_STALLED, "no write has completed for %" PRIu64 " s",
+                        stalled_ms / 1000);
+    }
+    condition_raise_if(set, CONDITION_DISK_FULL, core_disk_is_full(core));
+    if (driver_is_damaged(driver)) {
+        condition_raise(set, CONDITION_CORRUPT_PAGES_UNREPAIRED,
+                        "use another member and restart this one");
+    }
+    condition_raise_if(set, CONDITION_CORRUPT_PAGES_FOUND, stats->damaged_runs > 0);
+    if (stats->wal_preallocation_err != 0 && stats->wal_preallocation_err != ERR_NO_SPACE) {
+        condition_raise(set, CONDITION_WAL_PREALLOCATION_FAILING, "%s",
+                        err_text(stats->wal_preallocation_err));
+    }
+    if (core_is_nearly_full(core)) {
+        condition_raise(set, CONDITION_QUOTA_NEARLY_FULL,
+                        "new keys are refused; deletes and compactions continue");
+    }
+}
+
+/* A member without a name has never been started, which `doctor` reports by itself. */
+static void collect_peers(const struct assembly *a, struct condition_set *set)
+{
+    const struct membership *members = core_members(driver_core(a->parts.driver));
+    if (env_mono_ms(a->config.env) < a->peers_changed_ms + PEER_SETTLE_MS) {
+        return;
+    }
+    for (size_t i = 0; i < members->count; i++) {
+        const struct member *m = &members->members[i];
+        struct peer_status st;
+        if (m->name[0] != '\0' && peer_status(a->parts.transport, m->id, &st) == 0 &&
+            !st.is_active) {
+            condition_raise(set, CONDITION_PEER_UNREACHABLE, "from %s to %s: %s",
+                            a->config.driver.name, m->name,
+                            st.trouble[0] != '\0' ? st.trouble : "no response");
+        }
+    }
+}
+
+void assembly_conditions(void *arg, struct condition_set *set)
+{
+    const struct assembly *a = arg;
+    struct driver *driver = a->parts.driver;
+    collect_alarms(driver_core(driver), set);
+    collect_raft(driver_core(driver), set);
+    collect_storage(driver, set);
+    collect_peers(a, set);
+    condition_raise_if(set, CONDITION_CPU_STARVED, driver_starves(driver));
+    if (a->config.events->on_conditions != NULL) {
+        a->config.events->on_conditions(a->config.arg, set);
+    }
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * service/conditions: cairnpb.Health, which lists this member's active conditions for `cairnctl doctor`.
+ * The response carries the texts, so an older cairnctl also prints conditions that were added later.
+ *
+ *     Status {} -> {1: repeated {1: name, 2: enum condition_severity, 3: summary, 4: detail, 5: action,
+ *                                6: is cluster-wide}}
+ */
+#include "service/internal.h"
+
+void service_conditions(const struct service *s, struct condition_set *out)
+{
+    memset(out, 0, sizeof(*out));
+    if (s->o.conditions != NULL) {
+        s->o.conditions(s->o.conditions_arg, out);
+    }
+}
+
+static void append_condition(struct buf *out, const struct condition *c, const char *detail)
+{
+    struct buf one = BUF_INIT;
+    wire_append_bytes(&one, 1, slice_cstr(c->name));
+    wire_append_u64(&one, 2, c->severity);
+    wire_append_bytes(&one, 3, slice_cstr(c->summary));
+    wire_append_bytes(&one, 4, slice_cstr(detail));
+    wire_append_bytes(&one, 5, slice_cstr(c->action));
+    wire_append_u64(&one, 6, c->is_cluster_wide);
+    wire_append_message(out, 1, buf_slice(&one));
+    buf_deinit(&one);
+}
+
+static void on_message(struct grpc_call *call, struct slice msg)
+{
+    struct service *s = grpc_call_service(call);
+    struct condition_set set;
+    (void)msg;
+    if (!service_permitted(call, SERVICE_KNOWN)) {
+        return;
+    }
+    service_conditions(s, &set);
+    struct buf *out = service_scratch(s);
+    for (size_t id = 0; id < CONDITION_COUNT; id++) {
+        if (set.is_active[id]) {
+            append_condition(out, &conditions[id], set.detail[id]);
+        }
+    }
+    grpc_call_finish_unary(call, buf_slice(out));
+}
+
+static const struct grpc_method methods[] = {
+    {.service = CONDITIONS_SERVICE,
+     .name = "Status",
+     .kind = GRPC_KIND_UNARY,
+     .on_start = service_on_start,
+     .on_message = on_message,
+     .on_cancel = service_on_cancel},
+};
+
+void conditions_register(struct service *s, struct grpc_server *server)
+{
+    grpc_server_add(server, methods, ARRAY_LEN(methods), s);
+}

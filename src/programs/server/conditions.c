@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * server/conditions: collects the active conditions (health/conditions.def) that only the process knows:
+ * TLS files and memory. Runs on the main loop for every probe, so it only reads state.
+ */
+#include "server/internal.h"
+
+static void collect_tls(const struct server *s, struct condition_set *set)
+{
+    const struct server_tls *tls = s->config.tls;
+    struct env_clock *clock = s->config.member.env->clock;
+    int64_t now_s = clock->ops->wall_ns(clock) / 1000000000;
+    for (size_t i = 0; tls != NULL && i < SERVER_TLS_CONTEXTS; i++) {
+        struct buf why = BUF_INIT;
+        if (tls->contexts[i] == NULL) {
+            continue;
+        }
+        if (tls_context_is_reload_rejected(tls->contexts[i], &why)) {
+            condition_raise(set, CONDITION_CERTIFICATE_RELOAD_REJECTED, "%s", buf_cstr(&why));
+        }
+        int64_t end_s = tls_context_end_s(tls->contexts[i]);
+        if (end_s != 0 && end_s < now_s) {
+            condition_raise(set, CONDITION_CERTIFICATE_EXPIRED, "the %s certificate",
+                            server_tls_context_name(tls, i));
+        }
+        buf_deinit(&why);
+    }
+}
+
+void server_conditions(void *arg, struct condition_set *set)
+{
+    const struct server *s = arg;
+    collect_tls(s, set);
+    condition_raise_if(set, CONDITION_MEMORY_LIMIT_EXCEEDED, s->memory.is_pressed);
+}

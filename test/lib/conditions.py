@@ -1,0 +1,63 @@
+"""Checks a member's health outputs against the table of conditions (src/member/health/conditions.def)."""
+import json
+import re
+
+from cairn_test import HANG_S, ROOT, until
+
+# The names under which `doctor` prints a condition if one of its own checks covers it.
+DOCTOR_CHECKS = re.findall(r'\{"([\w-]+)", DOCTOR_\w+,[^{}]*?\.covers = "(\w+)"',
+                           (ROOT / 'src/programs/cmd/doctor_checks.c').read_text())
+SEVERITIES = ['note', 'warning', 'critical']
+
+
+def read_table():
+    """{name: {field: value}}; `probes` is a set of lower-case names."""
+    rows = {}
+    text = (ROOT / 'src/member/health/conditions.def').read_text()
+    for body in re.split(r'^CONDITION\(', text, flags=re.M)[1:]:
+        row = {field: ''.join(re.findall(r'"(.*?)"', strings))
+               for field, strings in re.findall(r'\.(\w+) =((?:\s*"[^"]*")+)', body)}
+        row['severity'] = re.search(r'\.severity = CONDITION_(\w+)', body)[1].lower()
+        row['probes'] = set(re.findall(r'PROBE_(\w+)', body.replace('PROBE_UNAVAILABLE', 'PROBE_READYZ PROBE_HEALTH PROBE_STATUS')))
+        row['probes'] = {p.lower() for p in row['probes']}
+        rows[row['name']] = row
+    return rows
+
+
+TABLE = read_table()
+
+
+def active_conditions(page):
+    """The names of the conditions that /metrics shows as active. `page` has Server.get."""
+    return set(re.findall(r'^cairn_condition\{.*condition="(\w+)".*\} 1$', page.get('/metrics')[1], re.M))
+
+
+def expect_condition(server, name, page=None, ctl=None, secs=HANG_S):
+    """Waits for the condition and checks every output. Returns the findings of `doctor` that report it.
+
+    page, ctl: replacements for `server` (for its get) and for server.ctl, if the member needs TLS."""
+    page, ctl, row = page or server, ctl or server.ctl, TABLE[name]
+    active = until(f'condition {name}', lambda: (now := active_conditions(page)) & {name} and now, secs)
+    # A busy machine can add a stalled disk or a starved CPU at any moment.
+    probes = {probe for other in active for probe in TABLE[other]['probes']}
+    is_busy = re.compile('stalled|STALLED|starves').search
+
+    assert (page.get('/livez')[0] == 503) == ('livez' in probes), page.get('/livez')
+    status, body = page.get('/readyz?exclude=linearizable_read')
+    assert (status == 503) == ('readyz' in probes) or is_busy(body), (status, body)
+    assert 'readyz' not in row['probes'] or f'[-]{row["check"]} failed' in body, body
+    status, body = page.get('/health')
+    assert (status == 503) == ('health' in probes) or is_busy(body), (status, body)
+    assert 'health' not in row['probes'] or json.loads(body)['reason'] in {TABLE[c].get('reason') for c in active}, body
+    errors = json.loads(ctl('endpoint', 'status', '-w', 'json')[0])[0]['Status'].get('errors', [])
+    assert any(e.startswith(f'cairn: {row["summary"]}') for e in errors) == ('status' in row['probes']), errors
+
+    out, _, rc = ctl('doctor', '-w', 'json', ok=False)
+    checks = {name} | {check for check, prefix in DOCTOR_CHECKS if name.startswith(prefix)}
+    findings = [f for f in json.loads(out)['findings'] if f['check'] in checks]
+    assert findings and rc >= SEVERITIES.index(row['severity']), (rc, out)
+    return findings
+
+
+def expect_cleared(page, name):
+    until(f'the end of {name}', lambda: name not in active_conditions(page))
