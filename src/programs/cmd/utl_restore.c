@@ -3,10 +3,13 @@
  * cmd/utl_restore: `snapshot restore`: from flags to settings of restore/restore.h.
  */
 #include "base/log.h"
+#include "bolt/bolt.h"
 #include "cmd/ctl_rc.h"
 #include "cmd/utl.h"
 #include "os/os.h"
 #include "restore/restore.h"
+#include "schema/schema.h"
+#include "wire/kv.h"
 
 const struct cli_flag utl_restore_flags[] = {
     {"data-dir", 0, CLI_STRING, NULL, "data directory to make"},
@@ -44,6 +47,36 @@ static void say_next(const struct restore_conf *conf)
     }
     log_info("the data directory is ready", LOG_STR("next", buf_cstr(&next)));
     buf_deinit(&next);
+}
+
+enum { FOUND = 1 };
+
+static int find_registry_key(void *arg, struct slice revision, struct slice record)
+{
+    struct wire_kv kv;
+    (void)arg;
+    (void)revision;
+    bool is_found =
+        wire_kv_decode(record, &kv) == 0 && slice_has_prefix(kv.key, SLICE_LIT("/registry/"));
+    return is_found ? FOUND : 0;
+}
+
+/* The log goes to standard error, so etcd's standard output and exit status are unchanged. */
+static void warn_if_kubernetes(const struct restore_conf *conf)
+{
+    struct bolt_tx *tx;
+    if (bolt_look_begin(conf->disk, conf->file, NULL, &tx) != 0) {
+        return;
+    }
+    bool has_registry = schema_bucket_walk(tx, SCHEMA_KEY, find_registry_key, NULL) == FOUND;
+    bolt_look_end(tx);
+    if (has_registry) {
+        log_warn("restored Kubernetes data (/registry/) without a revision bump; running API "
+                 "servers, controllers and kubelets will keep stale caches",
+                 LOG_STR("next",
+                         "remove the data directory and restore again with --bump-revision "
+                         "1000000000 --mark-compacted, or restart all of these components"));
+    }
 }
 
 int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, struct buf *reason)
@@ -85,6 +118,9 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
     }
     if (!is_etcd_name) {
         say_next(&conf);
+    }
+    if (bump_by == 0) {
+        warn_if_kubernetes(&conf);
     }
     return CTL_RC_OK;
 }
