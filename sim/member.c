@@ -116,7 +116,7 @@ int sim_member_create(const struct sim_member_config *config, struct sim_member 
                     .compact_hash_check_ms = config->compact_hash_check_ms,
                     .bcrypt_cost = AUTH_BCRYPT_COST_MIN},
         .tokens = {.spec = "simple"},
-        .client_urls = {{"http://0.0.0.0:2379"}, 1},
+        .client_urls = {{config->is_hidden ? "http://0.0.0.0:12379" : "http://0.0.0.0:2379"}, 1},
         .peer_urls = {{"http://0.0.0.0:2380"}, 1},
         .backup_interval_ms = BACKUP_MS,
         .backup_image_age_s = BACKUP_IMAGE_S,

@@ -36,6 +36,7 @@ struct sim_member_config {
     uint64_t compact_hash_check_ms;
     struct sim_bucket *bucket; /* where it backs up to; NULL: nowhere */
     uint32_t backup_piece_bytes;
+    bool is_hidden;           /* listens on a client port that the run's clients do not know */
     uint64_t connections_max; /* of clients; 0: the default */
     size_t watch_looks_max;   /* of watchers, in a turn; 0: the default */
     const struct sim_member_events *events;

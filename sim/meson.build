@@ -11,10 +11,10 @@ bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, o
 # The simulator: whole members on it.
 if get_option('tests')
   simulator_sources = files('ask.c', 'asker.c', 'auth_model.c', 'backup.c', 'client.c', 'failover.c', 'faults.c', 'greedy.c', 'level.c', 'main.c',
-    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'order.c', 'pages.c', 'past.c', 'permit.c', 'quota.c', 'recover.c', 'repair.c', 'restore.c', 'revive.c', 'rot.c', 'run.c', 'scenario.c', 'ship.c', 'ship_try.c', 'slots.c', 'stops.c',
+    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'order.c', 'pages.c', 'past.c', 'permit.c', 'quota.c', 'recover.c', 'repair.c', 'restore.c', 'revive.c', 'revive_machine.c', 'rot.c', 'run.c', 'scenario.c', 'ship.c', 'task.c', 'ship_try.c', 'slots.c', 'stops.c',
     'trace.c', 'truth.c', 'truth_auth.c', 'watch.c')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
-    dependencies: [sim_dep, bucket_dep, assembly_dep, restore_dep])
+    dependencies: [sim_dep, bucket_dep, assembly_dep, restore_dep, threads_dep])
 
   # 200 seeds (the first 50 in `make test`), every scenario, and runs that must be equal.
   foreach first : ['1', '51', '101', '151']

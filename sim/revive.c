@@ -1,68 +1,73 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/revive: the worst day, with ETCD_RESTORE=latest on every machine.  Members of a healthy
- * cluster lose their disks and come up empty, in any order.  Each then does what server/revive
- * does, with the same functions behind it: asks the store and the others, builds the newest point
- * beside its place, and goes when all are there.
+ * sim/revive: disaster recovery with ETCD_RESTORE=latest on every machine.  Members of a healthy
+ * cluster lose their disks and boot empty, in any order.  Each runs the shipped automatic restore
+ * (sim/revive_machine.h) and is restarted when it exits.  This file only injects faults and checks
+ * the results.
  *
- *     FIRE       all at once
- *     SCATTERED  one after the other, and some only reboot before
- *     MISLED     one, while the others live and cannot be reached, and a person has called them
- *                lost
+ *     FIRE       all disks are lost at once
+ *     SCATTERED  one after the other, and some members only reboot first
+ *     MISLED     one disk is lost; the other members run but are unreachable, and the operator has
+ *                declared them lost
  *
- *   B5 one cluster of one point; a raft id begins once, also when a disk is lost again
- *   B6 nobody goes while a member of the old cluster has its disk, or while that cluster ships
- *      what was written some seconds before the end comes back (FIRE: nothing else was wrong)
+ * Machines also lose power while they restore, and boot without their repository mounted.
+ * Afterwards one disk or all disks are lost again, before the restored cluster has uploaded anything.
  *
- * The new cluster lives in a run of its own: restore.c, B4.
+ *   B4 a second restore starts above the revisions of the first
+ *   B5 a cluster ID belongs to one recovery point, and each of its members is restored once; no
+ *      machine starts an empty cluster
+ *   B6 no machine starts while a member of the old cluster has its disk
+ *      FIRE: what was written 10 s before the loss is restored
+ *
+ * The restored cluster is then checked against the model in a run of its own: restore.c.
  */
 #include <inttypes.h>
 
-#include "backup/heir.h"
-#include "backup/rollcall.h"
-#include "restore/beside.h"
+#include "base/array.h"
 #include "sim/bucket.h"
 #include "sim/disk.h"
-#include "sim/run.h"
+#include "sim/revive_machine.h"
 
 enum {
-    TURN_MS = 300,
-    OUTBREAK_MS = 15000, /* the day begins behind it */
-    SAFE_MS = 10000,     /* written so long ago: it is in the store */
+    POLL_MS = 20,
+    FAULT_MS = 300,      /* between two rounds of faults and writes */
+    OUTBREAK_MS = 15000, /* before the first disk is lost */
+    SAFE_MS = 10000,     /* a write of this age is in the repository */
     SCATTER_MS = 120000,
     OFF_MAX_MS = 60000,
     MISLED_MS = 100000,
     LATE_MS = 5000,
-    GOING_MAX_MS = 15000,
-    LOOK_MS = 5000,
-    QUIET_MS = 32000, /* 8 intervals */
-    /* A call whose answer is lost costs a minute, and each machine reads everything. */
+    RESTART_MS = 5000,    /* after the server has exited */
+    START_MAX_MS = 15000, /* from the end of the restore until the member listens */
+    POWER_CUTS_MAX = 3,
+    POWER_CUT_ONE_IN = 200, /* rounds */
+    /* A request whose response is lost costs a minute, and each machine reads everything. */
     DAY_MS = 3600000,
     AGAIN_MS = 120000,
 };
 
 enum kind { FIRE, SCATTERED, MISLED, KINDS_COUNT };
 
-enum place { PLACE_OLD, PLACE_EMPTY, PLACE_WAITS, PLACE_GOES, PLACE_MEMBER };
+enum disk_state { DISK_OLD, DISK_EMPTY, DISK_RESTORED };
 
 struct machine {
     struct run_slot *slot;
-    enum place place;
-    uint64_t reboots_ms; /* 0: not (again) */
+    enum disk_state disk;
+    struct revive_process *process; /* NULL: not running */
+    struct sim_member *member;      /* of the restored cluster; NULL: not running */
+    struct revive_result result;    /* DISK_RESTORED */
+    struct sim_disk *restored;      /* a copy of the disk before the member's first start */
+    uint64_t reboots_ms;            /* DISK_OLD; 0: never */
     uint64_t burns_ms;
-    uint64_t goes_ms;   /* GOES: it has closed its page, and is a member then */
-    uint64_t boots_ms;  /* on from then on, without data */
-    uint64_t misled_ms; /* until then it reaches nobody, and all others are said to be lost */
-    bool has_served;    /* in the new cluster */
-    /* WAITS, MEMBER. */
-    struct rollcall_plan plan;
-    struct buf members;
-    int64_t fence;
-    struct backup_end made_from, seen;
-    uint64_t seen_ms, looked_ms;
-    /* The others as they were when asked, one after the other. */
-    struct rollcall_other views[RUN_SLOTS_MAX];
-    unsigned asked;
+    uint64_t starts_ms; /* the next process or member starts then */
+    uint64_t misled_ms; /* until then it is partitioned from all others; 0: it is not */
+    bool is_unmounted;  /* its next start sees an empty repository */
+    bool was_refused;   /* while the restored cluster was running */
+};
+
+struct restored {
+    unsigned slot;
+    struct revive_result result;
 };
 
 struct day {
@@ -70,307 +75,151 @@ struct day {
     enum kind kind;
     struct machine machines[RUN_SLOTS_MAX];
     unsigned count;
-    uint64_t cluster_id; /* the old one */
+    char others[RUN_SLOTS_MAX * 8]; /* MISLED: the names of all but the first machine */
+    struct sim_bucket *mount_point; /* stays empty */
     int64_t safe_rev;
-    uint64_t last_ms; /* the old cluster ends then */
+    uint64_t last_ms; /* the last disk of the old cluster is lost then */
+    uint64_t fault_ms;
+    unsigned power_cuts;
     bool is_late;
-    struct backup_fetch fetch;
-    struct backup_end *ends;
-    size_t end_count;
-    struct buf why;
+    struct restored *history; /* every successful restore */
+    size_t history_count, history_cap;
+    struct revive_process **killed; /* that have not exited yet */
+    size_t killed_count, killed_cap;
 };
 
-static bool is_off(const struct machine *m)
+static unsigned members_running(const struct day *d)
 {
-    return run_now_ms(m->slot->run) < m->boots_ms;
-}
-
-static struct restore_beside beside_of(const struct machine *m)
-{
-    return (struct restore_beside){
-        .disk = sim_disk_env(sim_host_disk(m->slot->host)), .data_dir = "d", .wal_dir = ""};
-}
-
-/* ---- the store ---- */
-
-static bool store_look(struct day *d)
-{
-    struct backup_end *ends;
-    size_t count;
-    buf_clear(&d->why);
-    if (backup_fetch_ends(&d->fetch, &ends, &count, &d->why) != 0) {
-        return false;
-    }
-    mem_free(d->ends);
-    d->ends = ends;
-    d->end_count = count;
-    return true;
-}
-
-/* ---- what the others say ---- */
-
-static void view_take(const struct day *d, const struct machine *by, const struct machine *of,
-                      struct rollcall_other *out)
-{
-    *out = (struct rollcall_other){.name = of->slot->name, .url = of->slot->peer_url};
-    if (run_now_ms(d->r) < by->misled_ms) {
-        out->is_left_out = true;
-    } else if (of->place == PLACE_OLD && of->slot->member != NULL) {
-        out->state = ROLLCALL_LIVES;
-        out->plan.cluster_id = d->cluster_id;
-        out->has_served_us = true;
-    } else if (of->place == PLACE_MEMBER && !is_off(of)) {
-        out->state = ROLLCALL_LIVES;
-        out->plan = of->plan;
-        out->has_served_us = by->has_served;
-    } else if (of->place == PLACE_WAITS) {
-        out->state = ROLLCALL_WAITS;
-        out->plan = of->plan;
-    }
-    out->plan.members = SLICE_NULL; /* only said, and what it points to may change */
-}
-
-static void living_find(const struct day *d, const struct machine *m, struct rollcall_living *out)
-{
-    *out = (struct rollcall_living){0};
+    unsigned n = 0;
     for (unsigned i = 0; i < d->count; i++) {
-        struct rollcall_other o;
-        view_take(d, m, &d->machines[i], &o);
-        if (&d->machines[i] != m && o.state == ROLLCALL_LIVES) {
-            *out = (struct rollcall_living){o.url, o.plan.cluster_id, 1, true, o.has_served_us};
-        }
+        n += d->machines[i].member != NULL ? 1 : 0;
     }
+    return n;
 }
 
-/* ---- making ---- */
+/* ---- checks ---- */
 
-static void forget(struct machine *m)
+static void restore_check(struct day *d, const struct machine *m)
 {
-    struct buf why = BUF_INIT;
-    const struct restore_beside b = beside_of(m);
-    int err = restore_beside_clear(&b, &why);
-    ensure(err == 0);
-    buf_deinit(&why);
-    m->place = PLACE_EMPTY;
-}
-
-/* Also of what was made before, by anybody: machines must not take each other for the same. */
-static void plan_judge(struct day *d, const struct rollcall_plan *p)
-{
+    const struct revive_result *now = &m->result;
     for (unsigned i = 0; i < d->count; i++) {
-        const struct rollcall_plan *o = &d->machines[i].plan;
-        if (o->cluster_id == p->cluster_id && o->revision != p->revision) {
-            run_fail(d->r, "B5: one cluster of revisions %" PRId64 " and %" PRId64, o->revision,
-                     p->revision);
+        if (d->machines[i].disk == DISK_OLD) {
+            run_fail(d->r, "B6: %s starts, and %s of the old cluster has its disk", m->slot->name,
+                     d->machines[i].slot->name);
         }
     }
-}
-
-static int directory_make(struct day *d, struct machine *m, const struct backup_point *p,
-                          const char *file)
-{
-    const struct restore_beside b = beside_of(m);
-    const char *name = m->slot->name;
-    struct backup_heir heir = {0};
-    struct buf page = BUF_INIT;
-    buf_clear(&m->members);
-    int err = restore_members_read(b.disk, file, &m->members, &d->why);
-    err = err != 0 ? err : restore_members_settle(&m->members, d->r->initial, "", &d->why);
-    err = err != 0 ? err
-                   : backup_heir_make(d->ends, d->end_count, m->made_from.life, p,
-                                      buf_slice(&m->members), name, &heir, &d->why);
-    if (err != 0) {
-        return err;
-    }
-    m->fence = heir.fence;
-    const struct rollcall_plan plan = {heir.next.cluster_id, p->revision, p->time_s,
-                                       buf_slice(&m->members)};
-    plan_judge(d, &plan);
-    m->plan = plan;
-    rollcall_page_write(&(struct rollcall_page){.name = slice_cstr(name), .plan = m->plan}, &page);
-    const struct restore_conf conf = backup_heir_conf(&heir, name, file);
-    char *made = restore_beside_made_dir(&b);
-    err = restore_beside_make(&b, &conf, &d->why);
-    err = err != 0 ? err : backup_origin_leave(b.disk, made, &heir.origin);
-    err = err != 0 ? err : restore_beside_plan(&b, buf_slice(&page), &d->why);
-    mem_free(made);
-    buf_deinit(&page);
-    backup_heir_deinit(&heir);
-    return err;
-}
-
-/* The power goes when it has just said that it waits. */
-static void power_cut(struct day *d, struct machine *m)
-{
-    struct run *r = d->r;
-    const struct restore_beside b = beside_of(m);
-    struct buf plan = BUF_INIT;
-    sim_disk_crash(sim_host_disk(m->slot->host),
-                   (enum sim_crash_policy)prng_below(&r->prng, SIM_CRASH_POLICIES_COUNT),
-                   prng_next(&r->prng));
-    if (!restore_beside_waits(&b, &plan)) {
-        run_fail(r, "B5: a plan that was told is on the disk: %s has lost it", m->slot->name);
-    }
-    buf_deinit(&plan);
-}
-
-static void make(struct day *d, struct machine *m)
-{
-    const struct restore_beside b = beside_of(m);
-    const struct backup_target latest = {.kind = BACKUP_LATEST};
-    struct backup_point p;
-    char *file = NULL;
-    size_t at;
-    buf_clear(&d->why);
-    int err = backup_end_choose(d->ends, d->end_count, 0, &at, &d->why);
-    err = err != 0 ? err : restore_beside_begin(&b, &file, &d->why);
-    if (err == 0) {
-        m->made_from = m->seen = d->ends[at];
-        m->seen_ms = m->looked_ms = run_now_ms(d->r);
-        d->fetch.disk = b.disk;
-        err = backup_fetch_point(&d->fetch, m->made_from.life, latest, file, &p, &d->why);
-        err = err != 0 ? err : directory_make(d, m, &p, file);
-    }
-    mem_free(file);
-    trace(d->r, "%s makes revision %" PRId64 ": %s", m->slot->name, err == 0 ? p.revision : 0,
-          err == 0 ? "waits" : buf_cstr(&d->why));
-    m->place = err == 0 ? PLACE_WAITS : PLACE_EMPTY;
-    m->asked = 0;
-    if (err == 0 && run_chance(d->r, 30)) {
-        power_cut(d, m);
-    }
-}
-
-/* ---- turns ---- */
-
-static void first_turn(struct day *d, struct machine *m)
-{
-    struct rollcall_start s = {.setting = ROLLCALL_RESTORE,
-                               .store = store_look(d) ? ROLLCALL_STORE_FULL : ROLLCALL_STORE_AWAY,
-                               .store_url = "",
-                               .store_why = "",
-                               .newest = "",
-                               .cluster_id = d->cluster_id,
-                               .name = m->slot->name,
-                               .peer_urls = m->slot->peer_url};
-    living_find(d, m, &s.living);
-    buf_clear(&d->why);
-    enum rollcall_way way = rollcall_first(&s, &d->why);
-    if (way == ROLLCALL_START) {
-        run_fail(d->r, "B5: %s begins a cluster beside a backup", m->slot->name);
-    } else if (way == ROLLCALL_RESTORES) {
-        make(d, m);
-    }
-}
-
-/* True: the old cluster has written since, and what waits here is not the newest any more. */
-static bool is_outdated(struct day *d, struct machine *m)
-{
-    uint64_t now = run_now_ms(d->r);
-    if (now - m->looked_ms < LOOK_MS) {
-        return false;
-    }
-    bool is_seen = store_look(d);
-    m->looked_ms = now;
-    m->seen_ms = is_seen ? m->seen_ms : now;
-    for (size_t i = 0; is_seen && i < d->end_count; i++) {
-        const struct backup_end *e = &d->ends[i];
-        if (e->life.number != m->made_from.life.number) {
-            continue;
+    for (size_t i = 0; i < d->history_count; i++) {
+        const struct revive_result *was = &d->history[i].result;
+        bool is_same_cluster = was->cluster_id == now->cluster_id;
+        if (is_same_cluster && (was->revision != now->revision || was->fence != now->fence)) {
+            run_fail(d->r, "B5: two different restores have cluster ID %" PRIx64, now->cluster_id);
+        } else if (is_same_cluster && d->history[i].slot == m->slot->at) {
+            run_fail(d->r, "B5: a raft id begins once: %s was in that cluster", m->slot->name);
+        } else if (!is_same_cluster && was->fence == now->fence) {
+            run_fail(d->r, "B4: two restored clusters start at revision %" PRId64, now->fence);
         }
-        if (!backup_end_is_same(e, &m->seen)) {
-            m->seen = *e;
-            m->seen_ms = now;
-        }
-        return rollcall_is_outdated(&m->plan, &m->made_from, e);
-    }
-    return false;
-}
-
-static void go_judge(struct day *d, const struct machine *m)
-{
-    bool is_first = true;
-    for (unsigned i = 0; i < d->count; i++) {
-        is_first = is_first && d->machines[i].place != PLACE_MEMBER;
     }
     for (unsigned i = 0; i < d->count; i++) {
         const struct machine *o = &d->machines[i];
-        if (is_first && o->place == PLACE_OLD) {
-            run_fail(d->r, "B6: %s goes, and %s of the old cluster has its disk", m->slot->name,
-                     o->slot->name);
+        if (o->disk == DISK_RESTORED && o->result.cluster_id != now->cluster_id) {
+            run_fail(d->r, "B5: %s and %s are in different clusters", m->slot->name, o->slot->name);
         }
     }
-    if (m->has_served) {
-        run_fail(d->r, "B5: a raft id begins once: %s was in that cluster", m->slot->name);
+    ARRAY_ROOM(d->history, d->history_count, d->history_cap, 8);
+    d->history[d->history_count++] = (struct restored){m->slot->at, *now};
+}
+
+/* ---- one machine ---- */
+
+static void restored_set(struct machine *m, struct sim_disk *copy)
+{
+    if (m->restored != NULL) {
+        sim_disk_destroy(m->restored);
+    }
+    m->restored = copy;
+}
+
+static void process_exited(struct day *d, struct machine *m)
+{
+    struct run *r = d->r;
+    struct revive_process *p = m->process;
+    m->process = NULL;
+    m->starts_ms = run_now_ms(r) + RESTART_MS;
+    if (p->err != 0) {
+        trace(r, "%s exits: %s", m->slot->name, buf_cstr(&p->why));
+        m->was_refused = p->err == ERR_EXISTS && members_running(d) > 0;
+    } else if (!p->result.is_restored) {
+        run_fail(r, "B5: %s starts an empty cluster instead of the backup", m->slot->name);
+    } else {
+        trace(r, "%s is a member of %" PRIx64, m->slot->name, p->result.cluster_id);
+        m->result = p->result;
+        m->disk = DISK_RESTORED;
+        m->starts_ms = run_now_ms(r) + run_draw(r, 1, START_MAX_MS);
+        restored_set(m, sim_disk_clone(sim_host_disk(m->slot->host)));
+        restore_check(d, m);
+    }
+    revive_process_destroy(p);
+}
+
+static void machine_poll(struct day *d, struct machine *m)
+{
+    bool is_due = m->process == NULL && m->member == NULL && run_now_ms(d->r) >= m->starts_ms;
+    if (is_due && m->disk == DISK_RESTORED) {
+        m->member = revive_member_start(m->slot);
+    } else if (is_due && m->disk == DISK_EMPTY) {
+        m->process = revive_process_start(m->slot, m->is_unmounted ? d->mount_point : d->r->bucket,
+                                          m->misled_ms != 0 ? d->others : "");
+        m->is_unmounted = false;
+    }
+    if (m->process != NULL && revive_process_poll(m->process)) {
+        process_exited(d, m);
     }
 }
 
-static void go(struct day *d, struct machine *m)
+static void power_cut(struct day *d, struct machine *m, uint64_t off_ms)
 {
-    const struct restore_beside b = beside_of(m);
-    go_judge(d, m);
-    buf_clear(&d->why);
-    if (restore_beside_take(&b, &d->why) != 0) {
-        run_fail(d->r, "what waits can take its place: %s", buf_cstr(&d->why));
+    if (m->process != NULL) {
+        revive_process_kill(m->process, m->slot);
+        ARRAY_ROOM(d->killed, d->killed_count, d->killed_cap, 8);
+        d->killed[d->killed_count++] = m->process;
+    } else {
+        revive_member_kill(m->member, m->slot);
     }
-    trace(d->r, "%s is a member of %" PRIx64, m->slot->name, m->plan.cluster_id);
-    m->place = PLACE_MEMBER;
-    m->slot->has_started = true;
+    m->process = NULL;
+    m->member = NULL;
+    m->starts_ms = run_now_ms(d->r) + off_ms;
 }
 
-static void call_turn(struct day *d, struct machine *m)
+static void killed_poll(struct day *d)
 {
-    if (m->asked < d->count) {
-        view_take(d, m, &d->machines[m->asked], &m->views[m->asked]);
-        m->asked++;
-        return;
+    for (size_t i = d->killed_count; i > 0; i--) {
+        if (revive_process_poll(d->killed[i - 1])) {
+            revive_process_destroy(d->killed[i - 1]);
+            d->killed[i - 1] = d->killed[--d->killed_count];
+        }
     }
-    struct rollcall_other others[RUN_SLOTS_MAX];
-    unsigned n = 0;
+}
+
+/* The machine must be off. */
+static void disk_lose(struct day *d, struct machine *m)
+{
+    trace(d->r, "%s loses its disk", m->slot->name);
+    sim_host_disk_set(m->slot->host, sim_disk_create());
+    m->disk = DISK_EMPTY;
+    m->was_refused = false;
+    m->is_unmounted = run_chance(d->r, 20);
+}
+
+/* ---- faults ---- */
+
+static void partition_set(struct day *d, const struct machine *m, bool is_cut)
+{
     for (unsigned i = 0; i < d->count; i++) {
         if (&d->machines[i] != m) {
-            others[n++] = m->views[i];
+            sim_net_cut(d->r->sim, m->slot->name, d->machines[i].slot->name, is_cut);
         }
     }
-    const struct rollcall call = {.plan = m->plan,
-                                  .others = others,
-                                  .count = n,
-                                  .quiet_ms = m->looked_ms - m->seen_ms,
-                                  .quiet_min_ms = QUIET_MS};
-    buf_clear(&d->why);
-    enum rollcall_word word = rollcall_judge(&call, &d->why);
-    m->asked = 0;
-    if (word == ROLLCALL_GO) {
-        m->place = PLACE_GOES;
-        m->goes_ms = run_now_ms(d->r) + run_draw(d->r, 1, GOING_MAX_MS);
-    } else if (word == ROLLCALL_REFUSE) {
-        trace(d->r, "%s gives up: %s", m->slot->name, buf_cstr(&d->why));
-        forget(m);
-    } else if (is_outdated(d, m)) {
-        make(d, m);
-    }
 }
-
-static void machine_turn(struct day *d, struct machine *m)
-{
-    if (is_off(m)) {
-        return;
-    }
-    if (m->misled_ms != 0 &&
-        run_now_ms(d->r) >= m->misled_ms) { /* other settings: from the start */
-        m->misled_ms = 0;
-        forget(m);
-    }
-    if (m->place == PLACE_EMPTY) {
-        first_turn(d, m);
-    } else if (m->place == PLACE_WAITS) {
-        call_turn(d, m);
-    } else if (m->place == PLACE_GOES && run_now_ms(d->r) >= m->goes_ms) {
-        go(d, m);
-    }
-}
-
-/* ---- the day ---- */
 
 static void burn(struct day *d, struct machine *m)
 {
@@ -381,38 +230,51 @@ static void burn(struct day *d, struct machine *m)
                                                  .answer_max_ms = 300,
                                                  .list_lag_ms = 3000};
     struct run *r = d->r;
-    trace(r, "%s burns", m->slot->name);
     slot_crash(m->slot, true, 0);
     m->slot->start_ns = 0;
     m->slot->has_started = false;
-    sim_host_disk_set(m->slot->host, sim_disk_create());
-    m->place = PLACE_EMPTY;
-    m->boots_ms = run_now_ms(r) + run_draw(r, 1, OFF_MAX_MS);
-    if (d->kind != MISLED) {
+    m->starts_ms = run_now_ms(r) + run_draw(r, 1, OFF_MAX_MS);
+    disk_lose(d, m);
+    if (m->misled_ms != 0) {
+        partition_set(d, m, true);
+    } else if (d->kind != MISLED) {
         sim_bucket_faults_set(r->bucket, &bad);
     }
 }
 
-static void events(struct day *d)
+static void machine_faults(struct day *d, struct machine *m)
 {
-    /* The last words of the old cluster arrive when some have restored without them. */
-    static const struct sim_bucket_faults late = {.late = 1000, .late_ms = 90000};
     struct run *r = d->r;
     uint64_t now = run_now_ms(r);
-    if (d->kind != MISLED && !d->is_late && now + LATE_MS >= d->last_ms) {
+    if (m->disk == DISK_OLD && now >= m->burns_ms) {
+        burn(d, m);
+    } else if (m->disk == DISK_OLD && m->reboots_ms != 0 && now >= m->reboots_ms) {
+        m->reboots_ms = 0;
+        slot_crash(m->slot, true, run_draw(r, 1, OFF_MAX_MS));
+    } else if (d->kind == FIRE && m->disk == DISK_OLD && now + SAFE_MS < m->burns_ms) {
+        d->safe_rev = model_rev(r->model);
+    } else if (m->misled_ms != 0 && now >= m->misled_ms) { /* the operator corrects the setting */
+        m->misled_ms = 0;
+        power_cut(d, m, RESTART_MS);
+        partition_set(d, m, false);
+    } else if (m->process != NULL && d->power_cuts < POWER_CUTS_MAX &&
+               prng_chance(&r->prng, 1, POWER_CUT_ONE_IN)) {
+        d->power_cuts++;
+        power_cut(d, m, run_draw(r, 1, OFF_MAX_MS));
+    }
+}
+
+static void faults(struct day *d)
+{
+    /* The old cluster's last uploads arrive after some machines have restored without them. */
+    static const struct sim_bucket_faults late = {.late = 1000, .late_ms = 90000};
+    struct run *r = d->r;
+    if (d->kind != MISLED && !d->is_late && run_now_ms(r) + LATE_MS >= d->last_ms) {
         d->is_late = true;
         sim_bucket_faults_set(r->bucket, &late);
     }
     for (unsigned i = 0; i < d->count; i++) {
-        struct machine *m = &d->machines[i];
-        if (m->place == PLACE_OLD && now >= m->burns_ms) {
-            burn(d, m);
-        } else if (m->place == PLACE_OLD && m->reboots_ms != 0 && now >= m->reboots_ms) {
-            m->reboots_ms = 0;
-            slot_crash(m->slot, true, run_draw(r, 1, OFF_MAX_MS));
-        } else if (d->kind == FIRE && m->place == PLACE_OLD && now + SAFE_MS < m->burns_ms) {
-            d->safe_rev = model_rev(r->model);
-        }
+        machine_faults(d, &d->machines[i]);
     }
     if (slot_leader(r) != NULL) {
         ask_put(r, "before the end");
@@ -424,7 +286,6 @@ static void plan_day(struct day *d)
     struct run *r = d->r;
     uint64_t now = run_now_ms(r) + OUTBREAK_MS;
     d->kind = (enum kind)prng_below(&r->prng, KINDS_COUNT);
-    d->cluster_id = core_cluster_id(slot_core(slot_any_running(r)));
     d->count = r->slot_count;
     trace(r, "the worst day, kind %d", (int)d->kind);
     for (unsigned i = 0; i < d->count; i++) {
@@ -434,7 +295,10 @@ static void plan_day(struct day *d)
             m->burns_ms += run_draw(r, 0, SCATTER_MS);
             m->reboots_ms = run_chance(r, 40) ? now + run_draw(r, 0, SCATTER_MS) : 0;
         } else if (d->kind == MISLED && i > 0) {
+            size_t n = strlen(d->others);
             m->burns_ms += MISLED_MS + OFF_MAX_MS;
+            (void)snprintf(d->others + n, sizeof(d->others) - n, "%s%s", n > 0 ? "," : "",
+                           m->slot->name);
         } else if (d->kind == MISLED) {
             m->misled_ms = now + MISLED_MS;
         }
@@ -442,29 +306,17 @@ static void plan_day(struct day *d)
     }
 }
 
+/* ---- the phases ---- */
+
+/* A machine that has no plan when the others start is told to join by hand. */
 static bool is_over(const struct day *d)
 {
-    unsigned members = 0, others = 0;
+    unsigned refused = 0;
     for (unsigned i = 0; i < d->count; i++) {
-        members += d->machines[i].place == PLACE_MEMBER ? 1 : 0;
-        others += d->machines[i].place == PLACE_EMPTY && !is_off(&d->machines[i]) ? 1 : 0;
+        refused += d->machines[i].disk == DISK_EMPTY && d->machines[i].was_refused ? 1 : 0;
     }
-    /* Who has none when the others have gone is told to be added by hand. */
-    return members > 0 && members + others == d->count;
+    return members_running(d) > 0 && members_running(d) + refused == d->count;
 }
-
-static void turns(struct day *d, bool (*is_done)(const struct day *d), uint64_t ms)
-{
-    struct run *r = d->r;
-    uint64_t end = run_now_ms(r) + ms;
-    while (!r->is_failed && !is_done(d) && run_now_ms(r) < end) {
-        run_for(r, TURN_MS);
-        events(d);
-        machine_turn(d, &d->machines[prng_below(&r->prng, d->count)]);
-    }
-}
-
-/* ---- once more ---- */
 
 static bool never(const struct day *d)
 {
@@ -472,64 +324,107 @@ static bool never(const struct day *d)
     return false;
 }
 
-/* Everybody has been in the new cluster, and the power fails.  One comes up first, without its
- * disk: whatever it is told, it must not begin again. */
-static void lost_again(struct day *d)
+static void run_day(struct day *d, bool (*is_done)(const struct day *d), uint64_t ms)
 {
     struct run *r = d->r;
-    struct machine *m = &d->machines[prng_below(&r->prng, d->count)];
-    struct sim_disk *disk = sim_disk_clone(sim_host_disk(m->slot->host));
-    trace(r, "%s loses its disk again", m->slot->name);
-    for (unsigned i = 0; i < d->count; i++) {
-        d->machines[i].has_served = true;
-        d->machines[i].boots_ms = run_now_ms(r) + (&d->machines[i] == m ? 0 : AGAIN_MS / 2);
+    uint64_t end = run_now_ms(r) + ms;
+    while (!r->is_failed && !is_done(d) && run_now_ms(r) < end) {
+        run_for(r, POLL_MS);
+        if (run_now_ms(r) >= d->fault_ms) {
+            d->fault_ms = run_now_ms(r) + FAULT_MS;
+            faults(d);
+        }
+        for (unsigned i = 0; i < d->count; i++) {
+            machine_poll(d, &d->machines[i]);
+        }
+        killed_poll(d);
     }
-    sim_host_disk_set(m->slot->host, sim_disk_create());
-    m->place = PLACE_EMPTY;
-    turns(d, never, AGAIN_MS);
-    sim_host_disk_set(m->slot->host, disk);
-    m->place = PLACE_MEMBER;
 }
 
-/* ---- all of it ---- */
-
-static void judge(struct day *d)
+/* Returns true if every machine is a member of the restored cluster. */
+static bool recover(struct day *d)
 {
     struct run *r = d->r;
-    const struct machine *one = &d->machines[0];
-    bool is_whole = true;
-    for (unsigned i = 0; i < d->count; i++) {
-        is_whole = is_whole && d->machines[i].place == PLACE_MEMBER;
-    }
+    const struct revive_result *result = &d->machines[0].result;
+    run_day(d, is_over, DAY_MS);
+    bool is_whole = members_running(d) == d->count;
     if (!is_over(d)) {
         run_fail(r, "progress: a lost cluster is back within %d simulated minutes", DAY_MS / 60000);
-    } else if (is_whole && one->plan.revision < d->safe_rev) {
+    } else if (is_whole && result->revision < d->safe_rev) {
         run_fail(r,
                  "what was written %d s before the end comes back: revision %" PRId64
                  ", and it was %" PRId64,
-                 SAFE_MS / 1000, one->plan.revision, d->safe_rev);
+                 SAFE_MS / 1000, result->revision, d->safe_rev);
     }
-    r->revival.is_done = is_whole && !r->is_failed;
-    r->revival.revision = one->plan.revision;
-    r->revival.fence = one->fence;
+    return is_whole && !r->is_failed;
+}
+
+/* The power fails, and one machine boots first, without its disk.  restore_check fails if it joins
+ * the cluster again or starts another one. */
+static void lost_again(struct day *d)
+{
+    struct machine *m = &d->machines[prng_below(&d->r->prng, d->count)];
+    for (unsigned i = 0; i < d->count; i++) {
+        power_cut(d, &d->machines[i], &d->machines[i] == m ? 0 : AGAIN_MS / 2);
+    }
+    disk_lose(d, m);
+    run_day(d, never, AGAIN_MS);
+}
+
+/* The restored cluster has not uploaded anything, so only the reservation shows that it existed. */
+static bool all_lost_again(struct day *d)
+{
+    for (unsigned i = 0; i < d->count; i++) {
+        power_cut(d, &d->machines[i], run_draw(d->r, 1, OFF_MAX_MS));
+        disk_lose(d, &d->machines[i]);
+    }
+    return recover(d);
+}
+
+/* Stops everything, and leaves the restored disks on the hosts for the next run. */
+static void day_end(struct day *d)
+{
+    struct run *r = d->r;
+    for (unsigned i = 0; i < d->count; i++) {
+        struct machine *m = &d->machines[i];
+        if (m->disk != DISK_OLD) {
+            power_cut(d, m, 0);
+        }
+        if (m->restored != NULL) {
+            sim_host_disk_set(m->slot->host, m->restored);
+            m->slot->has_started = true;
+        }
+    }
+    for (uint64_t ms = 0; d->killed_count > 0; ms += FAULT_MS) {
+        ensure(ms < DAY_MS);
+        if (r->is_failed) {
+            sim_advance_ms(r->sim, FAULT_MS);
+        } else {
+            run_for(r, FAULT_MS);
+        }
+        killed_poll(d);
+    }
 }
 
 void revive_day(struct run *r)
 {
     struct day *d = mem_zalloc(sizeof(*d));
     d->r = r;
+    d->mount_point = sim_bucket_create(r->sim, r->o.seed);
     plan_day(d);
-    ship_fetch_open(r, false, &d->fetch);
-    turns(d, is_over, DAY_MS);
-    judge(d);
-    if (r->revival.is_done && run_chance(r, 40)) {
+    bool is_whole = recover(d);
+    if (is_whole && run_chance(r, 30)) {
+        is_whole = all_lost_again(d);
+    }
+    r->revival.is_done = is_whole;
+    r->revival.revision = d->machines[0].result.revision;
+    r->revival.fence = d->machines[0].result.fence;
+    if (is_whole && run_chance(r, 40)) {
         lost_again(d);
     }
-    ship_fetch_close(&d->fetch);
-    for (unsigned i = 0; i < d->count; i++) {
-        buf_deinit(&d->machines[i].members);
-    }
-    mem_free(d->ends);
-    buf_deinit(&d->why);
+    day_end(d);
+    sim_bucket_destroy(d->mount_point);
+    mem_free(d->history);
+    mem_free(d->killed);
     mem_free(d);
 }

@@ -15,6 +15,7 @@
 
 #include "assembly/backup.h"
 #include "backup/check.h"
+#include "backup/reservation.h"
 #include "schema/schema.h"
 #include "sim/bucket.h"
 #include "sim/run.h"
@@ -35,12 +36,9 @@ void ship_open(struct run *r)
     if (r->bucket == NULL) {
         r->bucket = sim_bucket_create(r->sim, r->o.seed);
     }
-    if (r->o.revives) { /* whoever it was: clients may have seen its revisions */
-        const struct backup_life stranger = {1, 7};
-        const struct backup_image image = {
-            .revision = REVIVE_STRANGER_REV, .time_s = 1, .piece = 1, .of = 1};
+    if (r->o.revives) { /* an earlier restore: clients may have seen its revisions */
         char name[BACKUP_NAME_BYTES];
-        backup_image_name(&stranger, &image, name);
+        backup_reservation_name(REVIVE_STRANGER_REV, name);
         sim_bucket_lay(r->bucket, name);
     }
     if (run_chance(r, 70)) {

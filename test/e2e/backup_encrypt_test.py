@@ -45,7 +45,7 @@ def test_only_the_key_reads_it(t):
     wait_for_revision(t, url, s.json('put', 'secret', SECRET)['header']['revision'])  # ls needs no key
     s.stop()
     assert SECRET.encode() not in (store / 'about').read_bytes()
-    objects = [f for f in store.rglob('*') if f.is_file() and f.name not in ('about', 'origin')]  # members read those
+    objects = [f for f in store.rglob('*') if f.is_file() and f.name not in ('about', 'origin', 'probe')]  # members read those
     for f in objects:
         b = f.read_bytes()
         assert b[:1] == b'\x30' and SECRET.encode() not in b, f
@@ -86,7 +86,8 @@ def test_restored_with_the_key(t):
 
 
 def test_never_plain_by_mistake(t):
-    url = f'file://{t.dir}'
+    (t.dir / 'store').mkdir()
+    url = f'file://{t.dir}/store'
     s = t.server(name='bad', args=['--backup-to', url, '--backup-encrypt-to', f'{t.dir}/missing.crt'])
     s.start(wait=False)
     assert s.process.wait(HANG_S) == 1 and f'cannot read {t.dir}/missing.crt' in s.log(), s.log()

@@ -208,6 +208,37 @@ def test_only_its_own_disk(t):
     c.assert_equal()
 
 
+def test_a_member_has_only_rebooted(t):
+    c, url = cluster(t)
+    c.start()
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    survivor, rest = c.members[2], c.members[:2]
+    survivor.kill()
+    lose(rest)
+    for m in rest:
+        m.env = {'ETCD_RESTORE': 'latest'}
+        m.start()
+    for m in rest:
+        wait_for(m, 'ETCD_RESTORE_WITHOUT=m3')
+    survivor.start()
+    for m in rest:
+        assert m.process.wait(HANG_S) == 1 and 'the cluster lives' in m.log(), m.log()[-3000:]
+        assert not m.data_dir.exists()
+
+
+def test_the_members_of_the_backup_count(t):
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    c.start()
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    lose([m])
+    m.initial = ('new', f'{c.initial_cluster()},removed=http://127.0.0.1:1')
+    m.env = {'ETCD_RESTORE': 'latest'}
+    c.start()
+    assert [member['name'] for member in c.json('member', 'list')['members']] == ['m1']
+    assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
+
+
 def test_one_machine_is_gone_for_good(t):
     c, url = cluster(t)
     c.start()

@@ -42,10 +42,50 @@ static enum rollcall_way first_among_living(const struct rollcall_start *s, stru
     bool is_added = is_known && !l->is_named;
     bool is_beginning = is_known && !l->is_published && l->cluster_id == s->cluster_id;
     bool is_stranger = !is_known && s->is_existing; /* the checks of a join have better words */
-    if (is_added || is_beginning || is_stranger) {
+    /* A new cluster's first upload may be in progress, which makes the repository UNUSABLE. */
+    bool may_found = s->setting == ROLLCALL_ASK && s->store == ROLLCALL_STORE_UNUSABLE;
+    if (is_added || is_stranger || (is_beginning && (l->is_serving || may_found))) {
         return ROLLCALL_START;
     }
+    if (is_beginning) {
+        buf_printf(
+            why,
+            "%s is starting a new, empty cluster, but this machine %s. To restore, stop that "
+            "member, remove its data directory, and check its ETCD_RESTORE and its "
+            "repository. To create a new cluster, start once with ETCD_RESTORE=none",
+            l->url,
+            s->setting == ROLLCALL_RESTORE    ? "is set to restore a backup"
+            : s->store == ROLLCALL_STORE_FULL ? "sees a backup"
+                                              : "cannot read the backup repository");
+        return ROLLCALL_STOP;
+    }
     say_disk_lost(s, why);
+    return ROLLCALL_STOP;
+}
+
+/* An unmounted file system looks like an empty repository, so emptiness proves nothing. */
+static enum rollcall_way first_without_backup(const struct rollcall_start *s, struct buf *why)
+{
+    if (s->store == ROLLCALL_STORE_UNUSABLE) {
+        buf_printf(why,
+                   "this machine has no data, and %s has no usable recovery point although it is "
+                   "not empty (it contains %s). Check the URL and the keys with `cairnutl backup "
+                   "ls`. To create a new cluster anyway, start once with ETCD_RESTORE=none",
+                   s->store_url, s->store_why);
+    } else if (s->setting == ROLLCALL_RESTORE) {
+        buf_printf(why,
+                   "this machine has no data and is set to restore a backup, but %s is empty. "
+                   "Check that the file system is mounted and the URL is correct. To create a new "
+                   "cluster, start once with ETCD_RESTORE=ask and without ETCD_RESTORE_FROM",
+                   s->store_url);
+    } else if (s->restoring_url != NULL) {
+        buf_printf(why,
+                   "%s is restoring this cluster from a backup, but on this machine %s is empty. "
+                   "Check that the file system is mounted, and set the same ETCD_RESTORE here",
+                   s->restoring_url, s->store_url);
+    } else {
+        return ROLLCALL_START;
+    }
     return ROLLCALL_STOP;
 }
 
@@ -55,7 +95,8 @@ enum rollcall_way rollcall_first(const struct rollcall_start *s, struct buf *why
         return ROLLCALL_START;
     }
     if (s->living.url != NULL) {
-        return first_among_living(s, why);
+        bool is_ordinary = s->setting == ROLLCALL_ASK && s->store == ROLLCALL_STORE_EMPTY;
+        return is_ordinary ? ROLLCALL_START : first_among_living(s, why);
     }
     if (s->store == ROLLCALL_STORE_AWAY) {
         buf_printf(
@@ -66,8 +107,8 @@ enum rollcall_way rollcall_first(const struct rollcall_start *s, struct buf *why
             s->store_why);
         return ROLLCALL_STOP;
     }
-    if (s->store == ROLLCALL_STORE_EMPTY) {
-        return ROLLCALL_START;
+    if (s->store != ROLLCALL_STORE_FULL) {
+        return first_without_backup(s, why);
     }
     if (s->setting == ROLLCALL_ASK) {
         buf_printf(
@@ -97,7 +138,8 @@ static void say_point(const struct rollcall_plan *p, struct buf *say)
 
 static bool is_same_point(const struct rollcall_plan *a, const struct rollcall_plan *b)
 {
-    return a->revision == b->revision && a->time_s == b->time_s;
+    return a->revision == b->revision && a->state_hash == b->state_hash &&
+           (a->state_hash != 0 || a->time_s == b->time_s);
 }
 
 static bool is_agreed(const struct rollcall *r, const struct rollcall_other *o)
@@ -187,6 +229,37 @@ bool rollcall_is_outdated(const struct rollcall_plan *p, const struct backup_end
     return !is_all && !backup_end_is_same(end, &made);
 }
 
+bool rollcall_is_split(const struct rollcall *r)
+{
+    bool differs = false;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct rollcall_other *o = &r->others[i];
+        if (o->is_left_out) {
+            continue;
+        }
+        if (o->state != ROLLCALL_WAITS || o->plan.cluster_id == 0) {
+            return false;
+        }
+        differs = differs || !is_agreed(r, o);
+    }
+    return differs;
+}
+
+const struct rollcall_plan *rollcall_newer_plan(const struct rollcall *r)
+{
+    const struct rollcall_plan *newest = &r->plan;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct rollcall_plan *p = &r->others[i].plan;
+        bool is_newer = p->revision != newest->revision
+                            ? p->revision > newest->revision
+                            : p->time_s > newest->time_s && !is_same_point(p, &r->plan);
+        if (!r->others[i].is_left_out && r->others[i].state == ROLLCALL_WAITS && is_newer) {
+            newest = p;
+        }
+    }
+    return newest == &r->plan ? NULL : newest;
+}
+
 /* ---- the page: a key and its value a line ---- */
 
 static void line_add(struct buf *out, const char *key, struct slice value)
@@ -205,6 +278,8 @@ void rollcall_page_write(const struct rollcall_page *p, struct buf *out)
                "life %" PRIu32 "\ncluster %" PRIx64 "\nrevision %" PRId64 "\ntime %" PRId64
                "\ndone %" PRIu64 "\nof %" PRIu64 "\n",
                p->life, p->plan.cluster_id, p->plan.revision, p->plan.time_s, p->done, p->of);
+    buf_printf(out, "fence %" PRIu64 "\nattempt %" PRIu64 "\nstate %" PRIu64 "\n", p->fence,
+               p->attempt, p->plan.state_hash);
 }
 
 static int value_take(struct rollcall_page *p, struct slice key, struct slice value)
@@ -220,11 +295,10 @@ static int value_take(struct rollcall_page *p, struct slice key, struct slice va
         const char *key;
         uint64_t *number;
         int bits;
-    } numbers[] = {{"life", &life, 16},
-                   {"revision", &revision, 53},
-                   {"time", &time, 38},
-                   {"done", &p->done, 64},
-                   {"of", &p->of, 64}};
+    } numbers[] = {{"life", &life, 16},          {"revision", &revision, 53},
+                   {"time", &time, 38},          {"done", &p->done, 64},
+                   {"of", &p->of, 64},           {"fence", &p->fence, 53},
+                   {"attempt", &p->attempt, 64}, {"state", &p->plan.state_hash, 64}};
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         if (slice_equal_cstr(key, texts[i].key)) {
             *texts[i].text = value;

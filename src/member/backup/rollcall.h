@@ -35,7 +35,12 @@ enum { ROLLCALL_PAGE_BYTES_MAX = 64 << 10, ROLLCALL_MEMBERS_MAX = 64 };
 
 enum rollcall_setting { ROLLCALL_ASK, ROLLCALL_NONE, ROLLCALL_RESTORE };
 
-enum rollcall_store { ROLLCALL_STORE_EMPTY, ROLLCALL_STORE_FULL, ROLLCALL_STORE_AWAY };
+enum rollcall_store {
+    ROLLCALL_STORE_EMPTY,
+    ROLLCALL_STORE_FULL,     /* has a recovery point */
+    ROLLCALL_STORE_AWAY,     /* cannot be read */
+    ROLLCALL_STORE_UNUSABLE, /* has objects, but no recovery point */
+};
 
 /* What a living member says of the cluster and of this machine. */
 struct rollcall_living {
@@ -44,17 +49,19 @@ struct rollcall_living {
     uint64_t member_id;  /* who has our peer URLs there; 0: nobody */
     bool is_named;       /* he has a name: was in it from the beginning, or has been started */
     bool is_published;   /* he has client URLs: has served */
+    bool is_serving;     /* some member has client URLs, so the cluster has had a quorum */
 };
 
 struct rollcall_start {
     enum rollcall_setting setting;
     enum rollcall_store store;
     const char *store_url;
-    const char *store_why; /* AWAY */
+    const char *store_why; /* AWAY: the error; UNUSABLE: the name of an object */
     const char *newest;    /* FULL: its newest point, in words */
     struct rollcall_living living;
-    uint64_t cluster_id; /* that the flags make */
-    bool is_existing;    /* --initial-cluster-state=existing */
+    const char *restoring_url; /* of a peer that is restoring; NULL: none */
+    uint64_t cluster_id;       /* that the flags make */
+    bool is_existing;          /* --initial-cluster-state=existing */
     const char *name;
     const char *peer_urls; /* with commas */
 };
@@ -72,6 +79,9 @@ struct rollcall_plan {
     int64_t revision;
     int64_t time_s;
     struct slice members; /* as --initial-cluster has them */
+    /* restore_state_hash, or 0.  If set, it is compared instead of time_s, which keeps advancing
+     * while the source of a clone is idle. */
+    uint64_t state_hash;
 };
 
 enum rollcall_state {
@@ -110,6 +120,14 @@ enum rollcall_word rollcall_judge(const struct rollcall *r, struct buf *say);
 bool rollcall_is_outdated(const struct rollcall_plan *p, const struct backup_end *made_from,
                           const struct backup_end *end);
 
+/* Returns true if every machine that is not left out has a plan, and the plans differ.  No machine
+ * can start in that state, so it is safe to replace the local plan. */
+bool rollcall_is_split(const struct rollcall *r);
+
+/* Returns the plan with the newest recovery point among the waiting machines, or NULL if none is
+ * newer than the local plan. */
+const struct rollcall_plan *rollcall_newer_plan(const struct rollcall *r);
+
 /* ---- the page ---- */
 
 /* Also the file in which a plan outlives a start. */
@@ -120,6 +138,8 @@ struct rollcall_page {
     struct rollcall_plan plan;
     uint64_t done;
     uint64_t of;
+    uint64_t fence;   /* first revision of the new cluster; 0 in plans of version 0.2.0 */
+    uint64_t attempt; /* for the reservation (backup/reservation.h) */
 };
 
 void rollcall_page_write(const struct rollcall_page *p, struct buf *out);

@@ -112,6 +112,39 @@ int restore_members_settle(struct buf *members, const char *given, const char *w
     return err;
 }
 
+/* ---- state without a revision ---- */
+
+static int row_hash(void *arg, struct slice key, struct slice value)
+{
+    uint64_t *hash = arg;
+    const uint64_t parts[] = {fnv1a64(key.data, key.len), fnv1a64(value.data, value.len)};
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
+        *hash = *hash * UINT64_C(0x100000001b3) + parts[i];
+    }
+    return 0;
+}
+
+int restore_state_hash(struct env_disk *disk, const char *file, uint64_t *out, struct buf *reason)
+{
+    static const enum schema_bucket buckets[] = {SCHEMA_AUTH, SCHEMA_AUTH_USERS, SCHEMA_AUTH_ROLES,
+                                                 SCHEMA_LEASE, SCHEMA_CLUSTER};
+    uint64_t hash = 0;
+    struct bolt_tx *tx;
+    int err = bolt_look_begin(disk, file, NULL, &tx);
+    if (err == 0) {
+        for (size_t i = 0; err == 0 && i < ARRAY_LEN(buckets); i++) {
+            err = schema_bucket_walk(tx, buckets[i], row_hash, &hash);
+        }
+        bolt_look_end(tx);
+    }
+    if (err != 0) {
+        buf_printf(reason, "cannot read users and leases from %s: %s", file, err_text(err));
+        return err;
+    }
+    *out = hash | 1;
+    return 0;
+}
+
 /* ---- ids ---- */
 
 /* Another point or other members: another cluster. */

@@ -29,6 +29,10 @@ void restore_successor_deinit(struct restore_successor *s);
 /* The voters in a database file, as --initial-cluster has them; ERR_INVALID: there are none. */
 MUST_USE int restore_members_read(struct env_disk *disk, const char *file, struct buf *out,
                                   struct buf *reason);
+/* Hashes the contents of a database file that have no revision: users, roles, leases and the
+ * cluster version.  *out is never 0.  Errors: those of reading the file. */
+MUST_USE int restore_state_hash(struct env_disk *disk, const char *file, uint64_t *out,
+                                struct buf *reason);
 /* given: an --initial-cluster.  If it has the same names, its URLs count: machines may have moved.
  * without: names with commas, who is left out.  Replaces *members. */
 MUST_USE int restore_members_settle(struct buf *members, const char *given, const char *without,

@@ -57,6 +57,8 @@ const struct cli_flag utl_backup_restore_flags[] = {
     {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},
     {"initial-cluster", 0, CLI_STRING, NULL,
      "members of the new cluster: name=URL, comma separated (default: those of the backup)"},
+    {"start-revision", 0, CLI_UINT64, NULL,
+     "first revision of the new cluster; required if the repository is read-only"},
     {.name = NULL},
 };
 
@@ -263,17 +265,29 @@ static int members_find(struct backup_cmd *c, const char *path, struct buf *out)
     return restore_members_settle(out, "", "", c->why);
 }
 
+static int heir_reserve(struct backup_cmd *c, const char *file, const struct backup_point *p,
+                        const char *name, struct backup_reservation *claim, struct backup_heir *out)
+{
+    struct buf members = BUF_INIT;
+    int err = members_find(c, file, &members);
+    if (err == 0) {
+        const struct backup_heir_spec spec = {c->ends[c->chosen].life, p, buf_slice(&members),
+                                              name};
+        c->env->rand->ops->fill(c->env->rand, &claim->attempt, sizeof(claim->attempt));
+        err = backup_heir_reserve(&c->fetch, &spec, backup_heir_fence(c->ends, c->end_count, 0),
+                                  cli_number(c->ctx, "start-revision"), claim, out, c->why);
+    }
+    buf_deinit(&members);
+    return err;
+}
+
 static int directory_make(struct backup_cmd *c, const char *file, const char *dir,
                           const struct backup_point *p, const char *name)
 {
     struct env_disk *disk = c->env->disk;
     struct backup_heir heir = {0};
-    struct buf members = BUF_INIT;
-    int err = members_find(c, file, &members);
-    err = err != 0 ? err
-                   : backup_heir_make(c->ends, c->end_count, c->ends[c->chosen].life, p,
-                                      buf_slice(&members), name, &heir, c->why);
-    buf_deinit(&members);
+    struct backup_reservation claim = {0};
+    int err = heir_reserve(c, file, p, name, &claim, &heir);
     if (err != 0) {
         return err;
     }
@@ -289,10 +303,14 @@ static int directory_make(struct backup_cmd *c, const char *file, const char *di
                      LOG_STR("error", os_last_text_go()));
         }
         backup_cmd_say(c, p, dir);
+        buf_printf(c->out, "the recovery point is %" PRId64 " s old\n",
+                   c->env->clock->ops->wall_ns(c->env->clock) / 1000000000 - p->time_s);
         buf_printf(c->out,
                    "revisions go on at %" PRId64 "\ncluster id %" PRIx64
                    ", which must be the same on every machine\n",
                    heir.fence, heir.next.cluster_id);
+    } else {
+        backup_reservation_release(&c->fetch, &claim);
     }
     backup_heir_deinit(&heir);
     return err;

@@ -7,6 +7,8 @@ test('backup_ship', executable('backup_ship_test', 'ship_test.c', '../../lib/mem
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [assembly_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
+test('backup_heir', executable('backup_heir_test', 'heir_test.c',
+  include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
 test('backup_care', executable('backup_care_test', 'care_test.c', '../object/bed.c',
   include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit')
 test('backup_cms', executable('backup_cms_test', 'cms_test.c', '../../lib/certs.c', '../../lib/memfs.c',

@@ -38,13 +38,27 @@ struct first_row {
 static const struct first_row first_rows[] = {
     /* nobody lives */
     {"a new cluster", ROLLCALL_ASK, ROLLCALL_STORE_EMPTY, {0}, false, ROLLCALL_START, NULL},
-    {"a new cluster, the line is in the file from the first day",
+    {"a restore from an empty mount point",
      ROLLCALL_RESTORE,
      ROLLCALL_STORE_EMPTY,
      {0},
      false,
-     ROLLCALL_START,
-     NULL},
+     ROLLCALL_STOP,
+     "file:///b is empty"},
+    {"a restore from unusable objects",
+     ROLLCALL_RESTORE,
+     ROLLCALL_STORE_UNUSABLE,
+     {0},
+     false,
+     ROLLCALL_STOP,
+     "no usable recovery point"},
+    {"a new cluster beside unusable objects",
+     ROLLCALL_ASK,
+     ROLLCALL_STORE_UNUSABLE,
+     {0},
+     false,
+     ROLLCALL_STOP,
+     "no usable recovery point"},
     {"the worst day", ROLLCALL_RESTORE, ROLLCALL_STORE_FULL, {0}, false, ROLLCALL_RESTORES, NULL},
     {"the worst day of one that had joined",
      ROLLCALL_RESTORE,
@@ -90,9 +104,21 @@ static const struct first_row first_rows[] = {
      NULL},
     /* somebody lives */
     {"the last of a new cluster, whose backup has begun", ROLLCALL_ASK, ROLLCALL_STORE_FULL,
-     LIVING(.cluster_id = OURS, .member_id = ME, .is_named = true), false, ROLLCALL_START, NULL},
+     LIVING(.cluster_id = OURS, .member_id = ME, .is_named = true, .is_serving = true), false,
+     ROLLCALL_START, NULL},
     {"the same with the line in the file", ROLLCALL_RESTORE, ROLLCALL_STORE_FULL,
+     LIVING(.cluster_id = OURS, .member_id = ME, .is_named = true, .is_serving = true), false,
+     ROLLCALL_START, NULL},
+    {"the second of a new cluster, during its first upload", ROLLCALL_ASK, ROLLCALL_STORE_UNUSABLE,
      LIVING(.cluster_id = OURS, .member_id = ME, .is_named = true), false, ROLLCALL_START, NULL},
+    {"would give an empty cluster its quorum beside a backup", ROLLCALL_ASK, ROLLCALL_STORE_FULL,
+     LIVING(.cluster_id = OURS, .member_id = ME, .is_named = true), false, ROLLCALL_STOP,
+     "is starting a new, empty cluster"},
+    {"the same instead of a restore", ROLLCALL_RESTORE, ROLLCALL_STORE_EMPTY,
+     LIVING(.cluster_id = OURS, .member_id = ME, .is_named = true), false, ROLLCALL_STOP,
+     "is set to restore a backup"},
+    {"added, and its mount point is empty", ROLLCALL_RESTORE, ROLLCALL_STORE_EMPTY,
+     LIVING(.cluster_id = OTHER, .member_id = ME), true, ROLLCALL_START, NULL},
     {"added, never started", ROLLCALL_RESTORE, ROLLCALL_STORE_FULL,
      LIVING(.cluster_id = OTHER, .member_id = ME), true, ROLLCALL_START, NULL},
     {"added, the store is away", ROLLCALL_ASK, ROLLCALL_STORE_AWAY,
@@ -251,6 +277,25 @@ static void test_judge(void **state)
         }
         buf_deinit(&say);
     }
+}
+
+static void test_split(void **state)
+{
+    (void)state;
+    struct rollcall_other others[] = {AGREES, {.state = ROLLCALL_WAITS, .plan = PLAN(9, 100, 60)}};
+    struct rollcall r = {.plan = PLAN(9, 100, 50), .others = others, .count = 2};
+    assert_true(rollcall_is_split(&r));
+    assert_ptr_equal(rollcall_newer_plan(&r), &others[1].plan);
+    /* A clone compares users and leases instead of the time. */
+    r.plan.state_hash = others[0].plan.state_hash = others[1].plan.state_hash = 1;
+    assert_false(rollcall_is_split(&r));
+    assert_null(rollcall_newer_plan(&r));
+    others[1].plan.state_hash = 3;
+    assert_true(rollcall_is_split(&r));
+    assert_ptr_equal(rollcall_newer_plan(&r), &others[1].plan);
+    /* A silent machine may have started with the local plan. */
+    others[0].state = ROLLCALL_SILENT;
+    assert_false(rollcall_is_split(&r));
 }
 
 static void test_outdated(void **state)
@@ -543,7 +588,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_first),    cmocka_unit_test(test_judge),
         cmocka_unit_test(test_outdated), cmocka_unit_test(test_page),
-        cmocka_unit_test(test_together),
+        cmocka_unit_test(test_together), cmocka_unit_test(test_split),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/revive_ask: what the others say: the page of one that restores, else /members of one that
+ * assembly/revive_ask: what the others say: the page of one that restores, else /members of one that
  * lives, else nothing.
  */
+#include "assembly/revive_internal.h"
 #include "membership/initial.h"
 #include "membership/peer_body.h"
-#include "os/os.h"
-#include "server/revive.h"
 
 enum { ASK_TIMEOUT_MS = 2000 };
 
@@ -56,7 +55,7 @@ static void ask(struct revive_other *o, const char *path,
 {
     const struct net_question q = {
         .env = o->owner->env,
-        .tls = o->owner->config->server.member.peer_dial_tls,
+        .tls = o->owner->o.config->peer_dial_tls,
         .urls = &o->urls,
         .method = "GET",
         .path = path,
@@ -71,13 +70,13 @@ static void ask(struct revive_other *o, const char *path,
 static void answered(struct revive_other *o)
 {
     if (--o->owner->asks_open == 0) {
-        os_loop_stop(o->owner->env);
+        revive_wake(o->owner);
     }
 }
 
 static bool is_ours(const struct revive *v, const struct member *m)
 {
-    const struct strs *urls = &v->config->advertise_peer_urls;
+    const struct strs *urls = v->o.peer_urls;
     bool is = false;
     for (size_t i = 0; i < urls->count; i++) {
         is = is || strs_contains(&m->peer_urls, urls->items[i]);
@@ -95,6 +94,7 @@ static void on_members(void *arg, const struct net_answer *a)
         o->living = (struct rollcall_living){.url = o->urls.items[0], .cluster_id = a->cluster_id};
         for (size_t i = 0; i < ms.count; i++) {
             const struct member *m = &ms.members[i];
+            o->living.is_serving = o->living.is_serving || m->client_urls.count > 0;
             if (is_ours(o->owner, m)) {
                 o->living.member_id = m->id;
                 o->living.is_named = member_is_started(m);
@@ -145,8 +145,8 @@ void revive_ask(struct revive *v)
     for (size_t i = 0; i < v->other_count; i++) {
         ask(&v->others[i], "/cairn/restore", on_page);
     }
-    if (v->asks_open > 0) {
-        os_loop_run(v->env);
+    while (v->asks_open > 0) {
+        revive_wait(v);
     }
 }
 
@@ -155,7 +155,9 @@ void revive_living(const struct revive *v, struct rollcall_living *out)
     *out = (struct rollcall_living){0};
     for (size_t i = 0; i < v->other_count; i++) {
         const struct rollcall_living *l = &v->others[i].living;
-        if (l->url != NULL && (out->url == NULL || (out->member_id == 0 && l->member_id != 0))) {
+        bool is_better = (out->member_id == 0 && l->member_id != 0) ||
+                         (l->member_id != 0 && l->is_serving && !out->is_serving);
+        if (l->url != NULL && (out->url == NULL || is_better)) {
             *out = *l;
         }
     }

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/revive_page: what a machine says while it restores.  The page for the others has the door
+ * assembly/revive_page: what a machine says while it restores.  The page for the others has the door
  * of /cairn/backup: a verified certificate, or a plain cluster whose setting allows it.
  */
 #include <string.h>
 
+#include "assembly/revive_internal.h"
 #include "grpc/status.h"
-#include "os/os.h"
 #include "peer/pages.h"
-#include "server/revive.h"
 
 enum { CONNECTIONS_MAX = 256 };
 
@@ -23,7 +22,7 @@ static void on_restore(void *arg, struct net_http_req *req)
     const struct revive *v = arg;
     struct buf out = BUF_INIT;
     struct rollcall_page page = {.name = slice_cstr(v->member->name)};
-    if (!peer_is_member_asking(req, v->config->server.member.has_plain_pages)) {
+    if (!peer_is_member_asking(req, v->o.config->has_plain_pages)) {
         answer(req, 403, "text/plain; charset=utf-8", SLICE_LIT(PEER_MEMBERS_ONLY "\n"));
         return;
     }
@@ -83,8 +82,8 @@ int revive_open(struct revive *v)
         .prefix = "/cairn/restore", .is_whole = true, .on_request = on_restore, .arg = v};
     memcpy(v->checks, checks, sizeof(checks));
     v->net = net_server_create(&o);
-    int err = assembly_listen_early(&v->config->server.member, v->net, &v->peer_page, v->checks,
-                                    REVIVE_CHECKS, text);
+    int err =
+        assembly_listen_early(v->o.config, v->net, &v->peer_page, v->checks, REVIVE_CHECKS, text);
     if (err != 0) {
         buf_append_cstr(v->why, text);
     }
@@ -93,17 +92,21 @@ int revive_open(struct revive *v)
 
 static void on_stopped(void *arg)
 {
-    os_loop_stop(arg);
+    struct revive *v = arg;
+    v->is_net_stopped = true;
+    revive_wake(v);
 }
 
 void revive_close(struct revive *v)
 {
     if (v->net != NULL) {
-        net_server_stop(v->net, 0, on_stopped, v->env);
-        os_loop_run(v->env);
+        net_server_stop(v->net, 0, on_stopped, v);
+        while (!v->is_net_stopped) {
+            revive_wait(v);
+        }
         net_server_destroy(v->net);
         grpc_server_destroy(v->grpc);
         v->net = NULL;
-        os_loop_run_for(v->env, 1); /* the listeners close in the loop */
+        revive_pause(v, 1); /* the listeners close in the loop */
     }
 }

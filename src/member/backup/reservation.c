@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/reservation: see the header.
+ */
+#include "backup/reservation.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "backup/origin.h"
+#include "backup/survey.h"
+#include "base/err.h"
+#include "base/gotext.h"
+#include "base/hash.h"
+
+enum { TRIES_MAX = 5, RETRY_MS = 100, FENCE_DIGITS = 19, CONTENT_BYTES = 64 };
+
+/* ---- blocking requests ---- */
+
+enum verb { VERB_PUT, VERB_GET, VERB_LIST, VERB_REMOVE };
+
+struct request {
+    const struct backup_fetch *f;
+    struct object_call call;
+    bool is_done;
+};
+
+static void on_done(struct object_call *c)
+{
+    struct request *q = c->arg;
+    q->is_done = true;
+    q->f->wait.stop(q->f->wait.arg);
+}
+
+static void request_once(struct request *q, enum verb verb, const char *name, struct rcbuf *body)
+{
+    struct object_store *store = q->f->store;
+    q->is_done = false;
+    q->call.on_done = on_done;
+    q->call.arg = q;
+    switch (verb) {
+    case VERB_PUT: object_put(store, name, body, &q->call); break;
+    case VERB_GET: object_get(store, name, &q->call); break;
+    case VERB_LIST: object_list(store, "", name, false, &q->call); break;
+    case VERB_REMOVE: object_remove(store, name, &q->call); break;
+    }
+    while (!q->is_done) {
+        q->f->wait.run(q->f->wait.arg);
+    }
+}
+
+/* VERB_LIST returns the names after `name`; NULL starts at the first.  content is for VERB_PUT. */
+static int request(struct request *q, enum verb verb, const char *name, const char *content)
+{
+    const struct env_wait *wait = &q->f->wait;
+    struct rcbuf *body = verb == VERB_PUT ? rcbuf_from(slice_cstr(content)) : NULL;
+    for (unsigned tries = 1;; tries++) {
+        request_once(q, verb, name, body);
+        if ((q->call.err != ERR_NET && q->call.err != ERR_IO) || tries == TRIES_MAX) {
+            break;
+        }
+        if (wait->pause != NULL) {
+            wait->pause(wait->arg, (uint64_t)RETRY_MS << tries);
+        }
+    }
+    rcbuf_unref(body);
+    return q->call.err;
+}
+
+static int request_end(struct request *q, int err, struct buf *why)
+{
+    if (err != 0) {
+        buf_append_cstr(why, q->call.why);
+    }
+    object_call_deinit(&q->call);
+    return err;
+}
+
+/* Calls visit for each object after `start` until it returns false. */
+static int objects_visit(const struct backup_fetch *f, const char *start,
+                         bool (*visit)(void *arg, const char *name), void *arg, struct buf *why)
+{
+    struct request q = {.f = f};
+    char *after = start == NULL ? NULL : mem_strdup(start);
+    bool is_more = true;
+    int err = 0;
+    while (is_more && (err = request(&q, VERB_LIST, after, NULL)) == 0) {
+        for (size_t i = 0; is_more && i < q.call.count; i++) {
+            is_more = visit(arg, q.call.names[i].name);
+        }
+        is_more = is_more && q.call.is_more && q.call.count > 0;
+        mem_free(after);
+        after = is_more ? mem_strdup(q.call.names[q.call.count - 1].name) : NULL;
+    }
+    mem_free(after);
+    return request_end(&q, err, why);
+}
+
+/* ---- reading ---- */
+
+void backup_reservation_name(int64_t fence, char out[BACKUP_NAME_BYTES])
+{
+    (void)snprintf(out, BACKUP_NAME_BYTES, BACKUP_RESERVATION_PREFIX "%019" PRId64, fence);
+}
+
+static void member_name(const struct backup_reservation *r, char out[BACKUP_NAME_BYTES])
+{
+    (void)snprintf(out, BACKUP_NAME_BYTES, BACKUP_RESERVATION_PREFIX "%019" PRId64 "-%016" PRIx64,
+                   r->fence, fnv1a64(r->member, strlen(r->member)));
+}
+
+/* A member's object counts as well, in case the cluster's object was deleted. */
+static bool highest_visit(void *arg, const char *name)
+{
+    const size_t prefix = strlen(BACKUP_RESERVATION_PREFIX);
+    int64_t *highest = arg;
+    uint64_t fence;
+    if (strncmp(name, BACKUP_RESERVATION_PREFIX, prefix) != 0) {
+        return false;
+    }
+    if (strlen(name) >= prefix + FENCE_DIGITS &&
+        gotext_parse_uint(slice_make(name + prefix, FENCE_DIGITS), 10, 64, &fence) == 0 &&
+        fence <= (uint64_t)BACKUP_REV_MAX && (int64_t)fence > *highest) {
+        *highest = (int64_t)fence;
+    }
+    return true;
+}
+
+int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_fence, struct buf *why)
+{
+    int64_t highest = 0;
+    int err = objects_visit(f, BACKUP_RESERVATION_PREFIX, highest_visit, &highest, why);
+    if (err == 0) {
+        *out_fence = highest;
+    }
+    return err;
+}
+
+static bool first_visit(void *arg, const char *name)
+{
+    if (strcmp(name, BACKUP_ABOUT_NAME) == 0 || strcmp(name, SURVEY_PROBE_NAME) == 0) {
+        return true;
+    }
+    buf_append_cstr(arg, name);
+    return false;
+}
+
+int backup_repository_first_object(const struct backup_fetch *f, struct buf *out_name,
+                                   struct buf *why)
+{
+    return objects_visit(f, NULL, first_visit, out_name, why);
+}
+
+/* ---- writing ---- */
+
+int backup_reservation_probe(const struct backup_fetch *f, uint64_t random, struct buf *why)
+{
+    struct request q = {.f = f};
+    char name[BACKUP_NAME_BYTES];
+    (void)snprintf(name, sizeof(name), BACKUP_RESERVATION_PREFIX "probe-%016" PRIx64, random);
+    int err = request(&q, VERB_PUT, name, "");
+    if (err == 0 || err == ERR_EXISTS) {
+        (void)request(&q, VERB_REMOVE, name, NULL); /* an append-only repository keeps it */
+        err = 0;
+    }
+    return request_end(&q, err, why);
+}
+
+/* Succeeds if the object has this content afterwards.  Reads first, because some S3 servers ignore
+ * If-None-Match and would overwrite another restore's object. */
+static int create_or_match(struct request *q, const char *name, const char *content)
+{
+    int err = request(q, VERB_GET, name, NULL);
+    if (err == ERR_NOT_FOUND) {
+        err = request(q, VERB_PUT, name, content);
+        err = err == 0 || err == ERR_EXISTS ? request(q, VERB_GET, name, NULL) : err;
+    }
+    if (err == 0 && !slice_equal_cstr(rcbuf_slice(q->call.bytes), content)) {
+        (void)snprintf(q->call.why, sizeof(q->call.why), "%s/%s belongs to another restore",
+                       q->f->store->url, name);
+        return ERR_EXISTS;
+    }
+    return err;
+}
+
+int backup_reservation_claim(const struct backup_fetch *f, const struct backup_reservation *r,
+                             struct buf *why)
+{
+    struct request q = {.f = f};
+    char name[BACKUP_NAME_BYTES];
+    char content[CONTENT_BYTES];
+    ensure(r->fence > 0 && r->fence <= BACKUP_REV_MAX);
+    backup_reservation_name(r->fence, name);
+    (void)snprintf(content, sizeof(content), "cluster %016" PRIx64 "\n", r->cluster_id);
+    int err = create_or_match(&q, name, content);
+    if (err == 0) {
+        member_name(r, name);
+        (void)snprintf(content, sizeof(content), "attempt %016" PRIx64 "\n", r->attempt);
+        err = create_or_match(&q, name, content);
+    }
+    return request_end(&q, err, why);
+}
+
+void backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r)
+{
+    struct request q = {.f = f};
+    char name[BACKUP_NAME_BYTES];
+    member_name(r, name);
+    /* No retry: a delayed duplicate could remove the claim of the next attempt. */
+    request_once(&q, VERB_REMOVE, name, NULL);
+    object_call_deinit(&q.call);
+}

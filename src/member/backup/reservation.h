@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/reservation: records in the repository which revisions and member IDs a restore has used.
+ *
+ * Problem     A restored cluster may never upload anything, for example because its credentials
+ *             are wrong.  Without a record, the next restore would see the same repository and hand
+ *             out the same revisions and the same cluster ID again.
+ * Design      Before a restored member can start, the restore creates two objects:
+ *
+ *                 restore-0000000002000000000                   the cluster ID that owns the
+ *                                                               revisions from there on
+ *                 restore-0000000002000000000-08a9a207b54f3c13  one member of that cluster (hash of
+ *                                                               its name); holds a random number
+ *
+ *             Objects are never overwritten, so the first writer wins.  The random number lets a
+ *             writer recognize its own object after a lost response or a restart.  The objects are
+ *             in the repository's root because a directory created by a manual restore as root
+ *             would not be writable for the service user.  They are not authenticated: a forged one
+ *             can raise the first revision of a restore, but cannot change its data.
+ * Invariants  I1 a first revision belongs to at most one cluster ID.
+ *             I2 each member of that cluster is restored at most once.
+ * Thread      that of the loop, which f->wait drives; not from inside an event.
+ * Failure     The errors of object/object.h, with the text appended to why.  ERR_NET and ERR_IO are
+ *             retried a few times first.
+ * See         docs/backup-format.md; test/e2e/restore_guard_test.py; sim/revive.c
+ */
+#ifndef BACKUP_RESERVATION_H
+#define BACKUP_RESERVATION_H
+
+#include "backup/fetch.h"
+
+#define BACKUP_RESERVATION_PREFIX "restore-"
+
+struct backup_reservation {
+    int64_t fence;       /* first revision of the restored cluster */
+    uint64_t cluster_id; /* of the restored cluster */
+    const char *member;  /* name of the member; borrowed */
+    uint64_t attempt;    /* random; differs for each data directory that is built */
+};
+
+/* Writes the name of the object that reserves the revisions from `fence` on. */
+void backup_reservation_name(int64_t fence, char out[BACKUP_NAME_BYTES]);
+
+/* Sets *out_fence to the highest reserved first revision, or 0 if there is no reservation. */
+MUST_USE int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_fence,
+                                        struct buf *why);
+
+/* Checks write access by creating an empty object named after `random` and removing it again. */
+MUST_USE int backup_reservation_probe(const struct backup_fetch *f, uint64_t random,
+                                      struct buf *why);
+
+/* Reserves r->fence for r->cluster_id, and r->member in that cluster for r->attempt.  Idempotent.
+ * Returns ERR_EXISTS if another cluster has the revision or another attempt has the member. */
+MUST_USE int backup_reservation_claim(const struct backup_fetch *f,
+                                      const struct backup_reservation *r, struct buf *why);
+
+/* Releases the member of a successful claim whose data directory was never completed, so that a
+ * retry joins the same cluster.  Best effort: without it, the retry creates a new cluster ID. */
+void backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r);
+
+/* Appends to out_name the first object that shows that the repository is in use, valid or not.
+ * Appends nothing if it holds only what members write before their cluster has a quorum. */
+MUST_USE int backup_repository_first_object(const struct backup_fetch *f, struct buf *out_name,
+                                            struct buf *why);
+
+#endif

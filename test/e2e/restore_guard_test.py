@@ -1,0 +1,331 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A restore returns what was asked for or fails: empty and unusable repositories, settings that were left in the file,
+repeated restores, and clones (--restore-from)."""
+import pathlib
+import re
+import shutil
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+from backup_test import Writer, newest, utl, wait_for_revision  # noqa: E402
+from cairn_test import main, until  # noqa: E402
+from cluster import Cluster, chown, service_user  # noqa: E402
+from revive_test import cluster, lose, wait_for  # noqa: E402
+
+
+def refused(m, **env):
+    """Starts the member, which must exit without serving and without leaving files.  Returns its log."""
+    m.env = env
+    m.log_path.write_text('')
+    m.start()
+    until('the server exits or serves', lambda: not m.is_running() or 'ready to serve' in m.log())
+    assert m.process.poll() == 1, m.log()[-3000:]
+    assert not m.data_dir.exists(), list(m.data_dir.rglob('*'))
+    return m.log()
+
+
+def start(c, **env):
+    for m in c.members:
+        m.env = env
+    return c.start()
+
+
+def put(c, key, value):
+    return c.json('put', key, value)['header']['revision']
+
+
+def get(c, key):
+    return c.ctl('get', key, '--print-value-only')[0].strip()
+
+
+def identity(c):
+    header = c.json('get', 'x')['header']
+    return header['cluster_id'], header['revision']
+
+
+def files(directory):
+    return sorted(str(p.relative_to(directory)) for p in directory.rglob('*'))
+
+
+def lost_cluster(t, size=1):
+    """A cluster that wrote a=1 and then lost all disks."""
+    c, url = cluster(t, size=size)
+    c.start()
+    revision = put(c, 'a', '1')
+    wait_for_revision(t, url, revision)
+    lose(c.members)
+    return c, url, revision
+
+
+def drop_uploads(t):
+    """As if the restored cluster had never been able to write to the repository."""
+    for timeline in (t.dir / 'store').glob('000[2-9]-*'):
+        shutil.rmtree(timeline)
+
+
+# ---- no backup to restore ----
+
+def test_empty_repository(t):
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    for point in ('latest', '1:latest', '7', '2026-01-01T00:00:00Z'):
+        log = refused(m, ETCD_RESTORE=point)
+        assert f'{url} is empty' in log and 'ETCD_RESTORE=ask' in log, log
+    assert files(t.dir / 'store') == []
+    (t.dir / 'store' / 'lost+found').mkdir()
+    (t.dir / 'store' / 'probe').touch()
+    (t.dir / 'store' / 'about').write_text('{"format":1,"store":"5be0a1c29f2c41d0"}\n')
+    assert 'is empty' in refused(m, ETCD_RESTORE='latest')
+    args, c.args = c.args, []
+    assert 'names a repository' in refused(m, ETCD_RESTORE='latest')
+    assert 'is empty' in refused(m, ETCD_RESTORE_FROM=url)
+    c.args = args
+    start(c, ETCD_RESTORE='ask')  # the documented first start
+    m.stop()
+    start(c, ETCD_RESTORE='latest')
+
+
+def test_unusable_objects_are_not_an_empty_repository(t):
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    image = '0001-9f2c41d07be6a855/image/0000000000000000007-20260101T000000Z-77aa01bc/00001-of-00002.zst'
+    for name in ('snapshot.db', 'prod/about', '0001-9f2c41d07be6a855/origin', image):
+        path = t.dir / 'store' / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text('garbage')
+        for setting in ('ask', 'latest'):
+            log = refused(m, ETCD_RESTORE=setting)
+            assert 'no usable recovery point' in log and name.split('/')[0] in log, log
+        shutil.rmtree(t.dir / 'store')
+        (t.dir / 'store').mkdir()
+
+
+def test_one_machine_without_its_mount(t):
+    """m1 has neither the repository nor ETCD_RESTORE.  It must not pull the others into an empty cluster."""
+    c, url, _ = lost_cluster(t, size=3)
+    m1, m2, _ = c.members
+    (t.dir / 'mount').mkdir()
+    m1.args = ['--backup-to', f'file://{t.dir}/mount']
+    m1.start()
+    wait_for(m1, 'pre-candidate')
+    for setting in ('latest', 'ask'):
+        assert 'is starting a new, empty cluster' in refused(m2, ETCD_RESTORE=setting)
+    lose([m1])
+    m2.env = {'ETCD_RESTORE': 'latest'}
+    m2.start()
+    wait_for(m2, 'waiting for the others')
+    assert 'is restoring this cluster' in refused(m1)
+
+
+def test_a_failed_restore_leaves_nothing(t):
+    c, url, revision = lost_cluster(t)
+    m = c.members[0]
+    before = files(t.dir / 'store')
+    assert f'revision {revision}' in refused(m, ETCD_RESTORE=str(revision + 100))
+    for piece in (t.dir / 'store').glob('*/image/*/*.zst'):
+        piece.write_bytes(piece.read_bytes()[:-9])
+    refused(m, ETCD_RESTORE='latest')
+    assert utl(t, 'restore', url, '--name', 'm1', '--data-dir', m.data_dir, ok=False)[2] != 0
+    assert not list(m.data_dir.parent.glob(m.data_dir.name + '*/member')) and not list(t.dir.glob('*.db'))
+    assert files(t.dir / 'store') == before
+
+
+# ---- settings that were left in the file ----
+
+def test_a_point_that_was_restored_before(t):
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    c.start()
+    revision = put(c, 'a', '1')
+    wait_for_revision(t, url, revision)
+    first = newest(t, url)[0][1]
+    until('the backup covers a later time', lambda: newest(t, url)[0][1] >= first + 6)
+    when = re.findall(r'newest +(\S+)', utl(t, 'ls', url)[0])[0]
+    until('the time is inside the backup', lambda: newest(t, url)[0][1] >= first + 9)
+    lose([m])
+    start(c, ETCD_RESTORE=f'1:{when}')
+    assert re.search(rf'restored\W+revision\W+{revision}\W.*age-seconds', m.log()), m.log()[-3000:]
+    wait_for_revision(t, url, put(c, 'a', '2'), life=1)
+    lose([m])
+    for point in (f'1:{when}', f'1:{revision}', '1:latest'):
+        log = refused(m, ETCD_RESTORE=point)
+        assert 'timeline 2 was already restored from it' in log and 'ETCD_RESTORE_ABANDON=2' in log, log
+    for point in (when, str(revision)):
+        refused(m, ETCD_RESTORE=point)
+    origin, = (t.dir / 'store').glob('0002-*/origin')
+    origin.rename(t.dir / 'origin')
+    refused(m, ETCD_RESTORE=f'1:{when}')
+    (t.dir / 'origin').rename(origin)
+    settings = {'ETCD_RESTORE': f'1:{when}', 'ETCD_RESTORE_ABANDON': '2'}
+    start(c, **settings)
+    assert get(c, 'a') == '1'
+    wait_for_revision(t, url, put(c, 'a', '3'), life=2)
+    lose([m])
+    assert 'timeline 3' in refused(m, **settings)  # the confirmation is valid once
+
+
+# ---- restoring twice ----
+
+def restore_by_hand(t, url, name, directory, *args):
+    out = utl(t, 'restore', url, '--name', name, '--data-dir', t.dir / directory / name, *args)[0]
+    return re.search(r'cluster id ([0-9a-f]+)', out)[1], int(re.search(r'revisions go on at (\d+)', out)[1])
+
+
+def test_restore_twice(t):
+    c, url, revision = lost_cluster(t, size=3)
+    seen = []
+    for directory, order in (('first', ('m1', 'm2', 'm3')), ('second', ('m3', 'm1', 'm2'))):
+        (t.dir / directory).mkdir()
+        results = {restore_by_hand(t, url, name, directory) for name in order}
+        assert len(results) == 1, results
+        cluster_id, first_revision = results.pop()
+        seen.append((int(cluster_id, 16), first_revision))
+    for _ in range(2):
+        start(c, ETCD_RESTORE='latest')
+        assert get(c, 'a') == '1'
+        seen.append(identity(c))
+        c.assert_equal()
+        lose(c.members)
+        drop_uploads(t)
+    assert len({cluster_id for cluster_id, _ in seen}) == 4, seen
+    assert all(b[1] >= a[1] + 10 ** 9 for a, b in zip(seen, seen[1:])), seen
+
+
+def test_lost_again_during_the_first_base_backup(t):
+    c, url, _ = lost_cluster(t)
+    start(c, ETCD_RESTORE='latest')
+    first = identity(c)
+    wait_for_revision(t, url, first[1], life=1)
+    lose(c.members)
+    for path in [*(t.dir / 'store').glob('0002-*/*')]:
+        if path.is_dir():
+            shutil.rmtree(path)
+    for path in [*(t.dir / 'store').glob('restore-*')]:  # version 0.2.0 wrote only the origin
+        path.unlink()
+    start(c, ETCD_RESTORE='latest')
+    now = identity(c)
+    assert get(c, 'a') == '1' and now[0] != first[0] and now[1] > first[1], (first, now)
+
+
+def test_a_plan_that_another_restore_has_overtaken(t):
+    c, url, _ = lost_cluster(t, size=2)
+    m1, m2 = c.members
+    m1.env = m2.env = {'ETCD_RESTORE': 'latest'}
+    m1.start()
+    wait_for(m1, 'waiting for the others')
+    (t.dir / 'other').mkdir()
+    cluster_id, first_revision = restore_by_hand(t, url, 'm1', 'other')
+    m2.start()
+    c.wait()
+    now = identity(c)
+    assert now[0] != int(cluster_id, 16) and now[1] > first_revision and get(c, 'a') == '1', now
+
+
+def test_read_only_repository(t):
+    c, url, _ = lost_cluster(t)
+    m = c.members[0]
+    m.user = service_user()
+    become = ['setpriv', '--reuid', m.user] if m.user else []
+    if m.user:
+        chown(t.dir, m.user)
+    (t.dir / 'store').chmod(0o500)
+    t.at_end.append(lambda: (t.dir / 'store').chmod(0o700))
+    log = refused(m, ETCD_RESTORE='latest')
+    assert 'cannot record the restore' in log and 'ETCD_RESTORE_START_REVISION' in log, log
+    command = [*become, str(t.bin('cairnutl')), 'backup', 'restore', url, '--name', 'm1', '--data-dir', 'by-hand']
+    _, err, rc = t.run(command, ok=False)
+    assert rc != 0 and '--start-revision' in err and not list(t.dir.glob('by-hand*')), err
+    assert 'too low' in t.run([*command, '--start-revision', '1000'], ok=False)[1]
+    out = t.run([*command, '--start-revision', '5000000000'])[0]
+    assert 'revisions go on at 5000000000' in out and re.search(r'recovery point is \d+ s old', out), out
+    assert 'too low' in refused(m, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='1000')
+    start(c, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='7000000000')
+    assert get(c, 'a') == '1' and identity(c)[1] == 7000000000
+
+
+# ---- clones ----
+
+def staging_cluster(t, size):
+    part = t.part('staging')
+    (part.dir / 'store').mkdir()
+    url = f'file://{part.dir}/store'
+    c = Cluster(part, size=size, args=['--backup-to', url, '--backup-interval', '1s'])
+    for m in c.members:
+        m.name = 's' + m.name[1:]
+    return c, url
+
+
+def test_clone_of_a_running_cluster(t):
+    production, url = cluster(t, size=1)
+    production.start()
+    w = Writer(production.members[0], pause_s=0.05)
+    w.start()
+    wait_for_revision(t, url, put(production, 'a', '1'))
+    staging, staging_url = staging_cluster(t, 3)
+    for m in staging.members:  # each machine sees another `latest`
+        m.env = {'ETCD_RESTORE_FROM': url}
+        wait_for_revision(t, url, put(production, 'tick', m.name))
+        m.start()
+        wait_for(m, 'waiting for the others')
+    staging.wait()
+    staging.assert_equal()
+    assert get(staging, 'a') == '1' and get(staging, 'tick') == 's3'
+    assert sorted(m['name'] for m in staging.json('member', 'list')['members']) == ['s1', 's2', 's3']
+    assert identity(staging)[0] != identity(production)[0]
+    wait_for_revision(t, staging_url, put(staging, 'a', 'staging'))
+    assert get(production, 'a') == '1'
+    assert len(newest(t, url)) == 1 and not list((t.dir / 'store').glob('restore-*'))
+    lose(staging.members)
+    log = refused(staging.members[0], ETCD_RESTORE_FROM=url)
+    assert 'already holds a backup' in log and 'ETCD_RESTORE_ABANDON=1' in log, log
+    start(staging, ETCD_RESTORE='latest')
+    assert get(staging, 'a') == 'staging'
+
+
+def test_clone_of_an_idle_cluster_has_its_newest_users(t):
+    production, url = cluster(t, size=1)
+    production.start()
+    wait_for_revision(t, url, put(production, 'a', '1'))
+    staging, _ = staging_cluster(t, 2)
+    for m in staging.members:
+        production.ctl('role', 'add', f'before-{m.name}')
+        production.ctl('--command-timeout', '30s', 'backup', 'wait')
+        m.env = {'ETCD_RESTORE_FROM': url}
+        m.start()
+        wait_for(m, 'waiting for the others')
+    staging.wait()
+    for m in staging.members:
+        assert staging.ctl('role', 'list', members=[m])[0].split() == ['before-s1', 'before-s2']
+
+
+def test_rename_and_shrink_in_place(t):
+    c, url, _ = lost_cluster(t, size=2)
+    del c.members[1]
+    m = c.members[0]
+    m.name = 'renamed'
+    assert 'set ETCD_RESTORE_FROM' in refused(m, ETCD_RESTORE='latest')
+    start(c, ETCD_RESTORE_FROM=url + '/')
+    assert get(c, 'a') == '1' and [m['name'] for m in c.json('member', 'list')['members']] == ['renamed']
+    wait_for_revision(t, url, put(c, 'a', '2'), life=1)
+
+
+# ---- snapshot restore ----
+
+def test_kubernetes_snapshot_without_a_revision_bump(t):
+    s = t.server().start()
+    s.ctl('put', 'other', '/registry/')
+    s.ctl('snapshot', 'save', str(t.dir / 'other.db'))
+    s.ctl('put', '/registry/pods/default/a', '1')
+    s.ctl('put', 'later', '1')
+    s.ctl('snapshot', 'save', str(t.dir / 'kube.db'))
+    bump = ('--bump-revision', '1000000000', '--mark-compacted')
+    for program in ('cairnutl', 'etcdutl'):
+        for i, (file, flags, warns) in enumerate((('kube.db', (), True), ('kube.db', bump, False), ('other.db', (), False))):
+            out, err, _ = t.run([str(t.bin(program)), 'snapshot', 'restore', file, '--data-dir', f'{program}-{i}', *flags])
+            assert out == '' and ('without a revision bump' in err) == warns, (program, file, flags, out, err)
+
+
+if __name__ == '__main__':
+    main(globals())
