@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "web/call.h"
 
-#include "base/limits.h"
+#include "base/trim.h"
 #include "web/answer.h"
 #include "web/json_out.h"
 #include "web/json_scan.h"
@@ -12,7 +12,6 @@ enum { WHOLE_ANSWER_BYTES = 2048 /* above it an answer is chunked, as Go's */ };
 struct web_calls {
     struct web_calls_options o;
     struct grpc_local *local;
-    size_t held; /* bytes of bodies */
 };
 
 struct web_call {
@@ -73,7 +72,6 @@ static struct web_call *call_create(struct web_calls *calls, struct net_http_req
 
 static void in_drop(struct web_call *c)
 {
-    c->calls->held -= c->in.len;
     buf_deinit(&c->in);
     c->in_at = 0;
 }
@@ -122,7 +120,7 @@ static bool flush(struct web_call *c)
     }
     if (c->out.len > 0) {
         net_http_write(c->req, buf_slice(&c->out));
-        buf_clear(&c->out);
+        buf_clear_and_trim(&c->out);
     }
     return net_http_can_write(c->req);
 }
@@ -236,6 +234,32 @@ static void on_end(void *arg, enum grpc_code code, struct slice text)
 
 /* ---- the call ---- */
 
+/* Charges the client for the input that the call keeps. False: the client is over its share. */
+static bool charge(struct web_call *c)
+{
+    size_t local = c->local != NULL ? grpc_local_input_bytes(c->local) : 0;
+    return net_http_hold(c->req, c->in.len + c->scan.stack.cap + local);
+}
+
+static void fail_exhausted(struct web_call *c, struct slice text)
+{
+    if (c->is_begun) {
+        broken(c);
+    } else {
+        call_fail(c, GRPC_RESOURCE_EXHAUSTED, text);
+    }
+}
+
+/* False: it was answered. */
+static bool charge_or_fail(struct web_call *c)
+{
+    bool has_room = charge(c);
+    if (!has_room) {
+        fail_exhausted(c, SLICE_LIT("grpc: too many bytes of unfinished requests"));
+    }
+    return has_room;
+}
+
 /* False: it was answered. */
 static bool call_open(struct web_call *c)
 {
@@ -257,11 +281,13 @@ static bool call_open(struct web_call *c)
     int err = answer_metadata(c->req, c->local, &why);
     if (err != 0) {
         call_fail(c, GRPC_INVALID_ARGUMENT, buf_slice(&why));
-    } else {
-        grpc_local_start(c->local);
     }
     buf_deinit(&why);
-    return err == 0;
+    if (err != 0 || !charge_or_fail(c)) {
+        return false;
+    }
+    grpc_local_start(c->local);
+    return true;
 }
 
 /* ---- bodies ---- */
@@ -277,25 +303,27 @@ static bool input_append(struct web_call *c, struct slice bytes)
     struct web_calls *calls = c->calls;
     size_t max = WEB_BODY_FACTOR * calls->o.message_bytes_max;
     size_t len = c->in.len - c->in_at + bytes.len;
-    if (len > max || calls->held + bytes.len > LIMIT_PENDING_BYTES) {
+    if (len > max) {
         struct buf text = BUF_INIT;
         buf_printf(&text, "grpc: received message larger than max (%zu vs. %zu)", len, max);
-        if (c->is_begun) {
-            broken(c);
-        } else {
-            call_fail(c, GRPC_RESOURCE_EXHAUSTED, buf_slice(&text));
-        }
+        fail_exhausted(c, buf_slice(&text));
         buf_deinit(&text);
         return false;
     }
-    if (c->in_at > 0) {
-        calls->held -= c->in_at;
-        buf_consume(&c->in, c->in_at);
-        c->in_at = 0;
-    }
     buf_append_slice(&c->in, bytes);
-    calls->held += bytes.len;
-    return true;
+    return charge_or_fail(c);
+}
+
+/* Frees the values that were handed on. The copy is shorter than what it frees. */
+static void input_compact(struct web_call *c)
+{
+    if (c->in_at > c->in.len / 2) {
+        struct buf rest = BUF_INIT;
+        buf_append_slice(&rest, input(c));
+        in_drop(c);
+        c->in = rest;
+    }
+    (void)charge(c);
 }
 
 /* The one value of the body as a message. */
@@ -321,6 +349,7 @@ static void unary_start(struct web_call *c)
     } else if (call_open(c)) {
         in_drop(c);
         grpc_local_send(c->local, buf_slice(&msg));
+        (void)charge(c);
         grpc_local_half_close(c->local);
     }
     buf_deinit(&msg);
@@ -331,6 +360,7 @@ static void input_over(struct web_call *c)
 {
     c->is_input_over = true;
     in_drop(c);
+    (void)charge(c);
     grpc_local_half_close(c->local);
 }
 
@@ -381,11 +411,12 @@ static void input_work(struct web_call *c)
 {
     while (!c->is_input_over) {
         if (!grpc_local_can_send(c->local)) {
+            input_compact(c);
             input_pause(c, true);
             return;
         }
         switch (json_scan_next(&c->scan, input(c), c->is_body_whole)) {
-        case JSON_SCAN_MORE: return;
+        case JSON_SCAN_MORE: input_compact(c); return;
         case JSON_SCAN_EMPTY: input_over(c); return;
         case JSON_SCAN_ERROR: input_bad(c, slice_cstr(c->scan.why)); return;
         case JSON_SCAN_VALUE: break;

@@ -9,7 +9,7 @@
  * Ownership   The hub outlives the net_server that has the handlers.
  * Thread      main loop.
  * Limits      a body, and a value of a stream: WEB_BODY_FACTOR times what a message may have;
- *             bodies of all requests: LIMIT_PENDING_BYTES.  Above: RESOURCE_EXHAUSTED.
+ *             buffered input: the client's share (net_http_hold).  Above: RESOURCE_EXHAUSTED.
  * See         client-api 5; test/e2e/gateway_test.py,
  *             test/interop/gateway_test.py.
  */

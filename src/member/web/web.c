@@ -54,7 +54,7 @@ bool web_query_has(struct net_http_req *req, const char *name, const char *value
 {
     struct buf n = BUF_INIT, v = BUF_INIT;
     bool has = false;
-    for (size_t i = 0; !has && net_http_query_at(net_http_query(req), i, &n, &v); i++) {
+    for (struct slice rest = net_http_query(req); !has && net_http_query_next(&rest, &n, &v);) {
         has = slice_equal_cstr(buf_slice(&n), name) &&
               (value == NULL || slice_equal_cstr(buf_slice(&v), value));
     }

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "base/trim.h"
 #include "grpc/call_private.h"
 
 /* ---- the ring of parts ---- */
@@ -59,7 +60,7 @@ static void part_pop(struct grpc_call *call)
     call->part_head = (call->part_head + 1) % call->part_cap;
     call->part_count--;
     if (call->part_count == 0) {
-        buf_clear(&call->copy);
+        buf_clear_and_trim(&call->copy);
         call->copy_at = 0;
     }
 }
@@ -340,7 +341,7 @@ void grpc_call_answered(struct grpc_call *call, enum grpc_code code)
     grpc_unpack_forget(call);
     grpc_call_count_handled(call, code);
     if (call->held.len > 0) {
-        buf_deinit(&call->held);
+        grpc_request_drop_backlog(call);
     }
     if (call->is_paused) {
         call->is_paused = false;

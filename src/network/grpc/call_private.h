@@ -29,6 +29,8 @@
 enum {
     GRPC_CALLS_KEPT = 4096,   /* free calls kept for reuse */
     GRPC_COPY_KEPT = 4 << 10, /* reply and metadata memory a free call keeps */
+    GRPC_HEADERS_MAX = 1024,  /* fields of a request: every message of a stream may search them */
+    GRPC_SUBTYPE_MAX = 128,   /* a longer content-type is not echoed */
     GRPC_PARTS_FIRST = 4,
     GRPC_REF_MIN = 2 << 10, /* smaller pieces are copied, not referred to */
     GRPC_PING_STRIKES_MAX = 2,
@@ -89,7 +91,10 @@ struct grpc_call {
     struct grpc_brief brief;
     void *note; /* of the server's hooks */
     struct grpc_deframer deframer;
-    struct buf held;            /* paused: bytes not yet looked at */
+    struct buf held;        /* paused: bytes not yet looked at */
+    size_t held_at;         /* the first of them that is not parsed */
+    size_t backlog_counted; /* held, of conn->share */
+    uint32_t header_count;
     size_t unconsumed;          /* bytes whose window was not given back */
     size_t held_counted;        /* of conn->held_bytes */
     size_t meta_counted;        /* large headers, of conn->share */
@@ -117,6 +122,7 @@ struct grpc_call {
     bool is_paused, is_parsing;
     bool is_blocked; /* can_send said no: on_writable is owed when it says yes */
     bool is_handed_over;
+    bool is_head_cut;               /* headers were dropped: the request is rejected */
     const struct grpc_taker *taker; /* NULL: it has a stream */
 };
 
@@ -234,6 +240,8 @@ bool grpc_request_admit(struct grpc_call *call, struct slice msg);
 bool grpc_request_count(struct grpc_call *call, struct slice msg);
 /* UNIMPLEMENTED with the text that says what of path is unknown. */
 void grpc_request_path_error(struct grpc_server *s, struct slice path, struct grpc_error *e);
+/* Frees the input that waits while the call is paused, and releases its charge. */
+void grpc_request_drop_backlog(struct grpc_call *call);
 /* The call no longer counts among those that hold bytes. */
 void grpc_request_unhold(struct grpc_call *call);
 

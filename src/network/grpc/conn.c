@@ -293,3 +293,13 @@ size_t grpc_conn_stream_count(const struct grpc_conn *c)
 {
     return h2_session_stream_count(c->h2);
 }
+
+size_t grpc_conn_control_bytes(const struct grpc_conn *c)
+{
+    return h2_session_control_bytes(c->h2);
+}
+
+void grpc_conn_spent(struct grpc_conn *c, const char *what)
+{
+    grpc_conn_lap(c, env_spent(c->server->env, what).now_ns);
+}

@@ -88,9 +88,10 @@ void *grpc_call_user(struct grpc_call *call);
  * client-api-version, ...; data NULL when absent.  "-bin" values are base64-decoded.
  * Lives as long as the call. */
 static inline struct slice grpc_call_metadata(const struct grpc_call *call, const char *name);
-/* The i-th header (repeated ones too); false at the end. */
-bool grpc_call_metadata_at(const struct grpc_call *call, size_t i, struct slice *out_name,
-                           struct slice *out_value);
+/* Iterates over the headers, including repeated ones but no pseudo-headers. *cursor starts at 0.
+ * Returns false at the end. */
+bool grpc_call_metadata_each(const struct grpc_call *call, size_t *cursor, struct slice *out_name,
+                             struct slice *out_value);
 /* Absolute, on env_mono_ms's scale; 0 = the client gave none. */
 uint64_t grpc_call_deadline_ms(const struct grpc_call *call);
 /* The client's address, as env_conn's peer_name. */
@@ -98,6 +99,10 @@ const char *grpc_call_peer(const struct grpc_call *call);
 /* Of its connection (http/share.h), for what a service holds for it; may be NULL.  What is taken is
  * given back before the call ends. */
 struct http_share *grpc_call_share(const struct grpc_call *call);
+/* Charges `bytes` to the client until the call is answered, for memory that the service is about to
+ * allocate for it. Returns false, and charges nothing, if the client is over its share already. So one
+ * request of any size is admitted. Thread: main loop. */
+MUST_USE bool grpc_call_reserve(struct grpc_call *call, uint64_t bytes);
 /* Common name of the verified client certificate, "" where it has none; NULL without TLS. */
 const char *grpc_call_peer_common_name(const struct grpc_call *call);
 /* What a unary call asked for and got, for logs and counts. */

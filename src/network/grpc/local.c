@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "base/trim.h"
 #include "grpc/call_private.h"
 
 enum { LOCAL_CHUNK_BYTES = 64 << 10 };
@@ -86,7 +87,7 @@ static struct slice messages_pop(struct messages *m)
 static void messages_trim(struct messages *m)
 {
     if (messages_is_empty(m)) {
-        buf_clear(&m->bytes);
+        buf_clear_and_trim(&m->bytes);
         m->at = 0;
     }
 }
@@ -190,6 +191,12 @@ void grpc_local_metadata(struct grpc_local_call *lc, struct slice name, struct s
 {
     ensure(!lc->call.is_started);
     grpc_call_metadata_add(&lc->call, name, value);
+    lc->call.header_count++;
+}
+
+size_t grpc_local_input_bytes(const struct grpc_local_call *lc)
+{
+    return lc->call.head.meta.cap + lc->held.bytes.cap;
 }
 
 /* ---- to the service ---- */
@@ -206,7 +213,10 @@ void grpc_local_start(struct grpc_local_call *lc)
     }
     lc->inside++;
     bool is_unary = call->method->kind == GRPC_KIND_UNARY;
-    if ((is_unary || grpc_request_admit(call, SLICE_NULL)) && call->method->on_start != NULL) {
+    if (call->header_count > GRPC_HEADERS_MAX) {
+        grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED, "grpc: too many header fields");
+    } else if ((is_unary || grpc_request_admit(call, SLICE_NULL)) &&
+               call->method->on_start != NULL) {
         call->method->on_start(call);
     }
     lc->inside--;

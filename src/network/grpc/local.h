@@ -59,6 +59,9 @@ struct grpc_local_call *grpc_local_open(struct grpc_local *l, const struct grpc_
                                         struct grpc_error *e);
 /* name in lower case. */
 void grpc_local_metadata(struct grpc_local_call *lc, struct slice name, struct slice value);
+/* Returns the memory held for metadata and for messages that the service has not taken yet. The caller
+ * charges it to the client. */
+size_t grpc_local_input_bytes(const struct grpc_local_call *lc);
 void grpc_local_start(struct grpc_local_call *lc);
 void grpc_local_send(struct grpc_local_call *lc, struct slice msg);
 /* False: LOCAL_HELD_BYTES wait for the service. */

@@ -18,6 +18,8 @@
 #include "base/limits.h"
 #include "grpc/call_private.h"
 
+static const char too_many_bytes[] = "grpc: too many bytes of unfinished requests";
+
 /* ---- headers ---- */
 
 static void refuse_later(struct grpc_call *call, int http_status, enum grpc_code code,
@@ -103,17 +105,37 @@ static bool content_type_is_grpc(struct slice v)
 static void take_content_type(struct grpc_call *call, struct slice value)
 {
     call->head.is_grpc_type = content_type_is_grpc(value);
-    call->head.has_subtype = value.len > sizeof("application/grpc");
+    call->head.has_subtype =
+        value.len > sizeof("application/grpc") && value.len <= GRPC_SUBTYPE_MAX;
     grpc_call_metadata_add(call, SLICE_LIT("content-type"), value);
 }
 
-static void on_header(void *user, struct h2_stream *st, struct slice name, struct slice value)
+static void head_cut(struct grpc_call *call, const char *text)
 {
-    (void)st;
-    struct grpc_call *call = user;
-    if (call->is_headed) {
-        return; /* trailers of the request: nobody reads them */
+    refuse_later(call, 200, GRPC_RESOURCE_EXHAUSTED, text);
+    call->is_head_cut = true;
+}
+
+/* HPACK expands a few hundred bytes into a megabyte of headers, which stay as long as the call. They are
+ * charged while they grow. */
+static void meta_count(struct grpc_call *call)
+{
+    struct grpc_conn *c = call->conn;
+    size_t cap = call->head.meta.cap;
+    if (cap <= GRPC_COPY_KEPT || cap == call->meta_counted) {
+        return;
     }
+    enum http_share_over over =
+        http_share_take(c->share, HTTP_SHARE_BYTES, cap - call->meta_counted);
+    call->meta_counted = cap;
+    if (over != HTTP_SHARE_OK) {
+        http_share_refused(c->share, HTTP_SHARE_BYTES, over, c->now_ms);
+        head_cut(call, too_many_bytes);
+    }
+}
+
+static void take_header(struct grpc_call *call, struct slice name, struct slice value)
+{
     /* By length first: most names are told apart by it. */
     if (name.len == 7 && memcmp(name.data, ":method", 7) == 0) {
         take_method(call, value);
@@ -133,6 +155,21 @@ static void on_header(void *user, struct h2_stream *st, struct slice name, struc
     } else {
         grpc_call_metadata_add(call, name, value);
     }
+}
+
+static void on_header(void *user, struct h2_stream *st, struct slice name, struct slice value)
+{
+    (void)st;
+    struct grpc_call *call = user;
+    if (call->is_headed || call->is_head_cut) {
+        return; /* nothing reads the trailers of a request */
+    }
+    if (++call->header_count > GRPC_HEADERS_MAX) {
+        head_cut(call, "grpc: too many header fields");
+        return;
+    }
+    take_header(call, name, value);
+    meta_count(call);
 }
 
 static void head_copy(struct grpc_head *to, const struct grpc_head *from)
@@ -201,12 +238,12 @@ static bool check_http(struct grpc_call *call, int *out_status, struct grpc_erro
 {
     struct buf text = BUF_INIT;
     bool is_bad = true;
-    if (!call->head.is_grpc_type) {
+    if (!call->head.is_grpc_type && !call->is_head_cut) {
         *out_status = 415;
         buf_append_cstr(&text, "invalid gRPC request content-type ");
         gotext_quote(&text, grpc_call_metadata(call, "content-type"));
         grpc_error_set(e, GRPC_INVALID_ARGUMENT, "%s", buf_cstr(&text));
-    } else if (!call->head.is_post) {
+    } else if (!call->head.is_post && !call->is_head_cut) {
         *out_status = 405;
         buf_append_cstr(&text, "Received a HEADERS frame with :method ");
         gotext_quote(&text, grpc_call_metadata(call, ":method"));
@@ -220,23 +257,6 @@ static bool check_http(struct grpc_call *call, int *out_status, struct grpc_erro
     }
     buf_deinit(&text);
     return is_bad;
-}
-
-static const char too_many_bytes[] = "grpc: too many bytes of unfinished requests";
-
-/* Headers may have a megabyte, and stay as long as the call: large ones count. */
-static void meta_count(struct grpc_call *call)
-{
-    struct grpc_conn *c = call->conn;
-    if (call->head.meta.cap <= GRPC_COPY_KEPT) {
-        return;
-    }
-    call->meta_counted = call->head.meta.cap;
-    enum http_share_over over = http_share_take(c->share, HTTP_SHARE_BYTES, call->meta_counted);
-    if (over != HTTP_SHARE_OK) {
-        http_share_refused(c->share, HTTP_SHARE_BYTES, over, c->now_ms);
-        refuse_later(call, 200, GRPC_RESOURCE_EXHAUSTED, too_many_bytes);
-    }
 }
 
 static struct grpc_entry *route(struct grpc_call *call, struct grpc_error *e)
@@ -307,6 +327,19 @@ bool grpc_request_count(struct grpc_call *call, struct slice msg)
     return over == HTTP_SHARE_OK;
 }
 
+bool grpc_call_reserve(struct grpc_call *call, uint64_t bytes)
+{
+    enum http_share_over over = http_share_look(call->share, HTTP_SHARE_UNDER_WAY);
+    if (over != HTTP_SHARE_OK) {
+        http_share_refused(call->share, HTTP_SHARE_UNDER_WAY, over,
+                           env_mono_ms(call->conn->server->env));
+        return false;
+    }
+    call->whole_counted += bytes;
+    (void)http_share_take(call->share, HTTP_SHARE_UNDER_WAY, bytes);
+    return true;
+}
+
 static void start(struct grpc_call *call, struct grpc_entry *entry)
 {
     call->method = entry->method;
@@ -334,7 +367,6 @@ static void headers_take(struct grpc_call *call)
 {
     struct grpc_error e;
     int status = 200;
-    meta_count(call);
     if (check_http(call, &status, &e)) {
         grpc_call_refuse(call, status, &e);
         return;
@@ -349,7 +381,6 @@ static void headers_take(struct grpc_call *call)
 
 static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
 {
-    (void)st;
     struct grpc_call *call = user;
     if (call->is_headed) {
         return;
@@ -358,7 +389,9 @@ static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
     struct grpc_conn *c = call->conn;
     bool is_long = call->head.meta.len > GRPC_COPY_KEPT || call->refusal != NULL;
     head_keep(call);
-    if (is_http_request(call)) {
+    if (is_http_request(call) && call->is_head_cut) {
+        h2_stream_reset(st, H2_REFUSED_STREAM);
+    } else if (is_http_request(call)) {
         hand_over(call, is_end);
         is_long = true;
     } else {
@@ -539,21 +572,69 @@ static void finish_request(struct grpc_call *call)
     }
 }
 
+static void fail_over_share(struct grpc_call *call, enum http_share_over over)
+{
+    struct grpc_error e;
+    grpc_error_set(&e, GRPC_RESOURCE_EXHAUSTED, "%s", too_many_bytes);
+    http_share_refused(call->conn->share, HTTP_SHARE_BYTES, over, call->conn->now_ms);
+    fail_frame(call, &e);
+}
+
+static void settle_or_fail(struct grpc_call *call, size_t bytes)
+{
+    enum http_share_over over = settle(call, bytes);
+    if (over == HTTP_SHARE_OK) {
+        return;
+    }
+    if (grpc_deframer_is_partial(&call->deframer) || list_node_is_linked(&call->packed_node)) {
+        fail_over_share(call, over);
+    } else {
+        grpc_deframer_deinit(&call->deframer); /* delivered: the service may have acted on it */
+    }
+    (void)settle(call, 0);
+}
+
+void grpc_request_drop_backlog(struct grpc_call *call)
+{
+    buf_deinit(&call->held);
+    call->held_at = 0;
+    http_share_give(call->share, HTTP_SHARE_BYTES, call->backlog_counted);
+    call->backlog_counted = 0;
+}
+
+/* Input for a paused call. The stream's window bounds it, but a connection has thousands of streams. */
+static void backlog_append(struct grpc_call *call, struct slice bytes)
+{
+    buf_append_slice(&call->held, bytes);
+    size_t size = call->held.cap + grpc_deframer_held(&call->deframer);
+    if (size <= GRPC_COPY_KEPT || size <= call->backlog_counted) {
+        return;
+    }
+    enum http_share_over over =
+        http_share_take(call->share, HTTP_SHARE_BYTES, size - call->backlog_counted);
+    call->backlog_counted = size;
+    if (over != HTTP_SHARE_OK) {
+        fail_over_share(call, over);
+    }
+}
+
 void grpc_request_process_held(struct grpc_call *call)
 {
     if (call->is_parsing) {
         return; /* the loop above goes on by itself */
     }
-    struct buf held = call->held;
+    struct buf held = call->held; /* a response from inside parse would free it */
     buf_init(&call->held);
-    struct slice rest = parse(call, buf_slice(&held));
-    buf_append_slice(&call->held, rest);
-    buf_deinit(&held);
-    if (call->held.len == 0) {
-        (void)settle(call, 0);
-        if (call->is_ended) {
-            finish_request(call);
-        }
+    struct slice rest = parse(call, slice_skip(buf_slice(&held), call->held_at));
+    call->held = held;
+    if (rest.len > 0) {
+        call->held_at = held.len - rest.len; /* no copy: a call may pause after every message */
+        return;
+    }
+    grpc_request_drop_backlog(call);
+    settle_or_fail(call, 0);
+    if (call->is_ended) {
+        finish_request(call);
     }
 }
 
@@ -563,21 +644,14 @@ static void on_data(void *user, struct h2_stream *st, struct slice bytes)
     struct grpc_call *call = user;
     call->unconsumed += bytes.len;
     if (call->held.len > 0 || (call->is_started && !call->is_answered && call->is_paused)) {
-        buf_append_slice(&call->held, bytes); /* bounded by the stream's window */
+        backlog_append(call, bytes);
         return;
     }
     struct slice rest = parse(call, bytes);
-    buf_append_slice(&call->held, rest);
-    if (call->held.len > 0) {
-        return;
-    }
-    enum http_share_over over = settle(call, bytes.len);
-    if (over != HTTP_SHARE_OK) {
-        struct grpc_error e;
-        grpc_error_set(&e, GRPC_RESOURCE_EXHAUSTED, "%s", too_many_bytes);
-        http_share_refused(call->conn->share, HTTP_SHARE_BYTES, over, call->conn->now_ms);
-        fail_frame(call, &e);
-        (void)settle(call, 0);
+    if (rest.len > 0) {
+        backlog_append(call, rest);
+    } else {
+        settle_or_fail(call, bytes.len);
     }
 }
 
@@ -640,6 +714,7 @@ static void hand_over(struct grpc_call *call, bool is_end)
     struct grpc_conn *c = call->conn;
     struct h2_stream *st = call->stream;
     grpc_stall_forget(call);
+    http_share_give(c->share, HTTP_SHARE_BYTES, call->meta_counted); /* the new owner charges */
     c->ops->on_http_request(c->arg, st);
     replay(call, st);
     call->stream = NULL;

@@ -341,20 +341,13 @@ struct slice grpc_call_metadata_find(const struct grpc_call *call, struct slice 
     return SLICE_NULL;
 }
 
-bool grpc_call_metadata_at(const struct grpc_call *call, size_t i, struct slice *out_name,
-                           struct slice *out_value)
+bool grpc_call_metadata_each(const struct grpc_call *call, size_t *cursor, struct slice *out_name,
+                             struct slice *out_value)
 {
-    struct slice n, v;
-    for (size_t at = 0; grpc_call_metadata_next(call, &at, &n, &v);) {
-        if (n.len > 0 && n.data[0] == ':') {
-            continue;
-        }
-        if (i == 0) {
-            *out_name = n;
-            *out_value = v;
+    while (grpc_call_metadata_next(call, cursor, out_name, out_value)) {
+        if (out_name->len == 0 || out_name->data[0] != ':') {
             return true;
         }
-        i--;
     }
     return false;
 }

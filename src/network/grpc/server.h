@@ -87,6 +87,11 @@ size_t grpc_conn_held_bytes(const struct grpc_conn *c);
 size_t grpc_conn_stream_count(const struct grpc_conn *c);
 /* When the last call began; 0: there was none. */
 uint64_t grpc_conn_called_ms(const struct grpc_conn *c);
+/* Returns the bytes of frames other than DATA that wait for grpc_conn_send. */
+size_t grpc_conn_control_bytes(const struct grpc_conn *c);
+/* Reports work that the owner did for a stream inside grpc_conn_recv. Once the loop iteration's time is
+ * used up, the remaining input waits for the next one. `what` is a static text for the log. */
+void grpc_conn_spent(struct grpc_conn *c, const char *what);
 /* Keepalive: call at the time it gave last (mono ms); returns when to call next, 0 = the peer is
  * dead: close. */
 uint64_t grpc_conn_tick(struct grpc_conn *c, uint64_t now_ms);

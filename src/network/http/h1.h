@@ -71,6 +71,8 @@ void h1_server_send(struct h1_server *s, struct http_out *out);
 /* The lent bytes were written. */
 void h1_server_sent(struct h1_server *s);
 size_t h1_server_queued(const struct h1_server *s);
+/* Returns the memory held for the current request's head and for input that is not parsed yet. */
+size_t h1_server_input_bytes(const struct h1_server *s);
 /* The connection is to be closed once the output is written. */
 bool h1_server_is_done(const struct h1_server *s);
 /* Nothing of a request has come since the last answer. */

@@ -13,6 +13,7 @@
 
 #include "base/err.h"
 #include "base/limits.h"
+#include "base/trim.h"
 #include "http/h1_head.h"
 #include "http/h1_parser.h"
 
@@ -316,6 +317,9 @@ void h1_server_sent(struct h1_server *s)
 {
     buf_consume(&s->out, s->lent);
     s->lent = 0;
+    if (s->out.len == 0) {
+        buf_clear_and_trim(&s->out);
+    }
     if (s->state == H1_IDLE && may_parse(s)) {
         parse_held(s);
     }
@@ -324,6 +328,12 @@ void h1_server_sent(struct h1_server *s)
 size_t h1_server_queued(const struct h1_server *s)
 {
     return s->out.len;
+}
+
+size_t h1_server_input_bytes(const struct h1_server *s)
+{
+    const struct h1_head_reader *r = &s->reader;
+    return r->text.cap + r->cap * (sizeof(*r->spans) + sizeof(*r->headers)) + s->in.cap;
 }
 
 static bool is_body_less(const struct h1_server *s, int status)

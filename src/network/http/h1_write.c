@@ -16,11 +16,11 @@ void h1_head_reader_deinit(struct h1_head_reader *r)
     *r = (struct h1_head_reader){0};
 }
 
-enum { HEAD_TEXT_KEPT = 16 << 10 };
+enum { HEAD_TEXT_KEPT = 2 << 10, HEAD_FIELDS_KEPT = 32 };
 
 void h1_head_reader_clear(struct h1_head_reader *r)
 {
-    if (r->text.cap > HEAD_TEXT_KEPT) {
+    if (r->text.cap > HEAD_TEXT_KEPT || r->cap > HEAD_FIELDS_KEPT) {
         h1_head_reader_deinit(r);
         return;
     }

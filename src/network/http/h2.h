@@ -129,6 +129,8 @@ bool h2_session_wants_write(const struct h2_session *s);
 /* Neither reads nor writes any more: close the connection. */
 bool h2_session_is_done(const struct h2_session *s);
 size_t h2_session_stream_count(const struct h2_session *s);
+/* Returns the bytes of frames other than DATA that wait for h2_session_send. */
+size_t h2_session_control_bytes(const struct h2_session *s);
 void h2_session_ping(struct h2_session *s, const uint8_t opaque[8]);
 /* GOAWAY(2^31-1, NO_ERROR, debug): streams go on and new ones are still taken. */
 void h2_session_shutdown_notice(struct h2_session *s, struct slice debug);

@@ -292,6 +292,11 @@ size_t h2_session_stream_count(const struct h2_session *s)
     return s->stream_count;
 }
 
+size_t h2_session_control_bytes(const struct h2_session *s)
+{
+    return s->control.len;
+}
+
 bool h2_session_take_has_sent(struct h2_session *s)
 {
     bool had = s->has_sent;

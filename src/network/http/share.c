@@ -146,11 +146,15 @@ static void key_of(const char *peer, char out[KEY_BYTES])
     }
 }
 
+static uint64_t id_hash(const struct http_share_id *id)
+{
+    return fnv1a64(id->address, strlen(id->address)) ^ id->hash;
+}
+
 /* One connection more. */
 static struct http_share_account *account_get(struct http_shares *s, const struct http_share_id *id)
 {
-    uint64_t hash = fnv1a64(id->address, strlen(id->address)) ^ id->hash;
-    struct list *bucket = &s->buckets[hash % BUCKETS];
+    struct list *bucket = &s->buckets[id_hash(id) % BUCKETS];
     LIST_FOREACH (bucket, n) {
         struct http_share_account *a = LIST_ENTRY(n, struct http_share_account, node);
         if (a->id.hash == id->hash && strcmp(a->id.address, id->address) == 0) {
@@ -254,6 +258,11 @@ void http_share_leave(struct http_share *c)
 bool http_share_is_neighbour(const struct http_share *a, const struct http_share *b)
 {
     return a->account == b->account;
+}
+
+uint64_t http_share_client_id(const struct http_share *c)
+{
+    return c == NULL || c->shares == NULL ? 0 : id_hash(&c->account->id);
 }
 
 enum http_share_over http_share_take(struct http_share *c, enum http_share_kind kind, uint64_t n)

@@ -71,7 +71,8 @@ struct http_share {
     struct http_shares *shares; /* NULL: not joined */
     struct http_share_account *account;
     uint64_t used[HTTP_SHARE_KINDS];
-    bool is_user; /* it counts for a user, for good */
+    bool is_user;          /* it counts for a user, for good */
+    bool has_failed_login; /* the last password checked on this connection was wrong */
 };
 
 struct http_shares *http_shares_create(const struct http_share_options *opts);
@@ -94,6 +95,10 @@ bool http_share_is_neighbour(const struct http_share *a, const struct http_share
 /* Who is at the other end has proven to be this one: from here on the connection counts for him at
  * his address, and no longer for the address.  The first user stays: a proxy's are many. */
 void http_share_name(struct http_share *c, struct slice name, bool is_user);
+
+/* Returns a number that identifies the client: the same for all its connections, also for later ones.
+ * 0 for a share that has not joined. */
+uint64_t http_share_client_id(const struct http_share *c);
 
 /* n more count, whatever the answer is, until they are given back. */
 enum http_share_over http_share_take(struct http_share *c, enum http_share_kind kind, uint64_t n);

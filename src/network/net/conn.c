@@ -405,6 +405,7 @@ static void session_recv(struct net_conn *c, struct slice bytes)
     }
     c->body_bytes += bytes.len;
     h1_server_recv(c->h1, bytes);
+    c->begun.head = h1_server_input_bytes(c->h1);
     if (!net_begun_add(c, &c->begun, h1_server_wants_more(c->h1) ? bytes.len : 0)) {
         net_conn_close(c, 0);
         return;
@@ -517,6 +518,10 @@ void net_conn_flush(struct net_conn *c)
     }
     net_unsent_count(c);
     count_bytes(c);
+    if (c->h1 != NULL) {
+        c->begun.head = h1_server_input_bytes(c->h1);
+        is_broken = !net_begun_count(c, &c->begun);
+    }
     if (c->req != NULL) {
         net_http_req_maybe_writable(c->req);
     } else if (c->h1 != NULL) {

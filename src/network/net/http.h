@@ -61,6 +61,10 @@ struct slice net_http_body(const struct net_http_req *req);
 const char *net_http_peer(const struct net_http_req *req);
 /* Of the request's connection (http/share.h). */
 struct http_share *net_http_share(const struct net_http_req *req);
+/* Declares that the handler now keeps `bytes` of memory for this request, replacing the previous figure.
+ * The client is charged until the request is over. Returns false if the figure grew and the client is
+ * over its share; the handler must then end the request. */
+bool net_http_hold(struct net_http_req *req, size_t bytes);
 const char *net_http_peer_common_name(const struct net_http_req *req);
 bool net_http_is_tls(const struct net_http_req *req);
 /* Over TLS, with a certificate of the other end that was verified. */
@@ -93,7 +97,7 @@ bool net_http_upgrade(struct net_http_req *req, const struct net_http_header *he
 /* Query parameter: first value of name, percent-decoded into out (cleared first); false when
  * absent. */
 bool net_http_query_get(struct slice query, const char *name, struct buf *out);
-/* The i-th parameter, decoded; false at the end. */
-bool net_http_query_at(struct slice query, size_t i, struct buf *out_name, struct buf *out_value);
+/* Decodes the first parameter of *query and advances *query past it. Returns false at the end. */
+bool net_http_query_next(struct slice *query, struct buf *out_name, struct buf *out_value);
 
 #endif

@@ -9,6 +9,7 @@
 static struct h1_server *let_go(struct net_http_req *req)
 {
     if (req->conn->req == req) {
+        req->memory->held = 0;
         req->conn->req = NULL;
     }
     return req->conn->h1;
@@ -86,6 +87,7 @@ static void on_request(void *arg, const struct h1_head *head)
     c->asked_ms = env_mono_ms(c->server->env);
     c->req =
         net_http_req_create(c, &h1_backend, head->method, head->target, head->headers, head->count);
+    c->req->memory = &c->begun;
     net_http_req_start(c->req);
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/array.h"
 #include "base/limits.h"
+#include "base/trim.h"
 #include "http/h1_head.h"
 #include "http/h2.h"
 #include "net/server_private.h"
@@ -111,6 +112,7 @@ static const struct net_http_backend h2_backend;
 
 static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
 {
+    (void)is_end;
     struct h2_req *r = user;
     if (r->headers != NULL) {
         return;
@@ -135,12 +137,10 @@ static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
     r->is_head = slice_equal(method, SLICE_LIT("HEAD"));
     r->req = net_http_req_create(r->conn, &h2_backend, method, target, r->headers, n);
     r->req->stream = r;
+    r->req->memory = &r->begun;
+    r->begun.head = r->text.cap + r->cap * (sizeof(*r->spans) + sizeof(*r->headers));
     /* Some bytes ask for a page of a hundred kilobytes. */
-    if (r->conn->pages >= LIMIT_CONN_OUT_BYTES) {
-        h2_stream_reset(st, H2_REFUSED_STREAM);
-        return;
-    }
-    if (!is_end && !net_begun_add(r->conn, &r->begun, r->text.len)) {
+    if (!net_begun_count(r->conn, &r->begun) || r->conn->pages >= LIMIT_CONN_OUT_BYTES) {
         h2_stream_reset(st, H2_REFUSED_STREAM);
         return;
     }
@@ -170,6 +170,7 @@ static void on_data(void *user, struct h2_stream *st, struct slice bytes)
     if (!r->is_paused) {
         consume(r);
     }
+    grpc_conn_spent(r->conn->h2, "HTTP requests");
 }
 
 static void on_end(void *user, struct h2_stream *st)
@@ -181,6 +182,7 @@ static void on_end(void *user, struct h2_stream *st)
     if (r->req != NULL) {
         net_http_req_end(r->req);
     }
+    grpc_conn_spent(r->conn->h2, "HTTP requests");
 }
 
 static enum h2_pull on_pull(void *user, struct h2_stream *st, struct h2_sink *sink)
@@ -195,7 +197,7 @@ static enum h2_pull on_pull(void *user, struct h2_stream *st, struct h2_sink *si
     if (n < have) {
         return H2_PULL_MORE;
     }
-    buf_clear(&r->out);
+    buf_clear_and_trim(&r->out);
     r->out_at = 0;
     if (r->is_finished) {
         return H2_PULL_END;
@@ -213,12 +215,13 @@ static void on_close(void *user, struct h2_stream *st, uint32_t code)
     struct h2_req *r = user;
     r->stream = NULL;
     stall_forget(r);
-    (void)net_begun_add(r->conn, &r->begun, 0);
     if (r->req != NULL) {
         struct net_http_req *req = r->req;
         r->req = NULL;
         net_http_req_gone(req);
     }
+    r->begun.head = r->begun.held = 0;
+    (void)net_begun_add(r->conn, &r->begun, 0);
     buf_deinit(&r->text);
     buf_deinit(&r->out);
     r->out_at = 0;
@@ -290,6 +293,8 @@ static struct h2_req *let_go(struct net_http_req *req)
 {
     struct h2_req *r = req->stream;
     r->req = NULL;
+    r->begun.held = 0;
+    (void)net_begun_count(r->conn, &r->begun);
     return r;
 }
 
@@ -347,7 +352,9 @@ static void b_abort(struct net_http_req *req)
 static size_t b_queued(const struct net_http_req *req)
 {
     const struct h2_req *r = req->stream;
-    return r->out.len - r->out_at;
+    /* Once the connection has a backlog, each of its streams may queue only one piece. */
+    size_t own = r->out.len - r->out_at;
+    return own > 0 ? r->conn->pages : 0;
 }
 
 static void b_body_pause(struct net_http_req *req, bool paused)

@@ -29,20 +29,19 @@ static bool decode(struct slice s, struct buf *out)
     return true;
 }
 
-/* The next pair, decoded; *rest moves behind it.  False at the end. */
-static bool pair_next(struct slice *rest, struct buf *name, struct buf *value)
+bool net_http_query_next(struct slice *query, struct buf *out_name, struct buf *out_value)
 {
-    while (rest->len > 0) {
-        const uint8_t *amp = memchr(rest->data, '&', rest->len);
-        struct slice pair = {rest->data, amp == NULL ? rest->len : (size_t)(amp - rest->data)};
-        *rest = slice_skip(*rest, amp == NULL ? rest->len : pair.len + 1);
+    while (query->len > 0) {
+        const uint8_t *amp = memchr(query->data, '&', query->len);
+        struct slice pair = {query->data, amp == NULL ? query->len : (size_t)(amp - query->data)};
+        *query = slice_skip(*query, amp == NULL ? query->len : pair.len + 1);
         if (pair.len == 0 || memchr(pair.data, ';', pair.len) != NULL) {
             continue;
         }
         const uint8_t *eq = memchr(pair.data, '=', pair.len);
         struct slice n = {pair.data, eq == NULL ? pair.len : (size_t)(eq - pair.data)};
         struct slice v = eq == NULL ? SLICE_NULL : slice_skip(pair, n.len + 1);
-        if (decode(n, name) && decode(v, value)) {
+        if (decode(n, out_name) && decode(v, out_value)) {
             return true;
         }
     }
@@ -54,7 +53,7 @@ bool net_http_query_get(struct slice query, const char *name, struct buf *out)
     struct buf n = BUF_INIT;
     struct buf v = BUF_INIT;
     bool found = false;
-    while (!found && pair_next(&query, &n, &v)) {
+    while (!found && net_http_query_next(&query, &n, &v)) {
         found = slice_equal_cstr(buf_slice(&n), name);
     }
     if (found) {
@@ -63,14 +62,5 @@ bool net_http_query_get(struct slice query, const char *name, struct buf *out)
     }
     buf_deinit(&n);
     buf_deinit(&v);
-    return found;
-}
-
-bool net_http_query_at(struct slice query, size_t i, struct buf *out_name, struct buf *out_value)
-{
-    bool found = true;
-    for (size_t at = 0; found && at <= i; at++) {
-        found = pair_next(&query, out_name, out_value);
-    }
     return found;
 }

@@ -145,6 +145,9 @@ void net_http_req_body(struct net_http_req *req, struct slice bytes)
         answer_plain(req, 413, "http: request body too large\n");
     } else {
         buf_append_slice(&req->body, bytes);
+        if (!net_http_hold(req, req->body.len)) {
+            answer_plain(req, 429, "http: too many bytes of unfinished requests\n");
+        }
     }
     leave(req);
 }
@@ -235,6 +238,13 @@ const char *net_http_peer(const struct net_http_req *req)
 struct http_share *net_http_share(const struct net_http_req *req)
 {
     return &req->conn->share;
+}
+
+bool net_http_hold(struct net_http_req *req, size_t bytes)
+{
+    ensure(!req->is_over);
+    req->memory->held = bytes;
+    return net_begun_count(req->conn, req->memory);
 }
 
 const char *net_http_peer_common_name(const struct net_http_req *req)

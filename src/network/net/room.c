@@ -16,6 +16,7 @@
  * LIMIT_UNSENT_STALL_MS the one with the most is closed; etcd's clients come back, and watch on
  * from where they were.
  */
+#include "base/bytes.h"
 #include "base/limits.h"
 #include "net/server_private.h"
 
@@ -76,21 +77,27 @@ bool net_conn_has_room(struct net_conn *c)
     return true;
 }
 
-bool net_begun_add(struct net_conn *c, struct net_begun *b, size_t len)
+bool net_begun_count(struct net_conn *c, struct net_begun *b)
 {
-    enum { ALWAYS_TAKEN = 16 << 10 };
-    size_t now = len == 0 ? 0 : b->bytes + len;
-    b->bytes = now > LIMIT_HTTP1_BODY_BYTES ? LIMIT_HTTP1_BODY_BYTES : now; /* no more is kept */
-    http_share_give(&c->share, HTTP_SHARE_BYTES, b->counted);
-    b->counted = b->bytes > ALWAYS_TAKEN ? b->bytes : 0;
-    if (b->counted == 0) {
+    enum { ALWAYS_TAKEN = 4 << 10 }; /* covered by the limits on connections and streams */
+    size_t before = b->counted, bytes = (size_t)u64_max(b->bytes, b->head + b->held);
+    b->counted = bytes > ALWAYS_TAKEN ? bytes : 0;
+    if (b->counted <= before) {
+        http_share_give(&c->share, HTTP_SHARE_BYTES, before - b->counted);
         return true;
     }
-    enum http_share_over over = http_share_take(&c->share, HTTP_SHARE_BYTES, b->counted);
+    enum http_share_over over = http_share_take(&c->share, HTTP_SHARE_BYTES, b->counted - before);
     if (over != HTTP_SHARE_OK) {
         http_share_refused(&c->share, HTTP_SHARE_BYTES, over, env_mono_ms(c->server->env));
     }
     return over == HTTP_SHARE_OK;
+}
+
+bool net_begun_add(struct net_conn *c, struct net_begun *b, size_t len)
+{
+    size_t now = len == 0 ? 0 : b->bytes + len;
+    b->bytes = now > LIMIT_HTTP1_BODY_BYTES ? LIMIT_HTTP1_BODY_BYTES : now; /* no more is kept */
+    return net_begun_count(c, b);
 }
 
 /* ---- answers that wait for their clients ---- */
@@ -155,7 +162,8 @@ size_t net_unsent_room(struct net_conn *c)
 void net_unsent_count(struct net_conn *c)
 {
     size_t queued = net_link_queued(&c->link);
-    size_t now = queued + (c->h1 != NULL ? h1_server_queued(c->h1) : 0);
+    size_t now = queued + c->pages + (c->h1 != NULL ? h1_server_queued(c->h1) : 0) +
+                 (c->h2 != NULL ? grpc_conn_control_bytes(c->h2) : 0);
     size_t before = c->queued + c->link.bytes_out;
     c->taken += before > queued ? before - queued : 0; /* less: some of it has come back (os/out) */
     c->queued = queued;

@@ -31,10 +31,12 @@ enum net_proto {
     PROTO_H2,
 };
 
-/* Memory of an HTTP request that is not complete. */
+/* Memory of an HTTP request. The client is charged for `bytes` or for `head` + `held`, whichever is more. */
 struct net_begun {
-    size_t bytes;
-    size_t counted; /* of them, in the connection's share */
+    size_t bytes;   /* received, while the request is not complete */
+    size_t head;    /* its headers, for as long as they are stored */
+    size_t held;    /* its buffered body, or what its handler keeps */
+    size_t counted; /* in the connection's share */
 };
 
 struct net_conn {
@@ -121,6 +123,9 @@ bool net_conn_has_room(struct net_conn *c);
 /* len more bytes have come of a request that is not complete; 0: it is complete, or gone.  False:
  * it is too much, together with all the others. */
 bool net_begun_add(struct net_conn *c, struct net_begun *b, size_t len);
+/* Updates the charge after a field of `b` has changed. Returns false if it grew and the client is over
+ * its share. */
+bool net_begun_count(struct net_conn *c, struct net_begun *b);
 /* Between two turns: whoever has most gives way, if others have come for their part. */
 void net_crowd_thin(struct net_server *s);
 /* Bytes that may be gathered for its socket now. */
@@ -159,6 +164,7 @@ struct net_http_backend {
 struct net_http_req {
     const struct net_http_backend *backend;
     struct net_conn *conn;
+    struct net_begun *memory;               /* of the connection (HTTP/1) or the stream */
     const struct net_http_handler *handler; /* NULL: none found, or the filter answered */
     void *user;
     struct slice method, target, path, query;

@@ -2,6 +2,7 @@
 #include "proxy/pages.h"
 
 #include "base/json.h"
+#include "http/share.h"
 #include "metrics/grpc.h"
 #include "net/ask.h"
 
@@ -110,10 +111,24 @@ static void on_proxy_health(void *arg, struct net_http_req *req)
 
 /* ---- metrics ---- */
 
+struct fetch {
+    struct proxy_pages *pages;
+    struct net_http_req *req;
+    struct net_ask *ask;
+};
+
+static void fetch_free(struct fetch *f)
+{
+    net_http_set_user(f->req, NULL);
+    f->pages->fetch_count--;
+    mem_free(f);
+}
+
 static void on_page(void *arg, const struct net_answer *a)
 {
-    struct net_http_req *req = arg;
-    net_http_set_user(req, NULL);
+    struct fetch *f = arg;
+    struct net_http_req *req = f->req;
+    fetch_free(f);
     if (a->err != 0) {
         answer_error(req, 500, SLICE_LIT("no member gives its metrics\n"));
     } else {
@@ -137,6 +152,16 @@ static void on_metrics(void *arg, struct net_http_req *req)
     struct proxy_pages *p = arg;
     const struct strs *endpoints = &p->cluster->endpoints;
     struct strs urls = {0};
+    if (p->fetch_count >= PAGES_FETCHES_MAX ||
+        (p->fetch_count >= PAGES_FETCHES_MAX / 2 &&
+         http_share_has_most(net_http_share(req), HTTP_SHARE_STREAMS, PAGES_FETCHES_MAX / 2))) {
+        answer_error(req, 429,
+                     SLICE_LIT("too many concurrent requests for /metrics; retry later\n"));
+        return;
+    }
+    struct fetch *f = mem_alloc(sizeof(*f));
+    *f = (struct fetch){.pages = p, .req = req};
+    p->fetch_count++;
     size_t first = p->next++;
     for (size_t i = 0; i < endpoints->count; i++) {
         add_url(p, endpoints->items[(first + i) % endpoints->count], &urls);
@@ -148,17 +173,19 @@ static void on_metrics(void *arg, struct net_http_req *req)
                              .path = "/metrics",
                              .url_timeout_ms = PAGES_METRICS_MS,
                              .on_answer = on_page,
-                             .arg = req};
-    net_http_set_user(req, net_ask_start(&q));
+                             .arg = f};
+    net_http_set_user(req, f);
+    f->ask = net_ask_start(&q);
     strs_deinit(&urls);
 }
 
 static void on_metrics_gone(void *arg, struct net_http_req *req)
 {
-    struct net_ask *ask = net_http_user(req);
+    struct fetch *f = net_http_user(req);
     (void)arg;
-    if (ask != NULL) {
-        net_ask_cancel(ask);
+    if (f != NULL) {
+        net_ask_cancel(f->ask);
+        fetch_free(f);
     }
 }
 

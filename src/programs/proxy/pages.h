@@ -18,6 +18,7 @@
 #include "net/http.h"
 
 enum { PAGES_HANDLERS = 5, PAGES_HEALTH_MS = 1000, PAGES_METRICS_MS = 5000 };
+enum { PAGES_FETCHES_MAX = 64 }; /* of /metrics at once: each takes a connection to a member */
 
 struct proxy_pages {
     struct proxy_cluster *cluster;
@@ -25,6 +26,7 @@ struct proxy_pages {
     struct grpc_server *grpc;
     const struct proxy_watches *watches;
     size_t next; /* member whose metrics are shown next */
+    size_t fetch_count;
     struct net_http_handler handlers[PAGES_HANDLERS];
 };
 

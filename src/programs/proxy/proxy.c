@@ -47,6 +47,7 @@ static int dial_self(struct proxy *p)
 
 static void parts_init(struct proxy *p)
 {
+    p->cluster.env = p->o.env;
     relays_init(&p->relays, &p->cluster, p->grpc);
     proxy_watches_init(&p->watches, &p->cluster, p->grpc);
     p->members = (struct proxy_members){.cluster = &p->cluster,

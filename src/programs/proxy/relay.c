@@ -122,7 +122,7 @@ static bool is_own_header(struct slice name)
 static int take_metadata(struct relay *r)
 {
     struct grpc_metadata m;
-    for (size_t i = 0; grpc_call_metadata_at(r->call, i, &m.name, &m.value); i++) {
+    for (size_t at = 0; grpc_call_metadata_each(r->call, &at, &m.name, &m.value);) {
         if (is_own_header(m.name)) {
             continue;
         }

@@ -561,7 +561,8 @@ bool upstream_is_told(const struct upstream_watch *w, int64_t rev)
 void upstream_ask_progress(struct upstream *h)
 {
     static const uint8_t body[] = {0x1a, 0}; /* WatchRequest{progress_request} */
-    if (h->is_open) {
+    enum { QUEUED_MAX = 64 << 10 }; /* clients can request progress faster than a member reads */
+    if (h->is_open && client_call_queued(h->up) < QUEUED_MAX) {
         (void)!client_call_send(h->up, slice_make(body, sizeof(body)));
     }
 }

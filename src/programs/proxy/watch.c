@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proxy/watch.h"
 
+#include "base/bytes.h"
+#include "base/hash.h"
 #include "base/limits.h"
+#include "base/scramble.h"
+#include "http/share.h"
 #include "proxy/upstream.h"
 #include "proxy/keys.h"
 #include "proxy/relay.h"
@@ -28,6 +32,7 @@ struct watch {
     struct list_node node; /* of the stream */
     struct stream *stream;
     int64_t id;
+    uint32_t weight;   /* in the connection's share */
     bool is_compacted; /* it is over, but its id is taken until the client cancels */
 };
 
@@ -39,6 +44,11 @@ static struct stream **slot_of(struct grpc_call *call)
 static struct watch *watch_of(struct upstream_watch *w)
 {
     return container_of(w, struct watch, w);
+}
+
+static uint64_t id_key(const struct stream *s, int64_t id)
+{
+    return scramble_id(id, s->upstream->seed);
 }
 
 static void later(struct stream *s);
@@ -71,11 +81,12 @@ static void refuse(struct stream *s, const char *reason)
 static void watch_free(struct watch *w)
 {
     struct stream *s = w->stream;
-    if (map_get(&s->by_id, (uint64_t)w->id) == w) {
-        (void)map_remove(&s->by_id, (uint64_t)w->id);
+    if (map_get(&s->by_id, id_key(s, w->id)) == w) {
+        (void)map_remove(&s->by_id, id_key(s, w->id));
     }
     list_remove(&w->node);
     s->all->count--;
+    http_share_give(grpc_call_share(s->call), HTTP_SHARE_WATCHES, w->weight);
     mem_free(w);
 }
 
@@ -89,7 +100,7 @@ static void watch_end(struct watch *w)
 
 static int64_t id_next(struct stream *s)
 {
-    while (map_get(&s->by_id, (uint64_t)s->next_id) != NULL) {
+    while (map_get(&s->by_id, id_key(s, s->next_id)) != NULL) {
         s->next_id++;
     }
     return s->next_id++;
@@ -103,7 +114,7 @@ static void on_control(struct upstream_watch *hw, const struct wire_watch_resp *
     bool is_refusal = r->created && r->canceled;
     if (r->created && !is_refusal) { /* a refused one takes no number */
         w->id = w->id != 0 ? w->id : id_next(s);
-        (void)map_put(&s->by_id, (uint64_t)w->id, w);
+        (void)map_put(&s->by_id, id_key(s, w->id), w);
     }
     own.watch_id = is_refusal ? UPSTREAM_WATCH_ID_ALL : w->id;
     if (s->asked == w) {
@@ -158,6 +169,28 @@ static void on_progress(struct upstream *h, const struct wire_watch_resp *r)
 
 /* ---- the end of streams ---- */
 
+/* Clients choose their tokens, so the hash is keyed. */
+static uint64_t identity_key(const struct proxy_watches *all, const struct buf *identity)
+{
+    uint8_t digest[SHA256_BYTES];
+    struct sha256 *sha = sha256_create();
+    sha256_update(sha, &all->seed, sizeof(all->seed));
+    sha256_update(sha, identity->data, identity->len);
+    sha256_finish(sha, digest);
+    return load_le64(digest);
+}
+
+static void identity_forget(struct proxy_watches *all, const struct upstream *h)
+{
+    uint64_t key = identity_key(all, &h->identity);
+    if (map_get(&all->by_identity, key) == h) {
+        (void)map_remove(&all->by_identity, key);
+    }
+    if (all->by_identity.len == 0) {
+        map_deinit(&all->by_identity);
+    }
+}
+
 static void stream_free(struct stream *s)
 {
     struct upstream *h = s->upstream;
@@ -171,6 +204,7 @@ static void stream_free(struct stream *s)
     if (list_is_empty(&h->streams)) {
         s->all->events_shared += h->events_shared;
         list_remove(&h->node);
+        identity_forget(s->all, h);
         upstream_deinit(h);
         buf_deinit(&h->identity);
         mem_free(h);
@@ -276,15 +310,16 @@ static struct upstream *upstream_get(struct proxy_watches *all, const struct grp
 {
     struct buf identity = BUF_INIT;
     identity_encode(call, &identity);
-    LIST_FOREACH (&all->upstreams, n) {
-        struct upstream *h = LIST_ENTRY(n, struct upstream, node);
-        if (slice_equal(buf_slice(&h->identity), buf_slice(&identity))) {
-            buf_deinit(&identity);
-            return h;
-        }
+    uint64_t key = identity_key(all, &identity);
+    struct upstream *h = map_get(&all->by_identity, key);
+    if (h != NULL && slice_equal(buf_slice(&h->identity), buf_slice(&identity))) {
+        buf_deinit(&identity);
+        return h;
     }
-    struct upstream *h = mem_zalloc(sizeof(*h));
+    h = mem_zalloc(sizeof(*h));
     h->identity = identity;
+    (void)map_put(&all->by_identity, key,
+                  h); /* after a collision, the older one is not shared further */
     metadata_take(h);
     upstream_init(h, all->cluster, &upstream_ops);
     list_init(&h->streams);
@@ -294,21 +329,35 @@ static struct upstream *upstream_get(struct proxy_watches *all, const struct grp
 
 /* ---- requests ---- */
 
+/* The member sees the proxy as one client, so the proxy shares watches among its own clients. */
+static bool share_take(struct stream *s, uint32_t weight)
+{
+    struct http_share *share = grpc_call_share(s->call);
+    enum http_share_over over = http_share_take(share, HTTP_SHARE_WATCHES, weight);
+    if (over != HTTP_SHARE_OK) {
+        http_share_refused(share, HTTP_SHARE_WATCHES, over, env_mono_ms(s->all->cluster->env));
+        http_share_give(share, HTTP_SHARE_WATCHES, weight);
+    }
+    return over == HTTP_SHARE_OK;
+}
+
 static void create(struct stream *s, struct wire_watch_req *q)
 {
     struct slice prefix = s->all->cluster->prefix;
     struct buf key = BUF_INIT, end = BUF_INIT;
-    if (q->watch_id != 0 && map_get(&s->by_id, (uint64_t)q->watch_id) != NULL) {
+    if (q->watch_id != 0 && map_get(&s->by_id, id_key(s, q->watch_id)) != NULL) {
         refuse(s, "mvcc: duplicate watch ID provided on the WatchStream");
         return;
     }
-    if (s->all->count >= LIMIT_WATCHES) {
+    uint32_t weight = (uint32_t)(1 + (q->key.len + q->range_end.len) / LIMIT_WATCH_KEY_BYTES);
+    if (!share_take(s, weight)) {
         refuse(s, err_text(ERR_RPC_TOO_MANY_REQUESTS));
         return;
     }
     struct watch *w = mem_zalloc(sizeof(*w));
     w->stream = s;
     w->id = q->watch_id;
+    w->weight = weight;
     list_push_back(&s->watches, &w->node);
     s->all->count++;
     buf_append_slice(&key, prefix);
@@ -330,7 +379,7 @@ static void create(struct stream *s, struct wire_watch_req *q)
 
 static void cancel(struct stream *s, int64_t id)
 {
-    struct watch *w = map_get(&s->by_id, (uint64_t)id);
+    struct watch *w = map_get(&s->by_id, id_key(s, id));
     if (w != NULL) {
         watch_end(w);
         answer(s, &(struct wire_watch_resp){.has_header = true,
@@ -414,6 +463,8 @@ void proxy_watches_init(struct proxy_watches *w, struct proxy_cluster *cluster,
 {
     w->cluster = cluster;
     list_init(&w->upstreams);
+    map_init(&w->by_identity);
+    cluster->env->rand->ops->fill(cluster->env->rand, &w->seed, sizeof(w->seed));
     list_init(&w->later);
     grpc_server_add(server, &watch_method, 1, w);
 }

@@ -13,12 +13,15 @@
 #ifndef PROXY_WATCH_H
 #define PROXY_WATCH_H
 
+#include "base/map.h"
 #include "grpc/server.h"
 #include "proxy/cluster.h"
 
 struct proxy_watches {
     struct proxy_cluster *cluster;
     struct list upstreams;
+    struct map by_identity; /* the same upstreams */
+    uint64_t seed;
     struct list later; /* streams with something left for the end of this turn */
     bool is_deferred;
     size_t count;           /* watches of clients */

@@ -15,6 +15,7 @@
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "base/scramble.h"
 #include "lease/lease_keys.h"
 #include "schema/schema.h"
 
@@ -130,13 +131,9 @@ void lessor_destroy(struct lessor *l)
     mem_free(l);
 }
 
-/* A bijection, so that different ids stay different. */
 static uint64_t id_key(const struct lessor *l, int64_t id)
 {
-    uint64_t x = (uint64_t)id ^ l->opts.hash_seed;
-    x = (x ^ (x >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    x = (x ^ (x >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return x ^ (x >> 31) ^ (l->opts.hash_seed << 1);
+    return scramble_id(id, l->opts.hash_seed);
 }
 
 static struct lease *lease_find(const struct lessor *l, int64_t id)

@@ -349,7 +349,7 @@ static void queries(void **state)
     assert_false(net_http_query_get(SLICE_NULL, "y", &v));
     struct buf n = BUF_INIT;
     size_t count = 0;
-    while (net_http_query_at(q, count, &n, &v)) {
+    while (net_http_query_next(&q, &n, &v)) {
         count++;
     }
     assert_int_equal(count, 5);

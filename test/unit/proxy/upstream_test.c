@@ -66,6 +66,12 @@ struct client_call *client_call_start(struct client *c, const struct client_call
     return &the_call;
 }
 
+size_t client_call_queued(const struct client_call *call)
+{
+    (void)call;
+    return 0;
+}
+
 bool client_call_send(struct client_call *call, struct slice msg)
 {
     assert_ptr_equal(call, &the_call);
