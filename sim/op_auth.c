@@ -204,7 +204,7 @@ static const struct auth_outcome *entry_of(const struct run *r, const struct run
 static int judge(void *arg, const struct auth_state *s, struct auth_asker who)
 {
     const struct run_op *op = arg;
-    const struct permit p = {op->run->model, s, who};
+    const struct permit p = {op->run->model, s, who, 0};
     switch (op->kind) {
     case OP_GET:
         return auth_state_keys(s, who, AUTH_MODEL_READ, slice_cstr(op->key), slice_cstr(op->end));
@@ -318,10 +318,45 @@ static int not_root(void *arg, const struct auth_state *s, struct auth_asker who
     return auth_state_root(s, who) != 0 ? ERR_RPC_PERMISSION_DENIED : 0;
 }
 
+struct proposal_question {
+    const struct run_op *op;
+    int lease_verdict;
+};
+
+static int judge_proposal(void *arg, const struct auth_state *s, struct auth_asker who)
+{
+    const struct proposal_question *q = arg;
+    const struct permit p = {NULL, s, who, q->lease_verdict};
+    const struct wire_internal req = {.which = q->op->which, .body = buf_slice(&q->op->message)};
+    struct arena scratch;
+    arena_init(&scratch, 0);
+    int err = permit_request(&p, &scratch, &req);
+    arena_deinit(&scratch);
+    return err != 0 ? err : auth_state_known(s, who);
+}
+
+/* A proposal may be rejected without an entry only in a state that is not older than the request: a
+ * lagging member must not reject what was granted before. The keys of a lease at that time are not
+ * known, so both results of the lease check are tried. */
+static bool is_rejected_linearizably(const struct run *r, const struct run_op *op, int err)
+{
+    struct proposal_question asked = {.op = op};
+    const struct asker_question q = {
+        .judge = judge_proposal, .arg = &asked, .from = op->asker.from};
+    if (asker_can_hear(r, &op->asker, &q, err)) {
+        return true;
+    }
+    asked.lease_verdict = ERR_RPC_PERMISSION_DENIED;
+    return asker_can_hear(r, &op->asker, &q, err);
+}
+
 static bool is_right_refusal(const struct run *r, struct run_op *op, int err)
 {
     struct asker_question q = {.judge = login_state, .arg = op, .from = op->asker.from};
     if (op->which != 0 && entry_of(r, op, err) != NULL) {
+        return true;
+    }
+    if (op->which != 0 && op->kind != OP_LOGIN && is_rejected_linearizably(r, op, err)) {
         return true;
     }
     if (op->kind == OP_KEEPALIVE && err == ERR_RPC_PERMISSION_DENIED) {

@@ -11,6 +11,9 @@ static int keys(const struct permit *p, enum auth_model_right right, struct slic
 
 int permit_lease(const struct permit *p, int64_t id)
 {
+    if (p->model == NULL) {
+        return auth_state_root(p->auth, p->who) == 0 ? 0 : p->lease_verdict;
+    }
     const struct model_record *live[KEYS_MAX];
     struct slice all = SLICE_LIT("\0");
     size_t n = model_range(p->model, all, all, model_rev(p->model), live, KEYS_MAX);
@@ -77,7 +80,7 @@ static bool is_about_auth(uint32_t which)
     return which >= WIRE_INTERNAL_AUTH_ENABLE && which <= WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION;
 }
 
-static int entry(const struct permit *p, struct arena *scratch, const struct wire_internal *req)
+int permit_request(const struct permit *p, struct arena *scratch, const struct wire_internal *req)
 {
     struct wire_put_req put_req;
     struct wire_delete_req del;
@@ -108,8 +111,8 @@ int permit_apply(const struct model *m, struct auth_model *auth, struct arena *s
                  raft_index index, const struct wire_internal *req)
 {
     const struct permit p = {
-        m, auth_model_now(auth), {auth_model_user(req->username), req->auth_revision}};
-    int err = entry(&p, scratch, req);
+        m, auth_model_now(auth), {auth_model_user(req->username), req->auth_revision}, 0};
+    int err = permit_request(&p, scratch, req);
     if (err == 0 && is_about_auth(req->which)) {
         err = auth_model_change(auth, index, req->which, req->body);
     }

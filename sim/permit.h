@@ -17,11 +17,16 @@ struct permit {
     const struct model *model; /* which keys a lease has: as of now */
     const struct auth_state *auth;
     struct auth_asker who;
+    int lease_verdict; /* with model NULL: the result of every lease check for a user other than root */
 };
 
 MUST_USE int permit_txn(const struct permit *p, const struct wire_txn_req *txn);
 /* Whoever puts a key under it, ends it or keeps it alive must be able to write what it has. */
 MUST_USE int permit_lease(const struct permit *p, int64_t id);
+
+/* A request as it would appear in an entry. */
+MUST_USE int permit_request(const struct permit *p, struct arena *scratch,
+                            const struct wire_internal *req);
 
 /* An entry in the name that stands in it: refused, or done as far as it is about users and roles;
  * what became of it is written down.  ERR_INVALID: it is none that a client asks for. */

@@ -100,6 +100,19 @@ MUST_USE int apply_run(struct apply *a, struct mvcc_values *v, const struct appl
 
 MUST_USE int apply_permit_txn(struct apply *a, const struct auth_who *who,
                               const struct wire_txn_req *txn);
+/* Checks a request before it is proposed, against the users and roles that this member has applied.
+ * The check at apply time is the same and decides. In addition, anonymous callers are rejected even
+ * if the request names no key.
+ *
+ * which, body  the request as it would appear in the log entry; body is well-formed.
+ * txn          the decoded body if `which` is WIRE_INTERNAL_TXN; otherwise unused.
+ *
+ * Returns 0 or the error that applying the entry would give. Thread: main loop. */
+MUST_USE int apply_permit_request(struct apply *a, const struct auth_who *who, uint32_t which,
+                                  struct slice body, const struct wire_txn_req *txn);
+/* Returns true if `txn` puts or deletes a key that the caller may not read. Thread: main loop. */
+bool apply_writes_unreadable(struct apply *a, const struct auth_who *who,
+                             const struct wire_txn_req *txn);
 /* Every key of the lease: to write it, to read it. An unknown lease has none. */
 MUST_USE int apply_permit_lease(struct apply *a, const struct auth_who *who, int64_t id);
 MUST_USE int apply_permit_lease_read(struct apply *a, const struct auth_who *who, int64_t id);

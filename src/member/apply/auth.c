@@ -94,28 +94,19 @@ static int list_roles(const struct apply *a, struct buf *body)
     return 0;
 }
 
-/* Everybody may look at himself. */
-static int get_user(struct apply *a, struct slice name, struct buf *body)
+int apply_permit_auth_get(struct apply *a, const struct auth_who *who, uint32_t which,
+                          struct slice body)
 {
-    ensure(a->req.which == WIRE_INTERNAL_AUTH_USER_GET);
-    const struct auth_who who = apply_who(a);
-    int err = auth_check_root(a->o.auth, &who);
-    if (err != 0 && !slice_equal(name, who.user)) {
-        return err;
+    struct auth_req r;
+    int err = auth_check_root(a->o.auth, who);
+    if (err == 0 || req_decode(body, &r) != 0) {
+        return 0; /* apply_auth_request reports a malformed entry */
     }
-    return auth_user_get(a->o.auth, name, body);
-}
-
-/* And at the roles that he has. */
-static int get_role(struct apply *a, struct slice name, struct buf *body)
-{
-    ensure(a->req.which == WIRE_INTERNAL_AUTH_ROLE_GET);
-    const struct auth_who who = apply_who(a);
-    int err = auth_check_root(a->o.auth, &who);
-    if (err != 0 && !auth_has_role(a->o.auth, who.user, name)) {
-        return err;
+    if (which == WIRE_INTERNAL_AUTH_USER_GET) {
+        return slice_equal(r.text[1], who->user) ? auth_user_get(a->o.auth, who->user, NULL) : err;
     }
-    return auth_role_get(a->o.auth, name, a->o.level->rules->root_role_as_stored, body);
+    ensure(which == WIRE_INTERNAL_AUTH_ROLE_GET);
+    return auth_has_role(a->o.auth, who->user, r.text[1]) ? 0 : err;
 }
 
 static int run_user(struct apply *a, const struct auth_req *r, struct buf *body)
@@ -127,7 +118,7 @@ static int run_user(struct apply *a, const struct auth_req *r, struct buf *body)
         return auth_user_add(s, r->text[1], has_no_password(r->text[3]),
                              &(struct auth_new_password){r->text[4], r->text[2]});
     case WIRE_INTERNAL_AUTH_USER_DELETE: return auth_user_delete(s, r->text[1]);
-    case WIRE_INTERNAL_AUTH_USER_GET: return get_user(a, r->text[1], body);
+    case WIRE_INTERNAL_AUTH_USER_GET: return auth_user_get(s, r->text[1], body);
     case WIRE_INTERNAL_AUTH_USER_CHANGE_PASSWORD:
         return auth_user_change_password(s, r->text[1],
                                          &(struct auth_new_password){r->text[3], r->text[2]});
@@ -145,7 +136,8 @@ static int run_role(struct apply *a, const struct auth_req *r, struct buf *body)
     switch (a->req.which) {
     case WIRE_INTERNAL_AUTH_ROLE_ADD: return auth_role_add(s, r->text[1]);
     case WIRE_INTERNAL_AUTH_ROLE_DELETE: return auth_role_delete(s, r->text[1]);
-    case WIRE_INTERNAL_AUTH_ROLE_GET: return get_role(a, r->text[1], body);
+    case WIRE_INTERNAL_AUTH_ROLE_GET:
+        return auth_role_get(s, r->text[1], a->o.level->rules->root_role_as_stored, body);
     case WIRE_INTERNAL_AUTH_ROLE_GRANT_PERMISSION:
         return auth_role_grant(s, r->text[1], r->text[2]);
     default: return auth_role_revoke(s, r->text[1], r->text[2], r->text[3]);

@@ -45,6 +45,9 @@ int apply_v2_request(struct apply *a, struct apply_result *out);
 bool apply_is_auth_request(uint32_t which);
 /* In whose name the entry was proposed. */
 struct auth_who apply_who(const struct apply *a);
+/* Checks a UserGet or RoleGet: users may read their own record and their own roles. */
+int apply_permit_auth_get(struct apply *a, const struct auth_who *who, uint32_t which,
+                          struct slice body);
 int apply_auth_request(struct apply *a, const struct apply_now *now, struct buf *body);
 /* permit.c: 0, or why the entry being applied is refused. */
 int apply_permit_entry(struct apply *a);

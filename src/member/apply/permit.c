@@ -123,12 +123,35 @@ int apply_permit_txn(struct apply *a, const struct auth_who *who, const struct w
     return err != 0 ? err : permit_ops(a, who, txn->failure, txn->failure_count);
 }
 
-static int64_t revoked_lease(const struct apply *a)
+static bool ops_write_unreadable(struct apply *a, const struct auth_who *who,
+                                 const struct wire_op *ops, size_t count)
+{
+    struct auth_store *auth = a->o.auth;
+    for (size_t i = 0; i < count; i++) {
+        const struct wire_op *op = &ops[i];
+        if ((op->kind == WIRE_OP_PUT && auth_check_read(auth, who, op->put.key, SLICE_NULL) != 0) ||
+            (op->kind == WIRE_OP_DELETE &&
+             auth_check_read(auth, who, op->del.key, op->del.range_end) != 0) ||
+            (op->kind == WIRE_OP_TXN && apply_writes_unreadable(a, who, op->txn))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool apply_writes_unreadable(struct apply *a, const struct auth_who *who,
+                             const struct wire_txn_req *txn)
+{
+    return auth_is_enabled(a->o.auth) &&
+           (ops_write_unreadable(a, who, txn->success, txn->success_count) ||
+            ops_write_unreadable(a, who, txn->failure, txn->failure_count));
+}
+
+static int64_t revoked_lease(struct slice body)
 {
     struct wire_scan s;
     int64_t id = 0;
-    ensure(a->req.which == WIRE_INTERNAL_LEASE_REVOKE);
-    for (wire_scan_init(&s, a->req.body); wire_scan_next(&s);) {
+    for (wire_scan_init(&s, body); wire_scan_next(&s);) {
         if (s.type == WIRE_VARINT && s.field == 1) {
             id = (int64_t)s.number;
         }
@@ -136,16 +159,18 @@ static int64_t revoked_lease(const struct apply *a)
     return id;
 }
 
-/* The role root, for whoever changes users, roles or the switch. */
-static bool needs_root(const struct apply *a)
+/* Requests other than puts, deletes and transactions. */
+static int permit_other(struct apply *a, const struct auth_who *who, uint32_t which,
+                        struct slice body)
 {
-    ensure(!a->is_v2);
-    switch (a->req.which) {
-    case WIRE_INTERNAL_AUTHENTICATE:
+    switch (which) {
+    case WIRE_INTERNAL_LEASE_REVOKE: return apply_permit_lease(a, who, revoked_lease(body));
+    case WIRE_INTERNAL_AUTHENTICATE: return 0;
     case WIRE_INTERNAL_AUTH_USER_GET:
-    case WIRE_INTERNAL_AUTH_ROLE_GET: return false;
-    case WIRE_INTERNAL_AUTH_STATUS: return a->o.level->rules->level < LEVEL_3_7;
-    default: return apply_is_auth_request(a->req.which);
+    case WIRE_INTERNAL_AUTH_ROLE_GET: return apply_permit_auth_get(a, who, which, body);
+    case WIRE_INTERNAL_AUTH_STATUS:
+        return a->o.level->rules->level < LEVEL_3_7 ? auth_check_root(a->o.auth, who) : 0;
+    default: return apply_is_auth_request(which) ? auth_check_root(a->o.auth, who) : 0;
     }
 }
 
@@ -157,11 +182,34 @@ int apply_permit_entry(struct apply *a)
     }
     const struct auth_who who = apply_who(a);
     switch (a->req.which) {
-    case WIRE_INTERNAL_RANGE: return 0; /* it has no effect and no answer */
     case WIRE_INTERNAL_PUT: return permit_put(a, &who, &a->put);
     case WIRE_INTERNAL_DELETE_RANGE: return permit_delete(a, &who, &a->del);
     case WIRE_INTERNAL_TXN: return apply_permit_txn(a, &who, &a->txn);
-    case WIRE_INTERNAL_LEASE_REVOKE: return apply_permit_lease(a, &who, revoked_lease(a));
-    default: return needs_root(a) ? auth_check_root(a->o.auth, &who) : 0;
+    default: return permit_other(a, &who, a->req.which, a->req.body);
     }
+}
+
+int apply_permit_request(struct apply *a, const struct auth_who *who, uint32_t which,
+                         struct slice body, const struct wire_txn_req *txn)
+{
+    ensure_lane(LANE_LOOP);
+    if (!auth_is_enabled(a->o.auth)) {
+        return 0;
+    }
+    struct wire_put_req put;
+    struct wire_delete_req del;
+    int err;
+    switch (which) {
+    case WIRE_INTERNAL_PUT:
+        err = wire_put_req_decode(body, &put);
+        err = err != 0 ? err : permit_put(a, who, &put);
+        break;
+    case WIRE_INTERNAL_DELETE_RANGE:
+        err = wire_delete_req_decode(body, &del);
+        err = err != 0 ? err : permit_delete(a, who, &del);
+        break;
+    case WIRE_INTERNAL_TXN: err = apply_permit_txn(a, who, txn); break;
+    default: err = permit_other(a, who, which, body); break;
+    }
+    return err != 0 ? err : auth_check_known(a->o.auth, who);
 }

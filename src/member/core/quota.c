@@ -87,28 +87,44 @@ static int64_t spare_for(const struct core *c, const struct core_proposal *p)
     return p->quota_cost <= left / LEFT_SHARE ? SPARE_VALUE_BYTES : MVCC_NO_CHANGE;
 }
 
-static bool txn_grows(const struct core *c, struct slice body, int64_t spare)
+/* A caller that may write a key but not read it must not learn from the response whether the key
+ * exists or how long its value is. All its puts count as growth. */
+static bool put_grows(const struct core *c, const struct core_proposal *p)
 {
+    const struct auth_who who = {.user = p->username, .revision = p->auth_revision};
+    struct wire_put_req put;
+    if (wire_put_req_decode(p->body, &put) != 0) {
+        return false;
+    }
+    bool can_read = auth_check_read(machine_auth(c->machine), &who, put.key, SLICE_NULL) == 0;
+    return mvcc_put_grows(machine_store(c->machine), &put,
+                          can_read ? spare_for(c, p) : MVCC_NO_CHANGE);
+}
+
+static bool txn_grows(const struct core *c, const struct core_proposal *p)
+{
+    const struct auth_who who = {.user = p->username, .revision = p->auth_revision};
     struct arena arena;
     struct wire_txn_req txn;
+    bool grows = false;
     arena_init(&arena, 4096);
-    bool grows = wire_txn_req_decode(body, &arena, &txn) == 0 &&
-                 mvcc_txn_grows(machine_store(c->machine), &txn, spare);
+    if (wire_txn_req_decode(p->body, &arena, &txn) == 0) {
+        bool can_read = !apply_writes_unreadable(machine_state(c->machine), &who, &txn);
+        grows = mvcc_txn_grows(machine_store(c->machine), &txn,
+                               can_read ? spare_for(c, p) : MVCC_NO_CHANGE);
+    }
     arena_deinit(&arena);
     return grows;
 }
 
 bool core_is_growth_refused(const struct core *c, const struct core_proposal *p)
 {
-    struct wire_put_req put;
     if (p->quota_cost == 0 || !core_is_nearly_full(c)) {
         return false;
     }
     switch (p->which) {
-    case WIRE_INTERNAL_PUT:
-        return wire_put_req_decode(p->body, &put) == 0 &&
-               mvcc_put_grows(machine_store(c->machine), &put, spare_for(c, p));
-    case WIRE_INTERNAL_TXN: return txn_grows(c, p->body, spare_for(c, p));
+    case WIRE_INTERNAL_PUT: return put_grows(c, p);
+    case WIRE_INTERNAL_TXN: return txn_grows(c, p);
     default: return false; /* leases: who has one may need the next */
     }
 }

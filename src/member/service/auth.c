@@ -2,8 +2,8 @@
  *
  * service/auth: etcdserverpb.Auth (client-api 2.6.2), but for what needs bcrypt (login.c).
  *
- * Every request goes through the log, reads too, in the name of who asks, and is checked where it
- * is applied.  It is encoded anew, as etcd does: see kv.c.  A text that is not UTF-8 is refused: it
+ * Every authorized request goes through the log, reads too, in the caller's name, and is checked again
+ * when it is applied.  It is encoded anew, as etcd does: see kv.c.  A text that is not UTF-8 is refused: it
  * ends a 3.7 member that has to apply it.
  */
 #include "base/utf8.h"
@@ -97,6 +97,23 @@ static int fields_encode(const struct auth_rpc *rpc, const struct fields *f, str
     return err;
 }
 
+static void status_reply(struct service_call *sc)
+{
+    const struct auth_store *auth = core_auth(sc->service->core);
+    wire_append_u64(&sc->response, 2, auth_is_enabled(auth));
+    wire_append_u64(&sc->response, 3, auth_revision(auth));
+    service_answer(sc);
+}
+
+/* Since etcd 3.7, AuthStatus needs no credentials. A linearizable read gives the same response as a
+ * proposal, and anonymous callers cannot write to the log with it. */
+static bool is_anonymous_status(struct grpc_call *call, const struct auth_rpc *rpc)
+{
+    return rpc->which == WIRE_INTERNAL_AUTH_STATUS &&
+           service_rules(grpc_call_service(call))->level >= LEVEL_3_7 &&
+           service_permit(call, SERVICE_KNOWN) == ERR_RPC_USER_EMPTY;
+}
+
 static void auth_on_message(struct grpc_call *call, struct slice msg)
 {
     const struct auth_rpc *rpc = rpc_of(call);
@@ -108,6 +125,9 @@ static void auth_on_message(struct grpc_call *call, struct slice msg)
     }
     if (err != 0) {
         service_malformed(call, err);
+    } else if (is_anonymous_status(call, rpc)) {
+        service_call_submit(
+            service_call_begin(grpc_call_service(call), call, CORE_BARRIER, status_reply));
     } else {
         struct service_call *sc =
             service_call_begin(grpc_call_service(call), call, CORE_PROPOSE, service_answer);

@@ -2,9 +2,8 @@
  *
  * service/caller: who makes a call, and whether he may (client-api 2.6.3, 2.6.4).
  *
- * What goes into the log carries the name of who asked, and is checked where it is applied: only
- * there is the state of users and roles that of the write.  Reads are checked by the core at their
- * point.  What this member answers by itself is checked here, against what it has applied.
+ * Proposals are checked in authorize.c, and again when they are applied. The core checks reads at
+ * their read index. Requests that this member answers itself are checked here, against applied state.
  */
 #include "base/utf8.h"
 #include "http/share.h"
@@ -146,21 +145,6 @@ void service_call_ask(struct service_call *sc)
     }
     sc->read.caller = &sc->caller;
     service_call_submit(sc);
-}
-
-void service_call_propose(struct service_call *sc)
-{
-    struct auth_who who;
-    int err = service_identify(sc->call, &who);
-    if (err != 0) {
-        service_refuse(sc->call, err);
-        service_call_end(sc);
-        return;
-    }
-    sc->proposal.username = who.user;
-    sc->proposal.auth_revision = who.revision;
-    service_call_submit(sc);
-    sc->proposal.username = SLICE_NULL; /* is the tokens' memory */
 }
 
 bool service_auth_enabled(const struct service *s)

@@ -42,6 +42,9 @@ struct service_call {
     struct rcbuf *msg;      /* kept where slices into it live on */
     struct buf response;
     void (*on_reply)(struct service_call *sc);
+    /* Of a proposal, or NULL: checks that depend on stored data. Runs once the caller is authorized.
+     * Returns 0 or the error for the client. */
+    int (*check_cost)(struct service_call *sc, const struct auth_who *who);
     union {
         struct wire_range_req range;
         struct wire_txn_req txn;
@@ -121,8 +124,15 @@ struct slice service_call_keep(struct service_call *sc, struct slice msg);
 void service_call_submit(struct service_call *sc);
 /* The same for a read, in the name of who makes the call: the core asks whether he may. */
 void service_call_ask(struct service_call *sc);
-/* The same for a proposal, in his name; or refuses the call and ends sc. */
+/* Authorizes a proposal and submits it in the caller's name (authorize.c). Copies the body. For a
+ * valid Txn, sc->txn is the decoded body. A rejection arrives through on_reply, possibly before this
+ * function returns. */
 void service_call_propose(struct service_call *sc);
+/* Frees the decoded Txn and all else in sc->arena. */
+void service_call_arena_reset(struct service_call *sc);
+/* Returns true if the client has more open streams than its fair share of `bound`, and `used` has
+ * reached `bound`. Reserves the upper half of a table of 2 * bound entries for other clients. */
+bool service_exceeds_share(const struct grpc_call *call, size_t used, size_t bound);
 /* To the work lane; its done ends with service_job_over: until then the service is there. */
 void service_job_start(struct service *s, struct env_job *job);
 void service_job_over(struct service *s);

@@ -3,7 +3,8 @@
  * service/kv: etcdserverpb.KV (client-api 2.1).
  *
  * Order of checks as etcd: quota before validation (2.0.1), then the request's own rules, then
- * raft.
+ * raft. The quota and every other check that reads stored data apply to authorized callers only
+ * (authorize.c).
  *
  * What goes into the log is the client's bytes, if they are what etcd would have written.  etcd
  * encodes every request anew, so its members never meet other forms there, and up to 3.6 they read
@@ -18,14 +19,6 @@ static struct service *service_of(struct grpc_call *call)
     return grpc_call_service(call);
 }
 
-/* A write that is not valid: err, unless the quota comes first. */
-static void refuse_write(struct service_call *sc, uint64_t cost, int err)
-{
-    sc->proposal.refusal = err;
-    sc->proposal.quota_cost = cost;
-    service_call_submit(sc);
-}
-
 /* An answer of so many bytes, judged before its request has changed anything: afterwards it could
  * only be lost. */
 static int answer_check(const struct grpc_call *call, uint64_t bytes)
@@ -37,16 +30,24 @@ static int answer_check(const struct grpc_call *call, uint64_t bytes)
     return bytes > always && grpc_answers_wait(call) ? ERR_RPC_TOO_MANY_REQUESTS : 0;
 }
 
-static void propose(struct grpc_call *call, uint32_t which, struct slice body, uint64_t cost,
-                    bool wants_physical)
+static struct service_call *proposal_begin(struct grpc_call *call, uint32_t which,
+                                           struct slice body)
 {
     struct service_call *sc =
         service_call_begin(service_of(call), call, CORE_PROPOSE, service_answer);
     sc->proposal.which = which;
     sc->proposal.body = body;
-    sc->proposal.quota_cost = cost;
-    sc->proposal.wants_physical = wants_physical;
-    service_call_propose(sc);
+    return sc;
+}
+
+static int put_check_cost(struct service_call *sc, const struct auth_who *who)
+{
+    (void)who;
+    struct wire_put_req put;
+    if (!grpc_answers_wait(sc->call) || wire_put_req_decode(sc->proposal.body, &put) != 0) {
+        return 0;
+    }
+    return answer_check(sc->call, mvcc_put_answer_bytes(core_store(sc->service->core), &put));
 }
 
 static void put_on_message(struct grpc_call *call, struct slice msg)
@@ -57,24 +58,27 @@ static void put_on_message(struct grpc_call *call, struct slice msg)
         service_malformed(call, err);
         return;
     }
-    uint64_t cost = apply_put_cost(&put);
-    err = mvcc_put_validate(&put);
-    if (err == 0 && put.prev_kv && grpc_answers_wait(call)) {
-        const struct mvcc_store *store = core_store(service_of(call)->core);
-        err = answer_check(call, mvcc_put_answer_bytes(store, &put));
-    }
-    if (err != 0) {
-        struct service *s = service_of(call);
-        refuse_write(service_call_begin(s, call, CORE_PROPOSE, service_answer), cost, err);
-        return;
-    }
     struct buf plain = BUF_INIT;
     if (wire_put_req_size_min(&put) != msg.len) {
         wire_put_req_encode(&plain, &put);
         msg = buf_slice(&plain);
     }
-    propose(call, WIRE_INTERNAL_PUT, msg, cost, false);
+    struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_PUT, msg);
+    sc->proposal.quota_cost = apply_put_cost(&put);
+    sc->proposal.refusal = mvcc_put_validate(&put);
+    sc->check_cost = put.prev_kv ? put_check_cost : NULL;
+    service_call_propose(sc);
     buf_deinit(&plain);
+}
+
+static int delete_check_cost(struct service_call *sc, const struct auth_who *who)
+{
+    (void)who;
+    struct wire_delete_req del;
+    if (wire_delete_req_decode(sc->proposal.body, &del) != 0) {
+        return 0;
+    }
+    return answer_check(sc->call, mvcc_delete_answer_bytes(core_store(sc->service->core), &del));
 }
 
 static void delete_on_message(struct grpc_call *call, struct slice msg)
@@ -86,10 +90,6 @@ static void delete_on_message(struct grpc_call *call, struct slice msg)
         return;
     }
     err = mvcc_delete_validate(&del);
-    if (err == 0 && del.prev_kv) {
-        const struct mvcc_store *store = core_store(service_of(call)->core);
-        err = answer_check(call, mvcc_delete_answer_bytes(store, &del));
-    }
     if (err != 0) {
         service_refuse(call, err);
         return;
@@ -99,7 +99,9 @@ static void delete_on_message(struct grpc_call *call, struct slice msg)
         wire_delete_req_encode(&plain, &del);
         msg = buf_slice(&plain);
     }
-    propose(call, WIRE_INTERNAL_DELETE_RANGE, msg, 0, false);
+    struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_DELETE_RANGE, msg);
+    sc->check_cost = del.prev_kv ? delete_check_cost : NULL;
+    service_call_propose(sc);
     buf_deinit(&plain);
 }
 
@@ -119,7 +121,9 @@ static void compact_on_message(struct grpc_call *call, struct slice msg)
         wire_compaction_req_encode(&plain, &c);
         msg = buf_slice(&plain);
     }
-    propose(call, WIRE_INTERNAL_COMPACTION, msg, 0, c.physical);
+    struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_COMPACTION, msg);
+    sc->proposal.wants_physical = c.physical;
+    service_call_propose(sc);
     buf_deinit(&plain);
 }
 
@@ -143,37 +147,12 @@ static void open_empty_ends(const struct service_call *sc, struct wire_op *ops, 
 
 /* ---- txn ---- */
 
-static void txn_read(struct service_call *sc)
+/* Anything but a few operations on single keys, which is what Kubernetes sends. */
+static bool are_ops_wide(const struct wire_op *ops, size_t count)
 {
-    for (size_t i = 0; i < sc->txn.compare_count; i++) {
-        open_empty_end(sc, &sc->txn.compares[i].range_end);
-    }
-    open_empty_ends(sc, sc->txn.success, sc->txn.success_count);
-    open_empty_ends(sc, sc->txn.failure, sc->txn.failure_count);
-    service_call_becomes(sc, CORE_TXN_READ);
-    sc->read.txn = &sc->txn;
-    sc->read.is_serializable = mvcc_txn_is_serializable(&sc->txn);
-    service_call_ask(sc);
-}
-
-static void txn_write(struct service_call *sc, struct slice msg, uint64_t cost)
-{
-    struct buf plain = BUF_INIT;
-    if (wire_txn_req_size_min(&sc->txn) != msg.len) {
-        wire_txn_req_encode(&plain, &sc->txn);
-        msg = buf_slice(&plain);
-    }
-    sc->proposal.which = WIRE_INTERNAL_TXN;
-    sc->proposal.body = msg;
-    sc->proposal.quota_cost = cost;
-    service_call_propose(sc);
-    buf_deinit(&plain);
-}
-
-static bool has_ranges(const struct wire_op *ops, size_t count)
-{
+    enum { FEW = 8 };
     for (size_t i = 0; i < count; i++) {
-        if (ops[i].kind == WIRE_OP_TXN ||
+        if (i == FEW || ops[i].kind == WIRE_OP_TXN ||
             (ops[i].kind == WIRE_OP_RANGE && ops[i].range.range_end.len > 0) ||
             (ops[i].kind == WIRE_OP_DELETE && ops[i].del.range_end.len > 0)) {
             return true;
@@ -182,31 +161,94 @@ static bool has_ranges(const struct wire_op *ops, size_t count)
     return false;
 }
 
-static bool compares_ranges(const struct wire_txn_req *t)
+static bool is_txn_wide(const struct wire_txn_req *t)
 {
     for (size_t i = 0; i < t->compare_count; i++) {
         if (t->compares[i].range_end.len > 0) {
             return true;
         }
     }
-    return false;
+    return are_ops_wide(t->success, t->success_count) || are_ops_wide(t->failure, t->failure_count);
 }
 
-/* The length of the answer; and, of what goes into the log, how much it looks at: that is carried
- * out whole, and holds up every member.  The usual ones, of a few single keys, are not looked at
- * unless it matters. */
-static int txn_cost_check(const struct service_call *sc, bool is_read)
+/* A Txn that goes through the log blocks every member while it is applied, so its work is limited.
+ * Its response is built in memory as a whole, so the client is charged for it in advance. */
+static int txn_check_cost(struct service_call *sc, const struct auth_who *who)
 {
     const struct wire_txn_req *t = &sc->txn;
-    struct mvcc_store *store = core_store(sc->service->core);
-    bool is_wide =
-        has_ranges(t->success, t->success_count) || has_ranges(t->failure, t->failure_count);
-    bool may_be_large = is_wide || grpc_answers_wait(sc->call);
-    int err = may_be_large ? answer_check(sc->call, mvcc_txn_answer_bytes(store, t)) : 0;
-    if (err != 0 || is_read || (!is_wide && !compares_ranges(t))) {
+    struct core *core = sc->service->core;
+    struct mvcc_store *store = core_store(core);
+    bool is_wide = is_txn_wide(t);
+    if (!is_wide && !grpc_answers_wait(sc->call)) {
+        return 0;
+    }
+    int err = answer_check(sc->call, mvcc_txn_answer_bytes(store, t));
+    if (err != 0 || !is_wide) {
         return err;
     }
-    return mvcc_txn_keys(store, t) > LIMIT_TXN_KEYS ? ERR_RPC_TXN_TOO_LONG : 0;
+    struct mvcc_txn_cost cost =
+        mvcc_txn_cost(store, t, apply_writes_unreadable(core_apply(core), who, t));
+    if (sc->req.kind == CORE_PROPOSE && cost.work > LIMIT_TXN_KEYS) {
+        return ERR_RPC_TXN_TOO_LONG;
+    }
+    if (cost.response_bytes <= GRPC_ANSWER_SMALL) {
+        return 0;
+    }
+    bool has_room =
+        !grpc_answers_wait(sc->call) && grpc_call_reserve(sc->call, cost.response_bytes);
+    return has_room ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
+}
+
+/* The core authorizes a read at its read index. A caller that the applied state does not permit gets
+ * the core's verdict and no estimate. */
+static int txn_read_check_cost(struct service_call *sc)
+{
+    struct core *core = sc->service->core;
+    struct auth_who who = {.user = SLICE_NULL};
+    if (!is_txn_wide(&sc->txn) && !grpc_answers_wait(sc->call)) {
+        return 0;
+    }
+    bool is_permitted = service_identify(sc->call, &who) == 0 &&
+                        apply_permit_txn(core_apply(core), &who, &sc->txn) == 0;
+    return is_permitted ? txn_check_cost(sc, &who) : 0;
+}
+
+static void txn_read(struct service_call *sc)
+{
+    for (size_t i = 0; i < sc->txn.compare_count; i++) {
+        open_empty_end(sc, &sc->txn.compares[i].range_end);
+    }
+    open_empty_ends(sc, sc->txn.success, sc->txn.success_count);
+    open_empty_ends(sc, sc->txn.failure, sc->txn.failure_count);
+    service_call_becomes(sc, CORE_TXN_READ);
+    bool is_large = sc->arena.used > SERVICE_ARENA_BYTES; /* stays decoded until the response */
+    int err = is_large && !grpc_call_reserve(sc->call, sc->arena.used) ? ERR_RPC_TOO_MANY_REQUESTS
+                                                                       : txn_read_check_cost(sc);
+    if (err != 0) {
+        service_refuse(sc->call, err);
+        service_call_end(sc);
+        return;
+    }
+    sc->read.txn = &sc->txn;
+    sc->read.is_serializable = mvcc_txn_is_serializable(&sc->txn);
+    service_call_ask(sc);
+}
+
+/* refusal: the result of validation. */
+static void txn_write(struct service_call *sc, struct slice msg, int refusal)
+{
+    struct buf plain = BUF_INIT;
+    if (refusal == 0 && wire_txn_req_size_min(&sc->txn) != msg.len) {
+        wire_txn_req_encode(&plain, &sc->txn);
+        msg = buf_slice(&plain);
+    }
+    sc->proposal.which = WIRE_INTERNAL_TXN;
+    sc->proposal.body = msg;
+    sc->proposal.quota_cost = apply_txn_cost(&sc->txn);
+    sc->proposal.refusal = refusal;
+    sc->check_cost = txn_check_cost;
+    service_call_propose(sc);
+    buf_deinit(&plain);
 }
 
 /* Decoded, an operation of two bytes has a hundred: hundreds of thousands of them are counted first. */
@@ -244,16 +286,11 @@ static void txn_on_message(struct grpc_call *call, struct slice msg)
         service_call_end(sc);
         return;
     }
-    uint64_t cost = apply_txn_cost(&sc->txn);
     err = mvcc_txn_validate(&sc->txn, service_rules(s), s->o.txn_ops_max, &sc->arena);
-    bool is_read = err == 0 && mvcc_txn_is_read_only(&sc->txn);
-    err = err != 0 ? err : txn_cost_check(sc, is_read);
-    if (err != 0) {
-        refuse_write(sc, cost, err);
-    } else if (is_read) {
+    if (err == 0 && mvcc_txn_is_read_only(&sc->txn)) {
         txn_read(sc);
     } else {
-        txn_write(sc, kept, cost);
+        txn_write(sc, kept, err);
     }
 }
 

@@ -97,13 +97,16 @@ static void next(struct lease_lists *all)
 /* Who may not read a key of any lease gets no list at all, as in etcd. */
 static int permit(struct grpc_call *call, const struct lessor *l)
 {
-    const struct service *s = grpc_call_service(call);
-    size_t count = auth_is_enabled(core_auth(s->core)) ? lessor_count(l) : 0;
+    int err = service_permit(call, SERVICE_KNOWN); /* before any work that grows with the leases */
+    if (err != 0 || service_permit(call, SERVICE_ROOT) == 0) {
+        return err;
+    }
+    size_t count = lessor_count(l);
     struct lease_time *times = mem_alloc_array(count + 1, sizeof(*times));
     if (count > 0) {
         lessor_times(l, times);
     }
-    int err = service_leases_permit(call, times, count);
+    err = service_leases_permit(call, times, count);
     mem_free(times);
     return err;
 }

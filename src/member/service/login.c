@@ -8,25 +8,26 @@
  * Design      The hash, or the check, is a job of the work lane; then the request is proposed with
  *             the hash in base64, or a login without any password.
  *
- *                 Authenticate:  barrier -> [bcrypt, unless just verified] -> proposal -> [JWT] ->
- * token
+ *                 Authenticate:  barrier -> [bcrypt, unless just verified] -> proposal -> [JWT] -> token
  *                                   ^-------- users or roles have changed meanwhile --+
- *                 UserAdd, ...:  [bcrypt] -> proposal -> answer
+ *                 UserAdd, ...:  [barrier, if not root] -> [bcrypt] -> proposal -> answer
  *
  * A JWT is signed by this member when its login is applied; a simple token comes out of the applied
  * entry.
  * Ownership   A struct login lives until its answer, or, when the client has gone, until the job or
  *             the core gives it back. Passwords are wiped with it.
- * Limits      LOGIN_JOBS_MAX at once, LOGIN_WAITING_MAX behind them: then TOO_MANY_REQUESTS.
+ * Limits      LOGIN_JOBS_MAX at once; the others wait in login_queue.h or get TOO_MANY_REQUESTS.
  */
 #include "auth/password.h"
 #include "base/base64.h"
 #include "base/log.h"
 #include "base/utf8.h"
+#include "http/share.h"
 #include "service/internal.h"
+#include "service/login_queue.h"
 #include "service/verified.h"
 
-enum { LOGIN_JOBS_MAX = 2, LOGIN_WAITING_MAX = 1024 };
+enum { LOGIN_JOBS_MAX = 2 };
 
 enum login_work { LOGIN_VERIFY, LOGIN_HASH, LOGIN_SIGN };
 
@@ -34,13 +35,15 @@ struct logins {
     struct service *service;
     struct env_timer tick; /* of the tokens */
     struct verified verified;
-    struct list waiting; /* login.node: for a job */
-    size_t waiting_count;
+    struct login_queue queue;
+    struct env_timer retry; /* runs while logins wait for their rate limit */
     size_t jobs;
+    bool is_stopped;
 };
 
 struct login {
-    struct list_node node;
+    struct login_job queued;
+    struct login_source source;
     struct env_job job;
     union {
         struct core_request req;
@@ -55,6 +58,7 @@ struct login {
     struct buf password;
     struct buf options; /* UserAdd: as they will stand in the entry */
     bool has_options;
+    bool needs_hash;
     uint32_t which;    /* of the proposal */
     uint64_t revision; /* of auth, when the password was looked at */
     struct buf hash;   /* of the user, to be compared with; made, to be stored */
@@ -101,7 +105,6 @@ static void on_core_reply(struct core_request *r);
 static struct login *login_begin(struct grpc_call *call)
 {
     struct login *l = mem_zalloc(sizeof(*l));
-    list_node_init(&l->node);
     l->service = grpc_call_service(call);
     l->call = call;
     *login_of(call) = l;
@@ -132,8 +135,9 @@ static struct env *env_of(const struct login *l)
 
 /* ---- jobs: a few at a time ---- */
 
-static void job_start(struct login *l);
 static void job_over(struct login *l);
+static void propose_login(struct login *l);
+static struct verified_login verified_of(const struct login *l);
 
 static void job_run(struct env_job *job)
 {
@@ -157,46 +161,81 @@ static void job_run(struct env_job *job)
     }
 }
 
+static void jobs_start(struct logins *all);
+
 static void job_done(struct env_job *job)
 {
     struct login *l = container_of(job, struct login, job);
     struct service *s = l->service;
-    struct logins *all = s->logins;
-    all->jobs--;
-    if (!list_is_empty(&all->waiting)) {
-        struct login *next = LIST_ENTRY(list_first(&all->waiting), struct login, node);
-        list_remove(&next->node);
-        all->waiting_count--;
-        job_start(next);
+    struct http_share *share = l->call != NULL ? grpc_call_share(l->call) : NULL;
+    s->logins->jobs--;
+    l->source.has_failed = l->work == LOGIN_VERIFY && !l->is_right;
+    if (share != NULL && l->work == LOGIN_VERIFY) {
+        share->has_failed_login = !l->is_right;
     }
+    login_queue_done(&l->queued, l->source, env_mono_ms(env_of(l)));
     if (l->call == NULL) {
         login_free(l);
     } else {
         job_over(l);
     }
+    jobs_start(s->logins);
     service_job_over(s);
 }
 
-static void job_start(struct login *l)
+/* The cache of verified passwords is consulted only when a login leaves the queue. Otherwise a client
+ * could test passwords at line rate: the right one would return at once, wrong ones would queue. */
+static void job_start(struct login *l, uint64_t now_ms)
 {
-    l->service->logins->jobs++;
+    struct logins *all = l->service->logins;
+    const struct verified_login v = verified_of(l);
+    if (l->work == LOGIN_VERIFY && verified_has(&all->verified, &v)) {
+        l->source.has_failed = false;
+        login_queue_done(&l->queued, l->source, now_ms);
+        propose_login(l);
+        return;
+    }
+    all->jobs++;
     l->job.run = job_run;
     l->job.done = job_done;
     service_job_start(l->service, &l->job);
 }
 
+static void jobs_start(struct logins *all)
+{
+    struct env *env = driver_env(all->service->driver);
+    uint64_t now_ms = env_mono_ms(env);
+    struct login_job *next;
+    while (all->jobs < LOGIN_JOBS_MAX && (next = login_queue_pop(&all->queue, now_ms)) != NULL) {
+        job_start(container_of(next, struct login, queued), now_ms);
+    }
+    if (all->queue.count > 0 && !all->retry.is_active) {
+        env->exec->ops->timer_start(env->exec, &all->retry, LOGIN_RETRY_MS);
+    }
+}
+
+static void on_retry(struct env_timer *t)
+{
+    jobs_start(container_of(t, struct logins, retry));
+}
+
 static void work(struct login *l, enum login_work what)
 {
     struct logins *all = l->service->logins;
-    l->work = what;
-    if (all->jobs < LOGIN_JOBS_MAX) {
-        job_start(l);
-    } else if (all->waiting_count < LOGIN_WAITING_MAX) {
-        all->waiting_count++;
-        list_push_back(&all->waiting, &l->node);
-    } else {
-        finish_err(l, ERR_RPC_TOO_MANY_REQUESTS);
+    const struct http_share *share = grpc_call_share(l->call);
+    if (all->is_stopped) {
+        finish_err(l, ERR_RPC_STOPPED);
+        return;
     }
+    l->work = what;
+    l->source = (struct login_source){.client = http_share_client_id(share),
+                                      .conn = (uintptr_t)share,
+                                      .has_failed = share != NULL && share->has_failed_login};
+    struct login_job *evicted = login_queue_push(&all->queue, &l->queued, l->source);
+    if (evicted != NULL) {
+        finish_err(container_of(evicted, struct login, queued), ERR_RPC_TOO_MANY_REQUESTS);
+    }
+    jobs_start(all);
 }
 
 /* ---- the core ---- */
@@ -205,6 +244,8 @@ static void to_core(struct login *l, enum core_kind kind)
 {
     core_request_init(&l->req, kind);
     l->req.on_reply = on_core_reply;
+    l->req.has_most = core_is_crowded(l->service->core) &&
+                      http_share_has_most(grpc_call_share(l->call), HTTP_SHARE_STREAMS, CORE_CROWD);
     l->is_in_core = true;
 }
 
@@ -281,12 +322,7 @@ static void check_password(struct login *l)
     }
     buf_clear(&l->hash);
     buf_append_slice(&l->hash, hash);
-    const struct verified_login v = verified_of(l);
-    if (verified_has(&s->logins->verified, &v)) {
-        propose_login(l);
-    } else {
-        work(l, LOGIN_VERIFY);
-    }
+    work(l, LOGIN_VERIFY);
 }
 
 static void login_applied(struct login *l)
@@ -335,6 +371,8 @@ static void job_over(struct login *l)
     }
 }
 
+static void set_password(struct login *l, bool is_confirmed);
+
 static void on_core_reply(struct core_request *r)
 {
     struct login *l = container_of(r, struct login, req);
@@ -343,6 +381,8 @@ static void on_core_reply(struct core_request *r)
         login_free(l);
     } else if (r->err != 0) {
         finish_err(l, r->err);
+    } else if (r->kind == CORE_BARRIER && l->which != 0) {
+        set_password(l, true);
     } else if (r->kind == CORE_BARRIER) {
         check_password(l);
     } else if (l->proposal.which == WIRE_INTERNAL_AUTHENTICATE) {
@@ -363,9 +403,8 @@ void login_on_cancel(struct grpc_call *call, int err)
     l->call = NULL;
     if (l->is_in_core) {
         driver_cancel(l->service->driver, &l->req);
-    } else if (list_node_is_linked(&l->node)) {
-        list_remove(&l->node);
-        l->service->logins->waiting_count--;
+    } else if (l->queued.conn != NULL) {
+        login_queue_remove(&l->service->logins->queue, &l->queued);
         login_free(l);
     }
 }
@@ -436,10 +475,25 @@ static void hash(struct login *l)
     unsigned cost = l->service->o.bcrypt_cost;
     rand->ops->fill(rand, l->salt, sizeof(l->salt));
     l->cost = cost == 0 ? AUTH_BCRYPT_COST_DEFAULT : cost;
-    if (l->password.len > AUTH_PASSWORD_MAX) {
-        finish_err(l, ERR_RPC_PASSWORD_TOO_LONG);
+    work(l, LOGIN_HASH);
+}
+
+/* Only root may make this member hash a password or propose one. As in authorize.c, a rejection is
+ * confirmed with a ReadIndex first. */
+static void set_password(struct login *l, bool is_confirmed)
+{
+    int err = l->password.len > AUTH_PASSWORD_MAX ? ERR_RPC_PASSWORD_TOO_LONG
+                                                  : service_permit(l->call, SERVICE_ROOT);
+    if (err == 0 && l->needs_hash) {
+        hash(l);
+    } else if (err == 0) {
+        propose_password(l);
+    } else if (is_confirmed || err == ERR_RPC_PASSWORD_TOO_LONG ||
+               err == ERR_RPC_INVALID_AUTH_TOKEN) {
+        finish_err(l, err);
     } else {
-        work(l, LOGIN_HASH);
+        to_core(l, CORE_BARRIER);
+        driver_submit(l->service->driver, &l->req);
     }
 }
 
@@ -456,12 +510,11 @@ void user_add_on_message(struct grpc_call *call, struct slice msg)
     l->has_options = r.has_options;
     wire_append_u64(&l->options, 1, r.no_password);
     buf_append_slice(&l->name, r.text[1]);
-    if (r.no_password) {
-        propose_password(l); /* whatever was given stays out of the log */
-        return;
+    l->needs_hash = !r.no_password; /* otherwise whatever was given stays out of the log */
+    if (l->needs_hash) {
+        buf_append_slice(&l->password, r.text[2]);
     }
-    buf_append_slice(&l->password, r.text[2]);
-    hash(l);
+    set_password(l, false);
 }
 
 /* Without a password the client's own hash is taken, as etcd does. */
@@ -476,13 +529,13 @@ void change_password_on_message(struct grpc_call *call, struct slice msg)
     struct login *l = login_begin(call);
     l->which = WIRE_INTERNAL_AUTH_USER_CHANGE_PASSWORD;
     buf_append_slice(&l->name, r.text[1]);
-    if (r.text[2].len > 0) {
+    l->needs_hash = r.text[2].len > 0;
+    if (l->needs_hash) {
         buf_append_slice(&l->password, r.text[2]);
-        hash(l);
-        return;
+    } else {
+        buf_append_slice(&l->given, r.text[3]);
     }
-    buf_append_slice(&l->given, r.text[3]);
-    propose_password(l);
+    set_password(l, false);
 }
 
 /* ---- all ---- */
@@ -511,7 +564,8 @@ void logins_create(struct service *s)
     s->logins = mem_zalloc(sizeof(*s->logins));
     s->logins->service = s;
     s->logins->tick.fire = on_tick;
-    list_init(&s->logins->waiting);
+    s->logins->retry.fire = on_retry;
+    login_queue_init(&s->logins->queue);
     rand->ops->fill(rand, s->logins->verified.key, sizeof(s->logins->verified.key));
 }
 
@@ -519,14 +573,16 @@ void logins_stop(struct service *s)
 {
     struct env_exec *exec = driver_env(s->driver)->exec;
     exec->ops->timer_stop(exec, &s->logins->tick);
-    LIST_FOREACH (&s->logins->waiting, n) {
-        list_remove(n);
-        s->logins->waiting_count--;
-        finish_err(LIST_ENTRY(n, struct login, node), ERR_RPC_STOPPED);
+    exec->ops->timer_stop(exec, &s->logins->retry);
+    s->logins->is_stopped = true;
+    for (struct login_job *job; (job = login_queue_any(&s->logins->queue)) != NULL;) {
+        login_queue_remove(&s->logins->queue, job);
+        finish_err(container_of(job, struct login, queued), ERR_RPC_STOPPED);
     }
 }
 
 void logins_destroy(struct service *s)
 {
+    login_queue_deinit(&s->logins->queue);
     mem_free(s->logins);
 }

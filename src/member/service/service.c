@@ -134,6 +134,7 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
     sc->call = call;
     sc->msg = NULL;
     sc->on_reply = on_reply;
+    sc->check_cost = NULL;
     sc->is_canceled = false;
     sc->owner = NULL;
     sc->number = 0;
@@ -161,6 +162,20 @@ static void call_put(struct service *s, struct service_call *sc)
     s->free_count++;
 }
 
+void service_call_arena_reset(struct service_call *sc)
+{
+    if (sc->arena.used > SERVICE_ARENA_BYTES) {
+        arena_deinit(&sc->arena); /* a reset keeps the first block, which may be megabytes */
+    } else {
+        arena_reset(&sc->arena);
+    }
+}
+
+bool service_exceeds_share(const struct grpc_call *call, size_t used, size_t bound)
+{
+    return used >= bound && http_share_has_most(grpc_call_share(call), HTTP_SHARE_STREAMS, bound);
+}
+
 void service_call_end(struct service_call *sc)
 {
     struct service *s = sc->service;
@@ -169,7 +184,7 @@ void service_call_end(struct service_call *sc)
     sc->msg = NULL;
     strs_deinit(&sc->urls);
     if (sc->has_arena) {
-        arena_reset(&sc->arena);
+        service_call_arena_reset(sc);
     }
     call_put(s, sc);
     s->open_calls--;

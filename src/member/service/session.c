@@ -28,7 +28,8 @@ struct session *session_begin(struct grpc_call *call, const struct session_ops *
                               struct slice *msg)
 {
     struct service *s = grpc_call_service(call);
-    if (s->sessions->count >= LIMIT_SESSIONS) {
+    size_t count = s->sessions->count;
+    if (count >= LIMIT_SESSIONS || service_exceeds_share(call, count, LIMIT_SESSIONS / 2)) {
         service_refuse(call, ERR_RPC_TOO_MANY_REQUESTS);
         return NULL;
     }
@@ -203,15 +204,10 @@ static int in_callers_name(struct session *x, struct service_call *sc)
 
 static void op_propose(struct session *x, uint32_t which, struct slice body, uint64_t cost)
 {
-    int err = in_callers_name(x, x->op);
-    if (err != 0) {
-        op_refused(x, err);
-        return;
-    }
     x->op->proposal.which = which;
     x->op->proposal.body = body;
     x->op->proposal.quota_cost = cost;
-    service_call_submit(x->op);
+    service_call_propose(x->op);
 }
 
 struct session_txn *session_txn_new(struct session *x)
@@ -255,17 +251,15 @@ void session_txn(struct session *x, struct session_txn *t)
     const struct service *s = x->service;
     uint64_t cost = apply_txn_cost(&t->req);
     int err = mvcc_txn_validate(&t->req, service_rules(s), s->o.txn_ops_max, &x->op->arena);
-    if (err != 0) { /* unless the quota comes first, as in KV */
-        x->op->proposal.refusal = err;
-        x->op->proposal.quota_cost = cost;
-        service_call_submit(x->op);
-    } else if (mvcc_txn_is_read_only(&t->req)) {
+    if (err == 0 && mvcc_txn_is_read_only(&t->req)) {
         service_call_becomes(x->op, CORE_TXN_READ);
         x->op->read.txn = &t->req;
         service_call_ask(x->op);
     } else {
         struct buf body = BUF_INIT;
         wire_txn_req_encode(&body, &t->req);
+        x->op->txn = t->req;
+        x->op->proposal.refusal = err;
         op_propose(x, WIRE_INTERNAL_TXN, buf_slice(&body), cost);
         buf_deinit(&body);
     }

@@ -111,7 +111,8 @@ void service_on_start(struct grpc_call *call)
     struct service *s = grpc_call_service(call);
     struct token_waits *all = s->token_waits;
     uint64_t index;
-    if (all->is_stopped || all->count >= TOKEN_WAITS_MAX || !awaits(call, &index)) {
+    if (all->is_stopped || !awaits(call, &index) || all->count >= TOKEN_WAITS_MAX ||
+        service_exceeds_share(call, all->count, TOKEN_WAITS_MAX / 2)) {
         return;
     }
     struct token_wait *h = mem_alloc(sizeof(*h));

@@ -15,6 +15,7 @@
 #include "base/failpoint.h"
 #include "base/limits.h"
 #include "base/map.h"
+#include "base/scramble.h"
 #include "http/share.h"
 #include "mvcc/watch.h"
 #include "service/internal.h"
@@ -24,8 +25,9 @@
 
 enum {
     WATCH_ID_INVALID = -1,
-    PROGRESS_JITTER = 10, /* the interval grows by up to this part */
-    LOOKS_A_CREATE = 64,  /* at watches: cost as much as to create one */
+    PROGRESS_JITTER = 10,      /* the interval grows by up to this part */
+    LOOKS_A_CREATE = 64,       /* at watches: cost as much as to create one */
+    CREATES_A_BAD_TOKEN = 128, /* verifying a JWT's signature can take a millisecond */
 };
 
 /* All streams of a member. */
@@ -34,6 +36,7 @@ struct watches {
     struct watch_hub *hub;
     struct list streams;
     size_t count;
+    uint64_t id_seed;
     struct env_timer turn; /* the next one */
     struct list resting;   /* streams that have to wait for it before they create more */
     struct list ended;     /* streams that are over, with watches that are left of them */
@@ -328,9 +331,14 @@ static void on_turn(struct env_timer *t)
 
 /* ---- create and cancel ---- */
 
+static uint64_t id_key(const struct watch_call *wc, int64_t id)
+{
+    return scramble_id(id, wc->all->id_seed);
+}
+
 static int64_t id_next(struct watch_call *wc)
 {
-    while (map_get(&wc->by_id, (uint64_t)wc->next_id) != NULL) {
+    while (map_get(&wc->by_id, id_key(wc, wc->next_id)) != NULL) {
         wc->next_id++;
     }
     return wc->next_id++;
@@ -373,14 +381,14 @@ static const char *create_reason(struct watch_call *wc, const struct wire_watch_
     if (q->range_end.len > 0 && !is_open_end && slice_compare(q->key, q->range_end) >= 0) {
         return "mvcc: watcher range is empty";
     }
-    if (q->watch_id != 0 && map_get(&wc->by_id, (uint64_t)q->watch_id) != NULL) {
+    if (q->watch_id != 0 && map_get(&wc->by_id, id_key(wc, q->watch_id)) != NULL) {
         return "mvcc: duplicate watch ID provided on the WatchStream";
     }
     return share_take(wc, weight_of(q)) ? NULL : err_text(ERR_RPC_TOO_MANY_REQUESTS);
 }
 
 /* Why whoever has opened the stream may not watch this, in the words of etcd's clients' errors. */
-static const char *permit_reason(const struct watch_call *wc, const struct wire_watch_req *q)
+static const char *permit_reason(struct watch_call *wc, const struct wire_watch_req *q)
 {
     struct auth_store *auth = core_auth(wc->all->service->core);
     struct auth_who who;
@@ -394,6 +402,7 @@ static const char *permit_reason(const struct watch_call *wc, const struct wire_
     switch (err) {
     case 0: return NULL;
     case ERR_RPC_INVALID_AUTH_TOKEN:
+        creates_count(wc, CREATES_A_BAD_TOKEN);
         return "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
     case ERR_RPC_AUTH_OLD_REVISION:
         return "rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old";
@@ -429,7 +438,7 @@ static void create(struct watch_call *wc, struct wire_watch_req *q)
     cw->w.no_put = q->no_put;
     cw->w.no_delete = q->no_delete;
     cw->w.takes_blocks = true;
-    map_put(&wc->by_id, (uint64_t)cw->id, cw);
+    map_put(&wc->by_id, id_key(wc, cw->id), cw);
     watcher_add(wc->all->hub, &wc->stream, &cw->w, q->key, q->range_end, q->start_rev);
     struct wire_watch_resp r = answer_make(wc, cw->id, rev_now(wc));
     r.created = true;
@@ -449,13 +458,13 @@ static void watch_end(struct watch_call *wc, struct client_watch *cw)
     }
     share_give(wc, cw->weight);
     watcher_remove(wc->all->hub, &cw->w);
-    map_remove(&wc->by_id, (uint64_t)cw->id);
+    map_remove(&wc->by_id, id_key(wc, cw->id));
     mem_free(cw);
 }
 
 static void cancel(struct watch_call *wc, int64_t id)
 {
-    struct client_watch *cw = map_get(&wc->by_id, (uint64_t)id);
+    struct client_watch *cw = map_get(&wc->by_id, id_key(wc, id));
     if (cw != NULL) {
         watch_end(wc, cw);
         struct wire_watch_resp r = answer_make(wc, id, rev_now(wc));
@@ -604,6 +613,9 @@ void watches_create(struct service *s)
     list_init(&all->resting);
     list_init(&all->ended);
     all->turn.fire = on_turn;
+    struct env_rand *rand = driver_env(s->driver)->rand;
+    rand->ops->fill(rand, &all->id_seed, sizeof(all->id_seed));
+    watch_hub_seed(all->hub, all->id_seed);
     s->watches = all;
 }
 

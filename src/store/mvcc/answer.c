@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/answer: what a write would cost if it were applied now, out of the index: how long its
- * answer would be, and at how many keys it looks.
+ * mvcc/answer: estimates from the index what a write would cost if it were applied now: the size of
+ * its response, and the work of a Txn.
  *
- * Problem     What is in the log is applied on every member, so an answer that is too long is found
- *             out when its keys are gone.  Whoever proposes has to look before.
- * Design      A lower bound: of two branches that cannot be told apart without reading values the
- *             shorter one counts; a range that is cut or filtered counts as nothing, and so does
- *             what comes behind a delete in a txn.
- *             Keys: a txn is carried out whole, on every member, and meanwhile nothing else is. A
- *             key costs about 0.1 us.  etcd reads each of them, values too, for ten times as long:
- *             where it still answers in time, nothing is refused here.
+ * Problem     Every member applies a Txn as a whole and does nothing else meanwhile. A response that
+ *             is too large is detected only after the write took effect. So the proposer checks first.
+ * Design      The *_answer_bytes functions are lower bounds: they prove that a response cannot be
+ *             sent. A range with a limit or filter counts as 0, and so does all that follows a delete.
+ *             mvcc_txn_cost errs on the high side, because it protects the cluster from a client.
+ *             All results depend on stored data, so the caller must be authorized first.
  */
+#include "base/bytes.h"
+#include "base/limits.h"
 #include "mvcc/store.h"
 #include "mvcc/txn.h"
 
@@ -35,7 +35,10 @@ static uint64_t range_bytes(const struct mvcc_store *s, const struct wire_range_
     return is_whole ? write_range_sum(s, &r).bytes : 0;
 }
 
-static uint64_t ops_bytes(struct mvcc_store *s, const struct wire_op *ops, size_t count)
+static uint64_t txn_bytes(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget);
+
+static uint64_t ops_bytes(struct mvcc_store *s, const struct wire_op *ops, size_t count,
+                          uint64_t *budget)
 {
     uint64_t sum = 0;
     for (size_t i = 0; i < count && (i == 0 || ops[i - 1].kind != WIRE_OP_DELETE); i++) {
@@ -43,70 +46,159 @@ static uint64_t ops_bytes(struct mvcc_store *s, const struct wire_op *ops, size_
         case WIRE_OP_RANGE: sum += range_bytes(s, &ops[i].range); break;
         case WIRE_OP_PUT: sum += mvcc_put_answer_bytes(s, &ops[i].put); break;
         case WIRE_OP_DELETE: sum += mvcc_delete_answer_bytes(s, &ops[i].del); break;
-        case WIRE_OP_TXN: sum += mvcc_txn_answer_bytes(s, ops[i].txn); break;
+        case WIRE_OP_TXN: sum += txn_bytes(s, ops[i].txn, budget); break;
         case WIRE_OP_NONE: break;
         }
     }
     return sum;
+}
+
+static uint64_t txn_bytes(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget)
+{
+    enum txn_branch branch = txn_branch(s, req, budget);
+    uint64_t success =
+        branch == TXN_FAILURE ? UINT64_MAX : ops_bytes(s, req->success, req->success_count, budget);
+    uint64_t failure =
+        branch == TXN_SUCCESS ? UINT64_MAX : ops_bytes(s, req->failure, req->failure_count, budget);
+    return success < failure ? success : failure;
 }
 
 uint64_t mvcc_txn_answer_bytes(struct mvcc_store *s, const struct wire_txn_req *req)
 {
-    uint64_t success = ops_bytes(s, req->success, req->success_count);
-    uint64_t failure = ops_bytes(s, req->failure, req->failure_count);
-    switch (txn_branch(s, req)) {
-    case TXN_SUCCESS: return success;
-    case TXN_FAILURE: return failure;
-    case TXN_EITHER: break;
-    }
-    return success < failure ? success : failure;
+    uint64_t budget = TXN_BRANCH_BUDGET;
+    return txn_bytes(s, req, &budget);
 }
 
-/* ---- keys ---- */
+/* ---- the cost of a Txn ---- */
 
-static uint64_t interval_keys(const struct mvcc_store *s, struct slice key, struct slice range_end)
+/* Work per key, in visits of an index entry. Compares run twice: to prefetch and to apply. */
+enum {
+    WORK_VISIT = 1,
+    WORK_COMPARE = 2,
+    WORK_VALUE = 16, /* fetching and decoding a record, or sorting a row */
+    BYTES_PER_WORK = 512,
+    KEY_ONLY_BYTES = 256, /* assumed size of a result without its value */
+};
+
+#define ESTIMATE_SPAN_MAX (UINT64_C(2) * LIMIT_TXN_KEYS) /* over all ranges of one request */
+
+struct estimate {
+    const struct mvcc_store *store;
+    bool has_unreadable;
+    uint64_t spanned; /* index entries counted so far, in both branches */
+};
+
+struct extent {
+    struct keysum live;
+    uint64_t deleted; /* not compacted yet: a walk visits them, too */
+};
+
+static struct extent extent_of(struct estimate *e, struct slice key, struct slice range_end)
 {
+    const struct keyindex *index = &e->store->index;
     struct keyrange r = keyrange_make(key, range_end);
-    return r.is_single ? 1 : write_range_sum(s, &r).count;
+    struct extent x = {.live = write_range_sum(e->store, &r)};
+    if (!r.is_single && e->spanned <= ESTIMATE_SPAN_MAX) {
+        uint64_t span = keyindex_span(index, &r, ESTIMATE_SPAN_MAX - e->spanned);
+        e->spanned += span;
+        x.deleted = span > x.live.count ? span - x.live.count : 0;
+    }
+    return x;
 }
 
-static uint64_t range_keys(const struct mvcc_store *s, const struct wire_range_req *req)
+static uint64_t compare_work(struct estimate *e, const struct wire_compare *c)
 {
-    uint64_t keys = req->count_only ? 0 : interval_keys(s, req->key, req->range_end);
-    bool is_cut = req->limit > 0 && req->sort_order == WIRE_SORT_NONE && req->revision == 0;
-    return is_cut && keys > (uint64_t)req->limit ? (uint64_t)req->limit : keys;
+    struct extent x = extent_of(e, c->key, c->range_end);
+    uint64_t work = WORK_COMPARE * (1 + x.live.count + x.deleted);
+    if (c->target == WIRE_COMPARE_VALUE) {
+        work += WORK_VALUE * x.live.count + x.live.bytes / BYTES_PER_WORK;
+    }
+    return work;
 }
 
-static uint64_t ops_keys(struct mvcc_store *s, const struct wire_op *ops, size_t count)
+static struct mvcc_txn_cost range_cost(struct estimate *e, const struct wire_range_req *req)
 {
-    uint64_t sum = 0;
+    struct extent x = extent_of(e, req->key, req->range_end);
+    bool is_old = req->revision > 0;
+    bool has_filter = req->min_mod_revision != 0 || req->max_mod_revision != 0 ||
+                      req->min_create_revision != 0 || req->max_create_revision != 0;
+    bool is_sorted = req->sort_target != WIRE_SORT_KEY || req->sort_order == WIRE_SORT_DESCEND;
+    uint64_t keys = x.live.count + (is_old ? x.deleted : 0);
+    uint64_t results = req->limit > 0 && (uint64_t)req->limit < keys ? (uint64_t)req->limit : keys;
+    if (req->count_only) {
+        return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + (is_old ? keys : 0))};
+    }
+    uint64_t visited = is_old || has_filter || is_sorted ? x.live.count : results;
+    uint64_t mean = x.live.count == 0 ? 0 : x.live.bytes / x.live.count;
+    struct mvcc_txn_cost cost = {
+        .work =
+            WORK_COMPARE * (1 + visited + x.deleted) + WORK_VALUE * (is_sorted ? keys : results),
+        .response_bytes =
+            results * (req->keys_only && mean > KEY_ONLY_BYTES ? KEY_ONLY_BYTES : mean),
+    };
+    if (req->sort_target == WIRE_SORT_VALUE) {
+        cost.work += x.live.bytes / BYTES_PER_WORK;
+    }
+    return cost;
+}
+
+static struct mvcc_txn_cost delete_cost(struct estimate *e, const struct wire_delete_req *req)
+{
+    if (e->has_unreadable && !req->prev_kv) {
+        uint64_t keys = req->range_end.len == 0 ? 0 : e->store->index.tree.key_count;
+        return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + keys)};
+    }
+    struct extent x = extent_of(e, req->key, req->range_end);
+    return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + x.live.count + x.deleted),
+                                  .response_bytes = req->prev_kv ? x.live.bytes : 0};
+}
+
+static struct mvcc_txn_cost txn_cost(struct estimate *e, const struct wire_txn_req *req);
+
+static struct mvcc_txn_cost op_cost(struct estimate *e, const struct wire_op *op)
+{
+    switch (op->kind) {
+    case WIRE_OP_RANGE: return range_cost(e, &op->range);
+    case WIRE_OP_PUT:
+        return (struct mvcc_txn_cost){WORK_VALUE, mvcc_put_answer_bytes(e->store, &op->put)};
+    case WIRE_OP_DELETE: return delete_cost(e, &op->del);
+    case WIRE_OP_TXN: return txn_cost(e, op->txn);
+    case WIRE_OP_NONE: break;
+    }
+    return (struct mvcc_txn_cost){0, 0};
+}
+
+static struct mvcc_txn_cost ops_cost(struct estimate *e, const struct wire_op *ops, size_t count)
+{
+    struct mvcc_txn_cost sum = {0, 0};
     for (size_t i = 0; i < count; i++) {
-        switch (ops[i].kind) {
-        case WIRE_OP_RANGE: sum += range_keys(s, &ops[i].range); break;
-        case WIRE_OP_PUT: sum++; break;
-        case WIRE_OP_DELETE: sum += interval_keys(s, ops[i].del.key, ops[i].del.range_end); break;
-        case WIRE_OP_TXN: sum += mvcc_txn_keys(s, ops[i].txn); break;
-        case WIRE_OP_NONE: break;
-        }
+        struct mvcc_txn_cost one = op_cost(e, &ops[i]);
+        /* Each level of nesting copies the response once more. */
+        sum.work += one.work + one.response_bytes / BYTES_PER_WORK;
+        sum.response_bytes += one.response_bytes;
     }
     return sum;
 }
 
-/* Compares are made in order, up to the first that does not hold. */
-uint64_t mvcc_txn_keys(struct mvcc_store *s, const struct wire_txn_req *req)
+static struct mvcc_txn_cost txn_cost(struct estimate *e, const struct wire_txn_req *req)
 {
-    uint64_t compared = 0;
-    enum txn_branch branch = TXN_SUCCESS;
-    for (size_t i = 0; i < req->compare_count && branch != TXN_FAILURE; i++) {
-        const struct wire_txn_req one = {.compares = &req->compares[i], .compare_count = 1};
-        enum txn_branch of_one = txn_branch(s, &one);
-        compared += interval_keys(s, req->compares[i].key, req->compares[i].range_end);
-        branch = of_one == TXN_SUCCESS ? branch : of_one;
+    uint64_t compares = 0;
+    for (size_t i = 0; i < req->compare_count; i++) {
+        compares += compare_work(e, &req->compares[i]);
     }
-    uint64_t success = ops_keys(s, req->success, req->success_count);
-    uint64_t failure = ops_keys(s, req->failure, req->failure_count);
-    if (branch == TXN_EITHER) {
-        return compared + (success < failure ? success : failure);
-    }
-    return compared + (branch == TXN_SUCCESS ? success : failure);
+    struct mvcc_txn_cost success = ops_cost(e, req->success, req->success_count);
+    struct mvcc_txn_cost failure = ops_cost(e, req->failure, req->failure_count);
+    return (struct mvcc_txn_cost){
+        .work = compares + u64_max(success.work, failure.work),
+        .response_bytes = u64_max(success.response_bytes, failure.response_bytes),
+    };
+}
+
+struct mvcc_txn_cost mvcc_txn_cost(const struct mvcc_store *s, const struct wire_txn_req *req,
+                                   bool has_unreadable)
+{
+    struct estimate e = {.store = s, .has_unreadable = has_unreadable};
+    struct mvcc_txn_cost cost = txn_cost(&e, req);
+    cost.work = e.spanned > ESTIMATE_SPAN_MAX ? UINT64_MAX : cost.work;
+    return cost;
 }

@@ -218,6 +218,28 @@ struct keysum keyindex_sum(const struct keyindex *x, const struct keyrange *r)
     return (struct keysum){to.count - from.count, to.bytes - from.bytes};
 }
 
+uint64_t keyindex_span(const struct keyindex *x, const struct keyrange *r, uint64_t max)
+{
+    ensure(!r->is_single);
+    struct keytree_path path;
+    uint64_t count = 0;
+    bool has_key = keytree_seek(&x->tree, r->key, &path);
+    while (has_key && count <= max && (r->is_open_end || keytree_leaf_is_below(&path, r->end))) {
+        count += path.leaf->node.count - path.at;
+        path.at = path.leaf->node.count - 1u;
+        has_key = keytree_next(&x->tree, &path);
+    }
+    for (; has_key && count <= max; has_key = keytree_next(&x->tree, &path)) {
+        struct keyview key;
+        keytree_view(&path, &key);
+        if (keyview_compare(&key, r->end) >= 0) {
+            break;
+        }
+        count++;
+    }
+    return count;
+}
+
 bool keyindex_drop(struct keyindex *x, struct keyindex_pos *pos, uint32_t n)
 {
     ensure(pos->is_known);

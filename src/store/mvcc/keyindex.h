@@ -99,6 +99,9 @@ bool keyindex_iter_save(const struct keyindex_iter *it, struct buf *key);
 
 /* Count and bytes at the newest revision, without a walk. */
 struct keysum keyindex_sum(const struct keyindex *x, const struct keyrange *r);
+/* Returns the number of index entries that a walk over the interval visits: live keys and deleted
+ * keys that are not compacted yet. Costs one step per leaf, and stops once the count exceeds `max`. */
+uint64_t keyindex_span(const struct keyindex *x, const struct keyrange *r, uint64_t max);
 
 /* Compaction of one key: drops its first n revisions; the key leaves when none is left (then pos
  * and iterators are not valid any more). */

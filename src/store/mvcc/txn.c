@@ -26,7 +26,6 @@ enum {
     FIELD_SUCCEEDED = 2,
     FIELD_RESPONSES = 3,
     HEAD_MAX = 2 * (1 + VARINT_BYTES_MAX),
-    BRANCH_KEYS_MAX = 4096, /* that are compared for a guess */
 };
 
 enum answer { ANSWER_NO, ANSWER_YES, ANSWER_UNKNOWN };
@@ -182,17 +181,21 @@ static int compares_hold(struct run *r, const struct wire_txn_req *req, enum ans
     return 0;
 }
 
-enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req)
+enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget)
 {
     struct run r = {.store = s, .is_prefetch = true};
-    uint64_t keys = 0;
     for (size_t i = 0; i < req->compare_count; i++) {
         enum answer one = ANSWER_UNKNOWN;
         struct keyrange range = keyrange_make(req->compares[i].key, req->compares[i].range_end);
-        keys += range.is_single ? 1 : keyindex_sum(&s->index, &range).count;
-        if (req->compares[i].target == WIRE_COMPARE_VALUE || keys > BRANCH_KEYS_MAX) {
+        if (req->compares[i].target == WIRE_COMPARE_VALUE || *budget == 0) {
             return TXN_EITHER;
         }
+        uint64_t keys = 1 + (range.is_single ? 0 : keyindex_span(&s->index, &range, *budget));
+        if (keys > *budget) {
+            *budget = 0;
+            return TXN_EITHER;
+        }
+        *budget -= keys;
         if (compare_one(&r, &req->compares[i], &one) != 0 || one != ANSWER_YES) {
             return one == ANSWER_NO ? TXN_FAILURE : TXN_EITHER;
         }

@@ -38,14 +38,31 @@ MUST_USE int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req
 /* As mvcc_delete_answer_bytes. */
 uint64_t mvcc_txn_answer_bytes(struct mvcc_store *s, const struct wire_txn_req *req);
 
-/* As mvcc_put_grows, of the branch that would be taken now; when only values tell which, of both. */
+/* As mvcc_put_grows, for the branch that would be taken now. If the index cannot tell which, true if
+ * either branch grows. */
 bool mvcc_txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t spare);
 
-/* Keys that carrying it out on every member would look at now, out of the index. */
-uint64_t mvcc_txn_keys(struct mvcc_store *s, const struct wire_txn_req *req);
+struct mvcc_txn_cost {
+    uint64_t work;           /* in visits of an index entry, about 0.1 us each */
+    uint64_t response_bytes; /* an estimate, not a bound */
+};
 
-/* Which branch would be taken now, as far as the index tells without reading values. */
+/* Estimates the cost of applying `req` now, from the index alone. It always counts the more expensive
+ * branch: a write that is applied first can change the result of any compare.
+ *
+ * has_unreadable  the caller may delete keys that it may not read. Each range delete then counts as
+ *                 the whole index, so that the result does not reveal what the range contains.
+ *
+ * `work` is UINT64_MAX if even the estimate is too expensive. Thread: main loop. */
+struct mvcc_txn_cost mvcc_txn_cost(const struct mvcc_store *s, const struct wire_txn_req *req,
+                                   bool has_unreadable);
+
+/* Predicts the branch that would be taken now, without reading values.
+ *
+ * budget  index entries that may still be visited; decremented. One request, including its nested
+ *         transactions, starts with TXN_BRANCH_BUDGET. TXN_EITHER once it is exhausted. */
 enum txn_branch { TXN_SUCCESS, TXN_FAILURE, TXN_EITHER };
-enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req);
+enum { TXN_BRANCH_BUDGET = 4096 };
+enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget);
 
 #endif

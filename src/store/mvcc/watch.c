@@ -29,6 +29,11 @@ struct watch_hub *watch_hub_create(void)
     return h;
 }
 
+void watch_hub_seed(struct watch_hub *h, uint64_t seed)
+{
+    prng_init(&h->index.prng, seed);
+}
+
 void watch_hub_destroy(struct watch_hub *h)
 {
     ensure(h->count == 0);

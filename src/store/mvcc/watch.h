@@ -98,6 +98,9 @@ struct watcher {
 };
 
 struct watch_hub *watch_hub_create(void);
+/* Seeds the priorities of the interval treap. With a known seed, a client could choose keys that turn
+ * the tree into a list. Affects no result. Thread: main loop. */
+void watch_hub_seed(struct watch_hub *h, uint64_t seed);
 /* No watcher is left, and no job runs. */
 void watch_hub_destroy(struct watch_hub *h);
 /* The store to follow, at first and when another took its place: all are behind then. */

@@ -139,25 +139,32 @@ bool mvcc_put_grows(const struct mvcc_store *s, const struct wire_put_req *req, 
            (int64_t)(req->key.len + req->value.len) > (int64_t)now.len + spare;
 }
 
-static bool ops_grow(struct mvcc_store *s, const struct wire_op *ops, size_t count, int64_t spare)
+static bool txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t spare,
+                      uint64_t *budget);
+
+static bool ops_grow(struct mvcc_store *s, const struct wire_op *ops, size_t count, int64_t spare,
+                     uint64_t *budget)
 {
     for (size_t i = 0; i < count; i++) {
         if ((ops[i].kind == WIRE_OP_PUT && mvcc_put_grows(s, &ops[i].put, spare)) ||
-            (ops[i].kind == WIRE_OP_TXN && mvcc_txn_grows(s, ops[i].txn, spare))) {
+            (ops[i].kind == WIRE_OP_TXN && txn_grows(s, ops[i].txn, spare, budget))) {
             return true;
         }
     }
     return false;
 }
 
+static bool txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t spare,
+                      uint64_t *budget)
+{
+    enum txn_branch branch = txn_branch(s, req, budget);
+    return (branch != TXN_FAILURE &&
+            ops_grow(s, req->success, req->success_count, spare, budget)) ||
+           (branch != TXN_SUCCESS && ops_grow(s, req->failure, req->failure_count, spare, budget));
+}
+
 bool mvcc_txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t spare)
 {
-    bool success = ops_grow(s, req->success, req->success_count, spare);
-    bool failure = ops_grow(s, req->failure, req->failure_count, spare);
-    switch (txn_branch(s, req)) {
-    case TXN_SUCCESS: return success;
-    case TXN_FAILURE: return failure;
-    case TXN_EITHER: break;
-    }
-    return success && failure;
+    uint64_t budget = TXN_BRANCH_BUDGET;
+    return txn_grows(s, req, spare, &budget);
 }

@@ -240,6 +240,65 @@ static void test_ignore_value_of_deleted(void **state)
     world_deinit(&w);
 }
 
+static uint64_t work_of(const struct world *w, const struct wire_txn_req *t, bool has_unreadable)
+{
+    return mvcc_txn_cost(w->store, t, has_unreadable).work;
+}
+
+/* No form of a request may hide a walk over many keys from the estimate. */
+static void test_cost(void **state)
+{
+    (void)state;
+    enum { KEYS = 5000 };
+    struct world w;
+    world_init(&w, 1);
+    for (int i = 0; i < KEYS; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof(key), "a/%05d", i);
+        put(&w, key, "v", 0);
+    }
+    const struct slice lo = SLICE_LIT("a/"), hi = SLICE_LIT("a0");
+    const struct wire_range_req walks[] = {
+        {.key = lo, .range_end = hi},
+        {.key = lo, .range_end = hi, .count_only = true, .revision = 2},
+        {.key = lo, .range_end = hi, .limit = 1, .min_mod_revision = 1000000},
+        {.key = lo, .range_end = hi, .limit = 1, .sort_target = WIRE_SORT_CREATE},
+    };
+    struct wire_op op = {.kind = WIRE_OP_RANGE};
+    struct wire_compare never = {
+        .key = SLICE_LIT("b"), .target = WIRE_COMPARE_VERSION, .operand_field = 4, .number = 1};
+    struct wire_txn_req t = {
+        .compares = &never, .compare_count = 1, .success = &op, .success_count = 1};
+    for (size_t i = 0; i < ARRAY_LEN(walks); i++) { /* in a branch that would not be taken now */
+        op.range = walks[i];
+        assert_true(work_of(&w, &t, false) >= KEYS);
+    }
+    op.range = (struct wire_range_req){.key = lo, .range_end = hi, .limit = 1};
+    assert_true(work_of(&w, &t, false) < 100);
+
+    /* The budget for predicting branches is shared by all nested transactions. */
+    struct wire_compare wide = {
+        .key = lo, .range_end = SLICE_LIT("a/03000"), .result = WIRE_GREATER};
+    const struct wire_txn_req guess = {.compares = &wide, .compare_count = 1};
+    uint64_t budget = TXN_BRANCH_BUDGET;
+    assert_int_equal(txn_branch(w.store, &guess, &budget), TXN_SUCCESS);
+    assert_int_equal(txn_branch(w.store, &guess, &budget), TXN_EITHER);
+
+    /* Deleted keys are visited until they are compacted. */
+    struct wire_delete_req del = {.key = lo, .range_end = hi};
+    assert_int_equal(world_delete(&w, &del), 0);
+    assert_true(work_of(&w, &t, false) >= KEYS);
+    assert_true(work_of(&w, &guess, false) >= 3000);
+
+    /* A caller that may not read a range learns nothing about it. */
+    op = (struct wire_op){.kind = WIRE_OP_DELETE, .del = del};
+    uint64_t full = work_of(&w, &t, true);
+    op.del.key = SLICE_LIT("a/9");
+    assert_int_equal(work_of(&w, &t, true), full);
+    assert_true(work_of(&w, &t, false) < 100);
+    world_deinit(&w);
+}
+
 /* Who proposes knows how long the answer will be, as far as the index tells. */
 static void test_answer_bytes(void **state)
 {
@@ -630,6 +689,7 @@ int main(void)
         cmocka_unit_test(test_keys_only_lease),
         cmocka_unit_test(test_ignore_value_of_deleted),
         cmocka_unit_test(test_answer_bytes),
+        cmocka_unit_test(test_cost),
         cmocka_unit_test(test_nobody_waits),
         cmocka_unit_test(test_random),
     };

@@ -163,9 +163,11 @@ static void test_growth_of_txns(void **state)
     struct wire_op nested = {.kind = WIRE_OP_TXN, .txn = &txn};
     const struct wire_txn_req outer = {.success = &nested, .success_count = 1};
     assert_true(mvcc_txn_grows(w.store, &outer, 512));
-    /* Which branch is a question of values: the writer has the benefit of the doubt. */
+    /* A value compare hides the branch. It must not be a way around the quota. */
     struct wire_compare value = {.target = WIRE_COMPARE_VALUE, .key = SLICE_LIT("node")};
     txn.compares = &value;
+    assert_true(mvcc_txn_grows(w.store, &txn, 512));
+    txn.success = &update;
     assert_false(mvcc_txn_grows(w.store, &txn, 512));
     world_deinit(&w);
 }

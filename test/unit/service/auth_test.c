@@ -110,6 +110,22 @@ static void put_message(struct buf *out)
     wire_put_req_encode(out, &put);
 }
 
+/* Lets u write the key "k". */
+static void grant_write(void)
+{
+    assert_int_equal(auth_role_add(fake.auth, SLICE_LIT("w")), 0);
+    assert_int_equal(auth_role_grant(fake.auth, SLICE_LIT("w"), SLICE_LIT("\x08\x01\x12\x01k")), 0);
+    assert_int_equal(auth_user_grant(fake.auth, SLICE_LIT("u"), SLICE_LIT("w")), 0);
+}
+
+static void ask_as_root(const char *method, const struct buf *msg)
+{
+    struct buf token = BUF_INIT;
+    token_make("root", 5, &token);
+    ask_as(method, msg, "token", buf_slice(&token));
+    buf_deinit(&token);
+}
+
 /* ---- whose call it is ---- */
 
 static void a_write_goes_in_the_callers_name(void **state)
@@ -117,6 +133,7 @@ static void a_write_goes_in_the_callers_name(void **state)
     (void)state;
     struct buf msg = BUF_INIT, token = BUF_INIT, bearer = BUF_INIT;
     put_message(&msg);
+    grant_write();
     token_make("u", 5, &token);
     buf_append_cstr(&bearer, "Bearer ");
     buf_append_slice(&bearer, buf_slice(&token));
@@ -128,16 +145,65 @@ static void a_write_goes_in_the_callers_name(void **state)
         answered(r, ERR_RPC_PERMISSION_DENIED);
         expect(&sb.r, GRPC_PERMISSION_DENIED, "etcdserver: permission denied");
     }
-    ask("/etcdserverpb.KV/Put", &msg); /* in nobody's: apply refuses it */
-    struct core_request *r = fake_take(CORE_PROPOSE);
-    assert_int_equal(core_proposal_of(r)->auth_revision, 0);
-    answered(r, ERR_RPC_USER_EMPTY);
+    ask("/etcdserverpb.KV/Put", &msg); /* anonymous: never proposed */
+    answered(fake_take(CORE_BARRIER), 0);
+    expect(&sb.r, GRPC_INVALID_ARGUMENT, "etcdserver: user name is empty");
     ask_as("/etcdserverpb.KV/Put", &msg, "token", SLICE_LIT("no.1"));
     expect(&sb.r, GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token");
     assert_true(fake_is_idle());
     buf_deinit(&msg);
     buf_deinit(&token);
     buf_deinit(&bearer);
+}
+
+static void a_lagging_member_confirms_before_it_rejects(void **state)
+{
+    (void)state;
+    struct buf msg = BUF_INIT, token = BUF_INIT, txn = BUF_INIT;
+    put_message(&msg);
+    token_make("u", 5, &token);
+    ask_as("/etcdserverpb.KV/Put", &msg, "token", buf_slice(&token));
+    answered(fake_take(CORE_BARRIER), 0);
+    expect(&sb.r, GRPC_PERMISSION_DENIED, "etcdserver: permission denied");
+    ask_as("/etcdserverpb.KV/Put", &msg, "token", buf_slice(&token));
+    answered(fake_take(CORE_BARRIER), ERR_RPC_TIMEOUT); /* no quorum: no verdict */
+    assert_int_equal(sb.r.code, GRPC_UNAVAILABLE);
+
+    buf_append_slice(&txn, SLICE_LIT("\x12\x05\x12\x03\x0a\x01k")); /* success: put k */
+    ask_as("/etcdserverpb.KV/Txn", &txn, "token", buf_slice(&token));
+    grant_write(); /* applied while the request waits */
+    answered(fake_take(CORE_BARRIER), 0);
+    struct core_request *r = fake_take(CORE_PROPOSE);
+    assert_true(slice_equal(core_proposal_of(r)->body, buf_slice(&txn)));
+    assert_int_equal(core_proposal_of(r)->auth_revision, auth_revision(fake.auth));
+    answered(r, ERR_RPC_TIMEOUT);
+
+    ask("/etcdserverpb.KV/Put", &msg);
+    auth_disable(fake.auth);
+    answered(fake_take(CORE_BARRIER), 0);
+    answered(fake_take(CORE_PROPOSE), ERR_RPC_TIMEOUT);
+    buf_deinit(&msg);
+    buf_deinit(&token);
+    buf_deinit(&txn);
+}
+
+static void a_client_may_leave_while_its_rejection_is_confirmed(void **state)
+{
+    (void)state;
+    static const char *const methods[] = {"/etcdserverpb.KV/Put", "/v3lockpb.Lock/Lock",
+                                          "/v3lockpb.Lock/Unlock", "/etcdserverpb.Auth/UserAdd"};
+    struct buf msg = BUF_INIT;
+    buf_append_slice(&msg, SLICE_LIT("\x0a\x01k\x10\x07")); /* a key or name; Lock: lease 7 */
+    sb.bed.f->holds_lane[ENV_LANE_WORK] = true;             /* no password may be hashed first */
+    for (size_t i = 0; i < ARRAY_LEN(methods); i++) {
+        ask(methods[i], &msg);
+        struct core_request *r = fake_take(CORE_BARRIER);
+        grpc_client_call_cancel(sb.call);
+        settle(&sb.bed);
+        answered(r, 0);
+        assert_true(fake_is_idle());
+    }
+    buf_deinit(&msg);
 }
 
 static void a_read_brings_its_caller(void **state)
@@ -259,6 +325,27 @@ static void a_password_is_checked_once(void **state)
     answered(take_login(), ERR_RPC_TIMEOUT);
 }
 
+/* Otherwise the cache would answer guesses faster than bcrypt does. */
+static void a_cached_password_waits_in_the_queue_too(void **state)
+{
+    (void)state;
+    ask_login("p");
+    answered(fake_take(CORE_BARRIER), 0);
+    answered(take_login(), ERR_RPC_TIMEOUT);
+    sb.bed.f->holds_lane[ENV_LANE_WORK] = true;
+    ask_login("wrong");
+    answered(fake_take(CORE_BARRIER), 0);
+    grpc_client_call_cancel(sb.call);
+    settle(&sb.bed);
+    ask_login("p");
+    answered(fake_take(CORE_BARRIER), 0);
+    assert_true(fake_is_idle());
+    sb.bed.f->holds_lane[ENV_LANE_WORK] = false;
+    fake_env_advance(sb.bed.f, 1000);
+    settle(&sb.bed);
+    answered(take_login(), ERR_RPC_TIMEOUT);
+}
+
 /* The password may be another one by now. */
 static void a_change_meanwhile_is_noticed(void **state)
 {
@@ -278,7 +365,7 @@ static void no_password_reaches_the_log(void **state)
     struct buf msg = BUF_INIT;
     wire_append_bytes(&msg, 1, SLICE_LIT("n"));
     wire_append_bytes(&msg, 2, SLICE_LIT("secret"));
-    ask("/etcdserverpb.Auth/UserAdd", &msg);
+    ask_as_root("/etcdserverpb.Auth/UserAdd", &msg);
     struct core_request *r = fake_take(CORE_PROPOSE);
     assert_int_equal(core_proposal_of(r)->which, WIRE_INTERNAL_AUTH_USER_ADD);
     assert_int_equal(core_proposal_of(r)->body.len, 3 + 2 + 80); /* the hash in base64 */
@@ -286,7 +373,7 @@ static void no_password_reaches_the_log(void **state)
     assert_null(memmem(core_proposal_of(r)->body.data, core_proposal_of(r)->body.len, "secret", 6));
     answered(r, ERR_RPC_USER_EMPTY);
     wire_append_bytes(&msg, 3, SLICE_LIT("\x08\x01")); /* no_password: what is given is dropped */
-    ask("/etcdserverpb.Auth/UserAdd", &msg);
+    ask_as_root("/etcdserverpb.Auth/UserAdd", &msg);
     r = fake_take(CORE_PROPOSE);
     assert_true(slice_equal(core_proposal_of(r)->body, SLICE_LIT("\x0a\x01n\x1a\x02\x08\x01")));
     answered(r, ERR_RPC_USER_EMPTY);
@@ -295,7 +382,7 @@ static void no_password_reaches_the_log(void **state)
     memset(long_one, 'x', msg.len);
     long_one[0] = 0x12;
     long_one[1] = AUTH_PASSWORD_MAX + 1;
-    ask("/etcdserverpb.Auth/UserAdd", &msg);
+    ask_as_root("/etcdserverpb.Auth/UserAdd", &msg);
     expect(&sb.r, GRPC_UNKNOWN, "bcrypt: password length exceeds 72 bytes");
     buf_deinit(&msg);
 }
@@ -309,7 +396,7 @@ static void requests_are_in_etcds_form(void **state)
     wire_append_message(&msg, 2, SLICE_LIT("\x12\x01k")); /* in two pieces */
     wire_append_message(&msg, 2, SLICE_LIT("\x08\x01\x1a\x00"));
     wire_append_u64(&msg, 9, 1);
-    ask("/etcdserverpb.Auth/RoleGrantPermission", &msg);
+    ask_as_root("/etcdserverpb.Auth/RoleGrantPermission", &msg);
     struct core_request *r = fake_take(CORE_PROPOSE);
     assert_true(
         slice_equal(core_proposal_of(r)->body, SLICE_LIT("\x0a\x01r\x12\x05\x08\x01\x12\x01k")));
@@ -328,6 +415,7 @@ static void a_call_waits_for_its_token(void **state)
     (void)state;
     struct buf msg = BUF_INIT, token = BUF_INIT;
     put_message(&msg);
+    grant_write();
     token_make("u", 20, &token);
     fake.status.applied = 19;
     ask_as("/etcdserverpb.KV/Put", &msg, "token", buf_slice(&token));
@@ -373,11 +461,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_write_goes_in_the_callers_name),
+        TEST(a_lagging_member_confirms_before_it_rejects),
+        TEST(a_client_may_leave_while_its_rejection_is_confirmed),
         TEST(a_read_brings_its_caller),
         TEST(what_this_member_answers_itself),
         TEST(a_3_5_member_says_it_its_own_way),
         TEST(a_login),
         TEST(a_password_is_checked_once),
+        TEST(a_cached_password_waits_in_the_queue_too),
         TEST(a_change_meanwhile_is_noticed),
         TEST(no_password_reaches_the_log),
         TEST(requests_are_in_etcds_form),

@@ -7,3 +7,5 @@ endforeach
 test('service_auth', executable('service_auth_test', 'auth_test.c', 'bed.c', 'fake_core.c',
   '../grpc/bed.c', '../net/fake_env.c',
   include_directories: inc, dependencies: [service_dep, sim_dep, cmocka_dep]), suite: 'unit')
+test('service_login_queue', executable('service_login_queue_test', 'login_queue_test.c',
+  include_directories: inc, dependencies: [service_dep, cmocka_dep]), suite: 'unit')

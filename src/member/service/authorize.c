@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * service/authorize: checks a proposal's permissions before it touches data or reaches the log.
+ *
+ * Problem     Cost estimates and the quota check read stored data, and a proposal is written to every
+ *             member's WAL. Neither may happen for an unauthorized caller. But this member may not
+ *             have applied a permission that was granted a moment ago.
+ * Design      A request that the applied state permits goes ahead. Otherwise it waits for a ReadIndex
+ *             and is checked once more, and only that second check rejects it. The check at apply time
+ *             remains and decides.
+ * Invariants  check_cost and the core see authorized requests only.
+ * Ownership   While it waits, a request holds a copy of its body but not the decoded Txn, which can be
+ *             40 times larger.
+ * Thread      main loop.
+ * See         test/e2e/noninterference_test.py, test/unit/service/auth_test.c.
+ */
+#include "service/internal.h"
+
+/* A proposal that waits for its ReadIndex. The service_call carries the barrier meanwhile. */
+struct parked {
+    struct core_proposal proposal;
+    int verdict;            /* of the first check */
+    uint64_t auth_revision; /* at that time */
+    uint8_t body[];
+};
+
+static void reject(struct service_call *sc, int err)
+{
+    sc->req.err = err;
+    sc->req.on_reply(&sc->req);
+}
+
+static int permit(const struct service_call *sc, const struct auth_who *who)
+{
+    const struct core_proposal *p = &sc->proposal;
+    struct core *core = sc->service->core;
+    if (!auth_is_enabled(core_auth(core))) {
+        return 0;
+    }
+    return apply_permit_request(core_apply(core), who, p->which, p->body, &sc->txn);
+}
+
+static void submit(struct service_call *sc, const struct auth_who *who)
+{
+    struct core_proposal *p = &sc->proposal;
+    if (p->refusal == 0 && sc->check_cost != NULL) {
+        p->refusal = sc->check_cost(sc, who);
+    }
+    if (sc->has_arena) {
+        service_call_arena_reset(sc);
+    }
+    p->username = who->user;
+    p->auth_revision = who->revision;
+    service_call_submit(sc);
+    p->username = SLICE_NULL; /* borrowed from the token table */
+}
+
+static int permit_again(struct service_call *sc, struct auth_who *out_who)
+{
+    int err = service_identify(sc->call, out_who);
+    if (err == 0 && sc->proposal.which == WIRE_INTERNAL_TXN &&
+        wire_txn_req_decode(sc->proposal.body, &sc->arena, &sc->txn) != 0) {
+        err = ERR_RPC_TOO_MANY_REQUESTS; /* it was decoded before, so memory is short */
+    }
+    return err != 0 ? err : permit(sc, out_who);
+}
+
+/* One ReadIndex releases many requests in one loop iteration. Those of anonymous callers are not decoded
+ * a second time unless authentication has changed. */
+static bool is_verdict_final(const struct service_call *sc, const struct parked *parked)
+{
+    const struct auth_store *auth = core_auth(sc->service->core);
+    return parked->verdict == ERR_RPC_USER_EMPTY && auth_is_enabled(auth) &&
+           auth_revision(auth) == parked->auth_revision;
+}
+
+static void on_read_index(struct core_request *r)
+{
+    struct service_call *sc = container_of(r, struct service_call, req);
+    struct parked *parked = r->user;
+    struct auth_who who;
+    int err = sc->call == NULL ? ERR_RPC_CONTEXT_CANCELED : r->err;
+    sc->proposal = parked->proposal;
+    list_node_init(&sc->req.node);
+    if (err == 0 && is_verdict_final(sc, parked)) {
+        err = parked->verdict;
+    }
+    err = err != 0 ? err : permit_again(sc, &who);
+    if (err == 0) {
+        submit(sc, &who);
+    } else {
+        reject(sc, err);
+    }
+    mem_free(parked);
+}
+
+COLD static void confirm(struct service_call *sc, int verdict)
+{
+    struct slice body = sc->proposal.body;
+    struct parked *parked = mem_alloc(sizeof(*parked) + body.len);
+    parked->proposal = sc->proposal;
+    parked->proposal.body = slice_make(parked->body, body.len);
+    parked->verdict = verdict;
+    parked->auth_revision = auth_revision(core_auth(sc->service->core));
+    if (body.len > 0) {
+        memcpy(parked->body, body.data, body.len);
+    }
+    if (sc->has_arena) {
+        service_call_arena_reset(sc);
+    }
+    service_call_becomes(sc, CORE_BARRIER);
+    sc->req.on_reply = on_read_index;
+    sc->req.user = parked;
+    service_call_submit(sc);
+}
+
+void service_call_propose(struct service_call *sc)
+{
+    struct auth_who who;
+    int refusal = sc->proposal.refusal;
+    int err = service_identify(sc->call, &who);
+    if (err != 0) {
+        reject(sc, refusal != 0 ? refusal : err);
+        return;
+    }
+    err = permit(sc, &who);
+    if (err == 0) {
+        submit(sc, &who);
+    } else if (refusal != 0) {
+        reject(sc, refusal); /* as in etcd, validation comes before authorization */
+    } else if (sc->proposal.body.len > sc->service->o.request_bytes_max) {
+        reject(sc, ERR_RPC_REQUEST_TOO_LARGE);
+    } else {
+        confirm(sc, err);
+    }
+}

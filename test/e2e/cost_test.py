@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Requests that are small for the client and were expensive for the member.  test/fuzz/cost.h searches for more."""
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+import h2raw  # noqa: E402
+from cairn_test import HANG_S, ROOT, free_port, main  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from grpc_client import Status  # noqa: E402
+from h2client import tls_context  # noqa: E402
+from http_raw import Request  # noqa: E402
+from requests_raw import (AUTH, KV, VALUE, Caller, compare, message, op_put, op_range, op_txn, tree, txn,  # noqa: E402
+                          user)
+
+ANONYMOUS = (3, 'etcdserver: user name is empty')
+DENIED = (7, 'etcdserver: permission denied')
+
+
+def test_unauthorized_requests_never_reach_the_log(t):
+    cluster = Cluster(t, args=['--bcrypt-cost=4']).start()
+    first = Caller(cluster.members[0].client_port)
+    first.fill(b'k', 4000)
+    first.add_user(b'nobody')
+    first.enable_auth()
+    port = cluster.members[0].client_port
+    root, nobody = user(port, b'root'), user(port, b'nobody')
+    requests = [
+        (KV + 'Put', message((1, b'k'), (2, b'x' * 1_000_000))),
+        (KV + 'DeleteRange', message((1, b'k'), (2, b'l'), (3, 1))),
+        (KV + 'Txn', txn(success=tree(op_txn(txn([compare(b'k', b'l')])), 30, 30, 30))),
+        (AUTH + 'UserAdd', message((1, b'u' * 100_000), (2, b'password'))),
+        (AUTH + 'UserChangePassword', message((1, b'root'), (3, b'x' * 100_000))),
+        (AUTH + 'UserGet', message((1, b'u' * 100_000))),
+        (AUTH + 'RoleAdd', message((1, b'r' * 100_000))),
+        (AUTH + 'AuthDisable', b''),
+    ]
+    before = root.log_position()
+    for member in cluster.members:
+        anonymous, denied = Caller(member.client_port), Caller(member.client_port, nobody.headers[0][1])
+        for path, body in requests:
+            assert anonymous.outcome(path, body) == ANONYMOUS, path
+            assert denied.outcome(path, body) == DENIED, path
+        assert anonymous.outcome(KV + 'Txn', txn(success=tree(op_txn(b''), 30, 30))) == ANONYMOUS
+        for path in ('/v3lockpb.Lock/Lock', '/v3lockpb.Lock/Unlock', '/v3electionpb.Election/Campaign'):
+            assert anonymous.outcome(path, message((1, b'n' * 100_000), (2, 7)))[1] == ANONYMOUS[1], path
+        assert anonymous.outcome(AUTH + 'AuthStatus')[0] == 0
+    assert root.log_position() == before
+
+
+def test_the_work_of_a_txn_is_limited_in_every_branch(t):
+    c = Caller(t.server().start().client_port)
+    c.fill(b'k', 20_000)
+    c.put(b'v', b'1')
+    before = c.log_position()
+    walks = [op_txn(txn([compare(b'k', b'l')])), op_range(b'k', b'l', (4, 2), (9, 1)), op_range(b'k', b'l', (3, 1), (10, 1 << 40))]
+    for op in walks:
+        for first in (compare(b'v', target=VALUE), compare(b'missing')):
+            code, text = c.outcome(KV + 'Txn', txn([first], tree(op, 40, 40), [op_put(b'a', b'b')]))
+            assert code == 8 and 'so many keys' in text, (code, str(text)[:200])
+    assert c.log_position() == before
+    assert c.outcome(KV + 'Txn', txn([compare(b'v', target=VALUE)], walks))[0] == 0
+
+
+def test_a_long_query_is_parsed_once(t):
+    """With quadratic parsing, this takes hours."""
+    port = free_port()
+    t.server(args=[f'--listen-metrics-urls=http://127.0.0.1:{port}']).start()
+    r = Request(port, 'GET', '/livez')
+    r.whole()
+    r.socket.sendall(b'GET /readyz?' + b'a&' * 400_000 + b'verbose HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
+    r.socket.settimeout(HANG_S)
+    assert b'[+]linearizable_read ok' in r.socket.makefile('rb').read()
+
+
+def start_tls(t, *args):
+    certs = t.dir / 'certs'
+    t.run([str(ROOT / 'tools' / 'certs.sh'), str(certs)])
+    port = free_port()
+    server = t.server(args=['--cert-file', str(certs / 'server.crt'), '--key-file', str(certs / 'server.key'), *args])
+    server.args += ['--listen-client-urls', f'{server.url},https://127.0.0.1:{port}']
+    return server.start(), h2raw.Peer(('127.0.0.1', port), wrap=tls_context().wrap_socket)
+
+
+def test_headers_of_json_watches_are_charged(t):
+    server, peer = start_tls(t, '--memory-limit=268435456')
+    before = server.memory_mib()
+    head = h2raw.block((':method', 'POST'), (':scheme', 'https'), (':path', '/v3/watch'), (':authority', 'localhost'))
+    entry = b'\x40\x03via' + h2raw.number(4000, 7) + b'a' * 4000  # into the HPACK table
+    for i in range(400):
+        stream = peer.open(headers=head + (entry if i == 0 else b'') + b'\xbe' * 240)
+        peer.send(h2raw.frame(h2raw.DATA, h2raw.END_STREAM, stream, b'{"create_request":{"key":"aw=="}}'))
+        peer.alive()
+    assert server.memory_mib() - before < 64
+    assert server.get('/health')[0] == 200
+
+
+def test_input_of_paused_streams_is_charged(t):
+    """A stream with an unknown token waits for the login to be applied, and its window is 1 MiB."""
+    server, peer = start_tls(t, '--memory-limit=268435456', '--bcrypt-cost=4')
+    Caller(server.client_port).enable_auth()
+    peer.send(h2raw.frame(h2raw.SETTINGS, h2raw.ACK, 0))
+    for _ in range(40):
+        stream = peer.open(headers=h2raw.request('/etcdserverpb.Watch/Watch', ('token', 'x.99999999'), scheme='https'))
+        peer.send(h2raw.frame(h2raw.DATA, 0, stream, h2raw.message(b'\x22\x00' * 8000)) * 60)
+    peer.alive()
+    assert 'bytes of unfinished requests' in server.log()
+
+
+def test_one_connection_cannot_fill_the_login_queue(t):
+    port = t.server().start().client_port
+    Caller(port).enable_auth()
+    flood = Caller(port)
+    streams = [flood.start(AUTH + 'Authenticate', message((1, b'root'), (2, b'wrong%d' % i))) for i in range(3000)]
+    try:
+        flood.finish(streams[-1])
+    except Status as e:
+        assert 'too many requests' in e.words, e.words
+    other = Caller(port)
+    for s in [other.start(AUTH + 'Authenticate', message((1, b'root'), (2, b'root'))) for _ in range(20)]:
+        other.finish(s)
+    assert flood.outcome('/grpc.health.v1.Health/Check')[0] == 0
+    assert flood.streams[streams[500]].status is None  # the other connection did not wait for the backlog
+
+
+if __name__ == '__main__':
+    main(globals())
