@@ -22,9 +22,10 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "os/cgroup.h"
 #include "os/impl.h"
 
-enum { TEXT_BYTES = 4096, PATH_BYTES = 4200 };
+enum { TEXT_BYTES = 4096 };
 
 /* ---- memory ---- */
 
@@ -41,41 +42,6 @@ static uint64_t number_behind(const char *text, const char *word, uint64_t none)
     return at == NULL ? none : strtoull(at + strlen(word), NULL, 10);
 }
 
-/* A file of this process's group (cgroup v2); empty when there is none. */
-static const char *group_read(const char *name, char text[TEXT_BYTES])
-{
-    char dir[TEXT_BYTES];
-    char path[PATH_BYTES];
-    const char *at = strstr(text_read("/proc/self/cgroup", text), "0::/");
-    if (at == NULL) {
-        return "";
-    }
-    (void)snprintf(dir, sizeof(dir), "%.*s", (int)strcspn(at + 3, "\n"), at + 3);
-    (void)snprintf(path, sizeof(path), "/sys/fs/cgroup%s/%s", dir, name);
-    return text_read(path, text);
-}
-
-/* UINT64_MAX: it has no bound. */
-static uint64_t group_total(void)
-{
-    char text[TEXT_BYTES];
-    uint64_t max = strtoull(group_read("memory.max", text), NULL, 10); /* or "max" */
-    return max == 0 ? UINT64_MAX : max;
-}
-
-static uint64_t group_left(void)
-{
-    char text[TEXT_BYTES];
-    uint64_t max = group_total();
-    if (max == UINT64_MAX) {
-        return UINT64_MAX;
-    }
-    uint64_t used = strtoull(group_read("memory.current", text), NULL, 10);
-    uint64_t cache = number_behind(group_read("memory.stat", text), "\ninactive_file ", 0);
-    used -= cache < used ? cache : used;
-    return used < max ? max - used : 0;
-}
-
 static uint64_t machine_memory(const char *word)
 {
     char text[TEXT_BYTES];
@@ -85,13 +51,13 @@ static uint64_t machine_memory(const char *word)
 
 uint64_t os_memory_left(void)
 {
-    uint64_t machine = machine_memory("MemAvailable:"), group = group_left();
+    uint64_t machine = machine_memory("MemAvailable:"), group = os_cgroup_memory("").left_bytes;
     return group < machine ? group : machine;
 }
 
 uint64_t os_memory_total(void)
 {
-    uint64_t machine = machine_memory("MemTotal:"), group = group_total();
+    uint64_t machine = machine_memory("MemTotal:"), group = os_cgroup_memory("").limit_bytes;
     return group < machine ? group : machine;
 }
 

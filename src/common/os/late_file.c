@@ -30,11 +30,21 @@ struct os_late_file {
 
 /* ---- the thread ---- */
 
+/* A step of the wall clock must not lengthen or shorten a timed wait. */
+static void init_monotonic(pthread_cond_t *c)
+{
+    pthread_condattr_t attr;
+    ensure(pthread_condattr_init(&attr) == 0);
+    ensure(pthread_condattr_setclock(&attr, CLOCK_MONOTONIC) == 0);
+    ensure(pthread_cond_init(c, &attr) == 0);
+    (void)pthread_condattr_destroy(&attr);
+}
+
 /* With the lock.  False: the time is over. */
 static bool wait_ms(struct os_late_file *f, pthread_cond_t *c, uint64_t ms)
 {
     struct timespec end;
-    ensure(clock_gettime(CLOCK_REALTIME, &end) == 0);
+    ensure(clock_gettime(CLOCK_MONOTONIC, &end) == 0);
     int64_t ns = end.tv_nsec + (int64_t)ms * NS_PER_MS;
     end.tv_sec += ns / (1000 * NS_PER_MS);
     end.tv_nsec = ns % (1000 * NS_PER_MS);
@@ -163,8 +173,8 @@ int os_late_file_open(const struct os_late_options *o, struct os_late_file **out
     f->queue_bytes_max = o->queue_bytes_max;
     f->put_lost = o->put_lost;
     pthread_mutex_init(&f->mutex, NULL);
-    pthread_cond_init(&f->wake, NULL);
-    pthread_cond_init(&f->told, NULL);
+    init_monotonic(&f->wake);
+    init_monotonic(&f->told);
     int err = os_pthread_create(&f->thread, "cairn-audit", late_main, f);
     if (err != 0) {
         buf_printf(text, "no thread for %s: %s", o->path, os_last_text_go());
