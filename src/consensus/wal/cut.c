@@ -22,6 +22,7 @@
  *             grows past its size.
  */
 #include <inttypes.h>
+#include <stdatomic.h>
 
 #include "base/bytes.h"
 #include "base/lane.h"
@@ -54,6 +55,7 @@ bool wal_spare_begin(struct wal *w, struct wal_spare_job *job)
         .path = env_path_join(w->dir, name),
         .bytes = w->segment_bytes,
         .zero = w->zero_spares,
+        .is_closing = &w->is_closing,
         /* Not the first: the snapshot record that a start has found may not be durable yet. */
         .kept = w->zero_spares && w->spare_number > 0 ? w->kept : 0,
     };
@@ -61,15 +63,23 @@ bool wal_spare_begin(struct wal *w, struct wal_spare_job *job)
     return true;
 }
 
+void wal_prepare_close(struct wal *w)
+{
+    atomic_store(&w->is_closing, true);
+}
+
 /* Zeros at [off, end), a step and a sync at a time: one large sync would stand in the way of the
- * appends of that time. */
-static int zero_range(const struct env_way *way, struct env_file *f, const uint8_t *zeros,
+ * appends of that time. ERR_CLOSED: interrupted by wal_prepare_close. */
+static int zero_range(const struct wal_spare_job *job, struct env_file *f, const uint8_t *zeros,
                       uint64_t off, uint64_t end)
 {
     int err = 0;
     ensure(off <= end);
     while (err == 0 && off < end) {
-        uint64_t n = u64_min(end - off, env_way_step(way));
+        if (atomic_load(job->is_closing)) {
+            return ERR_CLOSED;
+        }
+        uint64_t n = u64_min(end - off, env_way_step(&job->disk->way));
         struct slice part = slice_make(zeros, (size_t)n);
         err = f->ops->write_at(f, &part, 1, off);
         err = err == 0 ? f->ops->sync_data(f) : err;
@@ -94,8 +104,8 @@ static int zero_fill(const struct wal_spare_job *job, const char *path, struct e
         memory + (ENV_DIRECT_ALIGN - (uintptr_t)memory % ENV_DIRECT_ALIGN) % ENV_DIRECT_ALIGN;
     ensure((uintptr_t)zeros % ENV_DIRECT_ALIGN == 0);
     ensure(even % ENV_DIRECT_ALIGN == 0);
-    err = zero_range(&job->disk->way, direct, zeros, 0, even);
-    err = err == 0 ? zero_range(&job->disk->way, f, zeros, even, job->bytes) : err;
+    err = zero_range(job, direct, zeros, 0, even);
+    err = err == 0 ? zero_range(job, f, zeros, even, job->bytes) : err;
     direct->ops->close(direct);
     mem_free(memory);
     return err;
@@ -144,6 +154,7 @@ static void spare_new(struct wal_spare_job *job)
     }
     if (err == 0 && job->zero) {
         err = zero_fill(job, job->path, f);
+        err = err == ERR_CLOSED ? 0 : err; /* unlike a reused segment, a new file reads as zeros */
     }
     if (err != 0) {
         if (err != ERR_LOCKED) {

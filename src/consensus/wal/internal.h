@@ -56,6 +56,7 @@ struct wal {
     char *spare_path;
     unsigned spare_number; /* of files made so far: names alternate */
     bool spare_is_under_way;
+    _Atomic bool is_closing;
     bool is_short_of_space;
     bool is_out_of_space; /* implies it */
 

@@ -103,6 +103,9 @@ MUST_USE int wal_repair(const struct wal_options *opts);
 /* wal_open for writing, wal_read_all, and one repair in between if the tail is torn. */
 MUST_USE int wal_recover(const struct wal_options *opts, struct raft_entry_id at, struct wal **out,
                          struct wal_contents *contents);
+/* Announces that wal_close follows soon. Spares are no longer filled with zeros, which takes
+ * seconds on a busy disk and only makes later syncs faster. Appending still works. Any thread. */
+void wal_prepare_close(struct wal *w);
 /* Syncs, removes the spare, unlocks.  An error is the sync's; the wal is gone all the same. */
 int wal_close(struct wal *w);
 
@@ -136,6 +139,7 @@ struct wal_spare_job {
     char *path;
     uint64_t bytes;
     bool zero;
+    const _Atomic bool *is_closing; /* the wal's; see wal_prepare_close */
     unsigned kept;
     struct env_file *file;
     int err;

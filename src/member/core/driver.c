@@ -452,6 +452,7 @@ const char *driver_snap_dir(const struct driver *d)
 void driver_leave(struct driver *d)
 {
     d->is_leaving = true;
+    wal_prepare_close(d->wal);
     struct core_event ev = {.type = CORE_EV_LEAVE};
     driver_step(d, &ev);
 }
@@ -459,6 +460,7 @@ void driver_leave(struct driver *d)
 void driver_stop(struct driver *d)
 {
     d->is_leaving = true;
+    wal_prepare_close(d->wal);
     d->is_stopping = true;
     struct core_event ev = {.type = CORE_EV_STOP};
     driver_step(d, &ev);

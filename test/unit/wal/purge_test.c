@@ -114,6 +114,19 @@ static void the_oldest_segment_is_the_next_spare(void **state)
     log_goes_on(&f);
 }
 
+/* A stop interrupts the zeroing of a reused segment. Its old records must not become the spare. */
+static void a_closing_wal_writes_no_zeros(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    with_an_old_segment(&f);
+    wal_prepare_close(f.wal);
+    unsigned writes = f.fs->calls[MEMFS_WRITE];
+    make_spare(&f);
+    assert_int_equal(f.fs->calls[MEMFS_WRITE], writes);
+    log_goes_on(&f);
+}
+
 static void segments_that_are_needed_or_wanted_stay(void **state)
 {
     (void)state;
@@ -207,6 +220,7 @@ int main(void)
         cmocka_unit_test(a_start_reuses_nothing_before_its_first_sync),
         cmocka_unit_test(whichever_call_fails_there_is_a_spare),
         cmocka_unit_test(a_reader_does_not_believe_a_segment_that_was_taken),
+        cmocka_unit_test(a_closing_wal_writes_no_zeros),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
