@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
 """One member as its users meet it: writes, reads, transactions, compaction, snapshot and restore, with
 Debian's etcdctl 3.4 and with our tools; kill -9; second start."""
+import json
 import pathlib
 import re
 import random
 import sys
 import threading
+import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 import h2client  # noqa: E402
-from cairn_test import Skip, main  # noqa: E402
+from cairn_test import HANG_S, Skip, main  # noqa: E402
 
 TXN = 'mod("k1") > "0"\n\nput k1 "changed"\nget k1\n\nput k1 "created"\n\n'
 
@@ -272,7 +274,7 @@ def test_pages(t):
 
 
 def test_hash_and_status(t):
-    s = t.server(args=['--feature-gates=CompactHashCheck=true']).start()  # without it a compaction takes no hash
+    s = t.server().start()
     for k, v in [('foo', '1'), ('foo', '2'), ('bar', '1')]:
         s.ctl('put', k, v)
     s.ctl('del', 'bar')
@@ -289,6 +291,10 @@ def test_hash_and_status(t):
     assert hashkv(5) == (3223888553, -1) and hashkv(11) == (162030792, -1)
     s.ctl('compaction', '8', '--physical')
     assert hashkv(8) == (4040846227, -1)
+    # Peers and backup proofs get the hash of the stored records, as from 0.2.0.
+    request = urllib.request.Request(f'http://127.0.0.1:{s.peer_port}/members/hashkv', data=b'{"revision":8}', method='GET')
+    with urllib.request.urlopen(request, timeout=HANG_S) as r:
+        assert json.load(r)['hash'] == 1645425002
     assert hashkv(9) == (1833930795, 8) and hashkv(11) == (437712208, 8)
     s.stop()
     s.start()

@@ -56,7 +56,7 @@ class Pair:
         prefix = 'experimental-compaction' if version == '3.5' else 'compaction'
         self.theirs = self.server(etcd, prefix)
         # An etcd hashes at each compaction whether its members compare that or not.
-        self.ours = self.server(t.bin('cairn'), 'compaction', '--feature-gates', 'CompactHashCheck=true')
+        self.ours = self.server(t.bin('cairn'), 'compaction')
         self.base = self.make_base()
 
     def server(self, binary, prefix, *more):

@@ -32,9 +32,7 @@ def two_servers(t, etcd, second, *args):
     for name, binary in (('second', second), ('etcd', etcd)):
         copy = t.dir / f'{name}.etcd'
         shutil.copytree(first.data_dir, copy)
-        # An etcd hashes at each compaction whether its members compare that or not.
-        hashes = ['--feature-gates=CompactHashCheck=true'] if binary == t.bin('cairn') else []
-        s = t.server(binary=binary, data_dir=copy, name='origin', args=[*args, *hashes])
+        s = t.server(binary=binary, data_dir=copy, name='origin', args=args)
         s.log_path = t.dir / f'{name}.log'
         servers.append(s.start())
     return servers

@@ -56,7 +56,7 @@ struct replica_peer {
 struct replica_peers {
     struct replica_peer active[REPLICA_PEERS_MAX];
     size_t count;
-    uint64_t gone; /* the last one whose process has ended; 0: none, or it is back */
+    uint64_t leader_wait_until_ms; /* see replica_can_reach_leader */
 };
 
 struct replica_leadership {
@@ -65,6 +65,7 @@ struct replica_leadership {
     uint64_t changes;
     uint64_t elected_ms;
     uint64_t lost_ms;
+    uint64_t expected_until_ms; /* see replica_is_replacing_leader */
     bool has_campaigned;
     uint64_t leaving_ms; /* stopping: until then for the transferee to lead; 0: not */
     uint64_t transferee;
@@ -125,5 +126,6 @@ void replica_tell_leader(const struct replica *r, uint64_t before, uint64_t now)
 bool replica_has_resigned(const struct replica *r);
 void replica_soft_state(struct replica *r, const struct raft_update *u, struct replica_news *out);
 void replica_leader_unknown_since(struct replica *r, uint64_t now_ms);
+void replica_note_leader_contact(struct replica *r, const struct raft_message *m);
 
 #endif

@@ -44,6 +44,14 @@ void replica_soft_state(struct replica *r, const struct raft_update *u, struct r
     }
 }
 
+void replica_note_leader_contact(struct replica *r, const struct raft_message *m)
+{
+    if (m->from == r->leadership.leader &&
+        (m->type == RAFT_MSG_HEARTBEAT || m->type == RAFT_MSG_APP)) {
+        r->leadership.expected_until_ms = r->now_ms + replica_election_ms(r);
+    }
+}
+
 void replica_campaign_alone(struct replica *r)
 {
     const struct raft_ids *voters = &r->conf.voters;
@@ -68,6 +76,11 @@ bool replica_has_resigned(const struct replica *r)
 uint64_t replica_leader(const struct replica *r)
 {
     return r->leadership.leader;
+}
+
+bool replica_is_replacing_leader(const struct replica *r)
+{
+    return r->leadership.leader == 0 && r->now_ms < r->leadership.expected_until_ms;
 }
 
 bool replica_leads(const struct replica *r)
@@ -117,6 +130,7 @@ void replica_hand_over(struct replica *r, uint64_t to)
     log_info("leadership transfer starting", LOG_HEX("local-member-id", r->config.member_id),
              LOG_HEX("current-leader-member-id", r->leadership.leader),
              LOG_HEX("transferee-member-id", to));
+    r->leadership.expected_until_ms = r->now_ms + replica_election_ms(r);
     struct raft_event ev = {.type = RAFT_EV_TRANSFER_LEADER, .member = to};
     int err = raft_step(r->raft, &ev);
     ensure(err == 0);

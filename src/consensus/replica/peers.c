@@ -24,8 +24,10 @@ void replica_peer_note(struct replica *r, uint64_t id, bool is_active)
     struct replica_peers *all = &r->peers;
     ensure(all->count <= REPLICA_PEERS_MAX);
     size_t at = peer_at(all, id);
-    all->gone = is_active && all->gone == id ? 0 : all->gone;
     if (!is_active && at < all->count) {
+        if (id == replica_leader(r)) {
+            all->leader_wait_until_ms = r->now_ms + replica_election_ms(r);
+        }
         all->active[at] = all->active[--all->count];
     } else if (is_active && at == all->count && at < REPLICA_PEERS_MAX) {
         all->active[all->count++] = (struct replica_peer){id, r->now_ms};
@@ -44,7 +46,6 @@ void replica_peer_gone(struct replica *r, uint64_t id)
 {
     ensure(!replica_has_messages(r));
     ensure(id != 0);
-    r->peers.gone = id;
     if (id == replica_leader(r)) {
         log_warn("the leader's process has ended: another one is elected",
                  LOG_HEX("local-member-id", r->config.member_id), LOG_HEX("leader-member-id", id));
@@ -57,9 +58,12 @@ void replica_peer_gone(struct replica *r, uint64_t id)
     ensure(err == 0);
 }
 
-bool replica_is_gone(const struct replica *r, uint64_t id)
+bool replica_can_reach_leader(const struct replica *r)
 {
-    return id != 0 && r->peers.gone == id;
+    uint64_t leader = replica_leader(r);
+    return leader != 0 &&
+           (r->now_ms >= r->peers.leader_wait_until_ms || leader == r->config.member_id ||
+            replica_active_since_ms(r, leader) != 0);
 }
 
 size_t replica_active_count(const struct replica *r)

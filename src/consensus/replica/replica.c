@@ -129,6 +129,7 @@ int replica_message(struct replica *r, const struct raft_message *m)
     if (m->type == RAFT_MSG_TIMEOUT_NOW && (r->is_ending || replica_has_resigned(r))) {
         return 0; /* who hands over to a member that stops as well offers it to the next one */
     }
+    replica_note_leader_contact(r, m);
     int err = raft_step(r->raft, &ev);
     return m->type == RAFT_MSG_PROP ? proposal_result(r, err) : err;
 }

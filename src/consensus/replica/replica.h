@@ -189,8 +189,10 @@ void replica_unreachable(struct replica *r, uint64_t id);
 /* Its process has ended, as far as can be seen from here: it has closed all connections and takes
  * no new one.  Of the leader: another one is elected before the time-out (raft/gone.c). */
 void replica_peer_gone(struct replica *r, uint64_t id);
-/* That was the last that was heard of it. */
-bool replica_is_gone(const struct replica *r, uint64_t id);
+/* True when a proposal should be sent now. False without a leader, and while the connection to the
+ * leader is broken: a proposal that has not left this member can still go to the next leader. That
+ * wait ends after one election timeout, because a half-broken link may still carry messages. */
+bool replica_can_reach_leader(const struct replica *r);
 /* When the peer could be reached last without a break until now; 0: it cannot be. */
 uint64_t replica_active_since_ms(const struct replica *r, uint64_t id);
 /* Voters that were connected before since_ms; this one counts. */
@@ -198,6 +200,9 @@ size_t replica_connected_voters(const struct replica *r, uint64_t since_ms);
 
 /* ---- leadership (leadership.c) ---- */
 
+/* True while no leader is known but the previous one was heard, or began a leadership transfer,
+ * less than one election timeout ago. After a crash etcd still reports that leader for so long. */
+bool replica_is_replacing_leader(const struct replica *r);
 /* 0: none is known. */
 uint64_t replica_leader(const struct replica *r);
 /* As the last news said; raft itself may be further. */

@@ -10,6 +10,8 @@
  */
 #include "base/failpoint.h"
 #include "core/internal.h"
+#include "core/v2_check.h"
+#include "membership/v2store.h"
 
 /* A compaction is answered when its records are gone, if the client asked for that. */
 static void reply_applied(struct core *c, struct core_request *r, const struct apply_result *res,
@@ -73,6 +75,9 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
     }
     if (err != 0) {
         return err;
+    }
+    if (res.is_v2 && v2store_is_user_write(e->data) && v2_check_stop(c, e->index)) {
+        return ERR_UNSUPPORTED;
     }
     count_kind(c, &res);
     core_applied_result(c, r, &res);

@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "core/quota_file.h"
+#include "core/v2_check.h"
 #include "membership/bootstrap.h"
 #include "membership/initial.h"
 #include "membership/v2store.h"
@@ -395,6 +396,7 @@ static int make_core(struct boot *b)
         .revokes_first = dc->revokes_first,
         .has_persisted_checkpoints = dc->lease_checkpoints_persist,
         .is_read_only = dc->is_read_only,
+        .discards_v2_data = dc->discards_v2_data,
     };
     struct raft_boot rb = {
         .hard = hard_state(b),
@@ -717,8 +719,11 @@ int boot_open(struct driver *d, char *text)
     d->epoch = mem_alloc(sizeof(*d->epoch));
     epoch_init(d->epoch, &d->database);
     d->level.rules = level_rules(LEVEL_NEW); /* until it is known */
-    int err = make_dirs(&b);
-    driver_database_options(d);
+    int err = v2_check_directory(&d->config, text);
+    if (err == 0) {
+        err = make_dirs(&b);
+        driver_database_options(d);
+    }
     if (err == 0) {
         err = refuse_half_restored(&b);
     }

@@ -7,6 +7,8 @@
 
 #include "base/lane.h"
 #include "core/internal.h"
+#include "core/v2_check.h"
+#include "membership/v2store.h"
 
 /* ---- life ---- */
 
@@ -67,7 +69,6 @@ static struct machine *make_machine(const struct core *c, const struct core_boot
         .ignores_strangers = c->config.ignores_strangers,
         .compaction_batch = c->config.compaction_batch,
         .compaction_sleep_ms = c->config.compaction_sleep_ms,
-        .hashes_compactions = c->config.hashes_compactions,
         .has_persisted_checkpoints = c->config.has_persisted_checkpoints,
     };
     return machine_create(&mc, boot->epoch, st.applied, st.hard.commit);
@@ -116,7 +117,9 @@ int core_bootstrap(struct core *c, const struct raft_entry *entries, size_t coun
 
 static void on_tick(struct core *c)
 {
-    replica_tick(c->replica);
+    if (!c->is_stopping) { /* it ignores heartbeats by then, and must not start an election */
+        replica_tick(c->replica);
+    }
     core_proposals_expire(c);
     core_quota_tick(c);
     core_fill_tick(c);
@@ -258,6 +261,11 @@ static int on_message(struct core *c, const struct raft_message *m)
     if (c->fatal != 0) {
         return ERR_DROPPED; /* it takes part in nothing any more */
     }
+    /* A stop ends when the WAL and the database are idle, which new entries would prevent. Passing
+     * a peer's proposal on to the leader writes nothing here. */
+    if (c->is_stopping && (m->type != RAFT_MSG_PROP || replica_leads(c->replica))) {
+        return 0;
+    }
     int err = replica_message(c->replica, m);
     if (err == ERR_CORRUPT) {
         return contradicted(c);
@@ -270,6 +278,9 @@ static int on_message(struct core *c, const struct raft_message *m)
 
 static int on_snapshot(struct core *c, const struct raft_message *m, struct slice v2_json)
 {
+    if (v2store_has_user_data(v2_json) && v2_check_stop(c, m->snapshot->meta.index)) {
+        return ERR_UNSUPPORTED;
+    }
     int err = replica_snapshot_received(c->replica, m, v2_json);
     return err == ERR_CORRUPT ? contradicted(c) : err;
 }
@@ -499,6 +510,7 @@ void core_status(const struct core *c, struct core_status *out)
         .committed = machine_committed(c->machine),
         .applied = machine_applied(c->machine),
         .leader = replica_leader(c->replica),
+        .is_replacing_leader = replica_is_replacing_leader(c->replica),
         .rev = machine_rev(c->machine),
         .compact_rev = mvcc_compact_rev(machine_store(c->machine)),
         .db_size = backend_size_bytes(machine_backend(c->machine)),

@@ -47,7 +47,7 @@ struct core_config {
     uint64_t quota_floor_bytes;   /* a smaller one has no zones before its end (core/quota.c) */
     uint32_t compaction_batch;    /* records of a batch; a large one goes in slices */
     uint64_t compaction_sleep_ms; /* pause behind a batch; its slices share it */
-    bool hashes_compactions;      /* members compare them (gate CompactHashCheck) */
+    bool hashes_compactions;      /* peers get cached hashes too (gate CompactHashCheck) */
     uint64_t request_id_seed_ms;  /* wall clock at start: request ids (peer-protocol 4.1) */
     uint32_t max_learners;
     bool strict_reconfig_check;
@@ -55,6 +55,7 @@ struct core_config {
     bool revokes_first;             /* PriorityRequest: LIMIT_APPLY_GAP_REVOKE */
     bool ignores_strangers;         /* apply_options */
     bool has_persisted_checkpoints; /* LeaseCheckpointPersist: whatever the cluster version */
+    bool discards_v2_data;          /* instead of refusing to run (core/v2_check.h) */
     bool is_read_only;              /* what would change something is refused: ERR_RPC_READ_ONLY */
 };
 
@@ -219,6 +220,7 @@ struct core_status {
     raft_index committed;
     raft_index applied;
     uint64_t leader;
+    bool is_replacing_leader; /* replica_is_replacing_leader */
     int64_t rev;
     int64_t compact_rev;
     uint64_t db_size;

@@ -62,6 +62,7 @@ struct driver_config {
     enum level new_level;                /* of a new directory; 0 = the newest */
     bool rises_by_itself;                /* core_config */
     bool force_new_cluster;
+    bool discards_v2_data; /* core_config */
     uint32_t heartbeat_ms;
     uint32_t election_ms;
     uint64_t request_bytes_max;

@@ -517,7 +517,9 @@ static int run_hash(struct core_job *job)
         return err;
     }
     struct view_records records = {.is_started = false};
-    bolt_cursor_init(&records.cursor, tx, bucket, BOLT_READ_SCAN);
+    bool is_background = job->request == NULL; /* the hash of a compaction */
+    bolt_cursor_init(&records.cursor, tx, bucket,
+                     BOLT_READ_SCAN | (is_background ? BOLT_READ_GENTLE : 0));
     struct mvcc_source source = {next_record, &records};
     do {
         err = mvcc_hash_run(job->hash, &source, HASH_RUN_RECORDS);

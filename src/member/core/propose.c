@@ -283,7 +283,7 @@ static void batch_end(struct core *c, const struct list *from, size_t count, int
 static bool raft_wants_more(const struct core *c)
 {
     const struct core_proposals *all = &c->proposals;
-    return replica_leader(c->replica) != 0 &&
+    return replica_can_reach_leader(c->replica) &&
            (all->given_bytes < CORE_GIVEN_BYTES || all->given_term != core_term(c));
 }
 
@@ -324,11 +324,16 @@ void core_own_withdraw(struct core *c, bool (*is_it)(uint32_t which))
 
 void core_own_forget(struct core *c)
 {
+    LIST_FOREACH (&c->proposals.conf_pending, n) {
+        LIST_ENTRY(n, struct core_request, node)->given_to = 0;
+    }
     LIST_FOREACH (&c->proposals.pending, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(r->stage == CORE_STAGE_PROPOSED);
         if (r->kind == CORE_OWN) {
             core_answer_waiting(c, r, ERR_RPC_TIMEOUT);
+        } else if (r->given_to == c->member_id) {
+            r->given_to = 0; /* the snapshot may contain it, so settle() cannot call it lost */
         }
     }
 }
@@ -336,26 +341,29 @@ void core_own_forget(struct core *c)
 /* ---- what became of it ---- */
 
 /*
- * Terms never fall within a log.  So what an older leader had appended is applied by now, or in no log
- * that counts: lost, if that leader was this member.  What was sent to another leader may still come:
- * a deposed one sends on what it gets.  It has an election time-out for that, unless its process has
- * ended.  Nothing of it is ever proposed again: what comes twice is done twice.
+ * Called when an entry of `term` is applied. A client's write fails before its timeout only if it
+ * can never commit.
+ *
+ * That is provable when this member appended it as the leader of an older term: terms never fall
+ * within a log, so the entry was overwritten. A forwarded write may still be in a socket buffer or
+ * in the old leader's queue, and may reach the new leader at any time. Closed connections do not
+ * exclude that. It waits for its timeout, as in etcd, and is never proposed again.
+ *
+ * The member's own proposals have no client and are safe to repeat, so they end here.
  */
 static void settle(struct core *c, struct list *l, raft_term term)
 {
-    uint64_t wait_ms = c->now_ms + replica_election_ms(c->replica);
     LIST_FOREACH (l, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(r->stage == CORE_STAGE_PROPOSED);
         if (r->given_term >= term) {
             return; /* as all behind it */
         }
-        if (r->given_to == c->member_id || replica_is_gone(c->replica, r->given_to)) {
+        if (r->given_to == c->member_id || r->kind == CORE_OWN) {
             c->proposals.failed++;
             core_answer_waiting(c, r, ERR_RPC_TIMEOUT_LEADER_FAIL);
-        } else if (r->deadline_ms != UINT64_MAX) {
+        } else {
             r->given_to = 0;
-            r->deadline_ms = r->deadline_ms < wait_ms ? r->deadline_ms : wait_ms;
         }
     }
 }

@@ -72,7 +72,7 @@ struct core_request {
     uint64_t submitted_ns;  /* driver's (stages.c) */
     struct core_line *line; /* a proposal that waits for raft: its client's own, or NULL */
     raft_term given_term;   /* a proposal: when raft got it */
-    uint64_t given_to;      /* the leader then; 0: it leads no more, and may still send it on */
+    uint64_t given_to;      /* the leader then; 0: it leads no more, and the outcome is unknown */
     /* Goes on with it when what it waits for is there; NULL: it is answered then. */
     void (*go_on)(struct core *c, struct core_request *r);
     struct core_entry entry;
@@ -118,6 +118,7 @@ struct core_read {
 struct core_hash {
     struct core_request req;
     int64_t rev;                 /* in, HASH_KV */
+    bool is_for_client;          /* in, HASH_KV: a compaction's cached hash may answer it */
     struct mvcc_hash_value hash; /* out */
     struct mvcc_hash *run;       /* private */
 };

@@ -138,6 +138,7 @@ static struct driver_config config_of(struct run *r)
         .txn_ops_max = LIMIT_TXN_OPS_DEFAULT,
         .max_learners = LIMIT_LEARNERS_DEFAULT,
         .ignores_strangers = true, /* the cluster may have allowed more learners */
+        .discards_v2_data = true,  /* it runs on a copy, and a v3 snapshot never has v2 data */
         .quota_bytes = -1,
         .snapshot_count = UINT64_MAX,
         .wal_segment_bytes = SEGMENT_BYTES,

@@ -29,10 +29,14 @@ static bool is_hash(const struct core_request *r)
 
 static void task_reply(struct core *c, struct core_request *r, int err);
 
+/* Clients get the hash that a compaction cached, as from etcd. Comparisons between members and
+ * backup proofs need the hash of what is stored now, unless CompactHashCheck asks for the cache. */
 static void start_hash_kv(struct core *c, struct core_hash *h)
 {
     ensure(h->run == NULL);
-    int err = mvcc_hash_begin(machine_store(c->machine), h->rev, &h->hash, &h->run);
+    bool uses_cache = h->is_for_client || c->config.hashes_compactions;
+    int err =
+        mvcc_hash_begin(machine_store(c->machine), h->rev, uses_cache ? &h->hash : NULL, &h->run);
     if (err == 0) {
         list_push_back(&c->tasks.waiting, &h->req.node);
     } else {
@@ -77,11 +81,28 @@ static void task_reply(struct core *c, struct core_request *r, int err)
     core_reply(c, r, err);
 }
 
+/* A client that asks right after a compaction waits for that compaction's hash. After half of the
+ * request timeout it gets the hash of the stored records, as from an etcd that is still compacting. */
+static bool waits_for_compaction(const struct core *c, struct core_request *r)
+{
+    const struct core_hash *h = core_hash_of(r);
+    return h->is_for_client && c->now_ms + core_request_timeout_ms(c) / 2 < r->deadline_ms &&
+           mvcc_compact_hash_is_pending(machine_store(c->machine), h->rev);
+}
+
+/* The request to start now, or NULL. */
+static struct core_request *next_hash(const struct core *c)
+{
+    if (c->tasks.hashing != NULL || list_is_empty(&c->tasks.hashes)) {
+        return NULL;
+    }
+    struct core_request *r = LIST_ENTRY(list_first(&c->tasks.hashes), struct core_request, node);
+    return waits_for_compaction(c, r) ? NULL : r;
+}
+
 static void hashes_next(struct core *c)
 {
-    while (c->tasks.hashing == NULL && !list_is_empty(&c->tasks.hashes)) {
-        struct core_request *r =
-            LIST_ENTRY(list_first(&c->tasks.hashes), struct core_request, node);
+    for (struct core_request *r; (r = next_hash(c)) != NULL;) {
         list_remove(&r->node);
         c->tasks.hashing = r;
         begin(c, r);
@@ -139,6 +160,9 @@ void core_task_cancel(struct core *c, struct core_request *r, int err)
     ensure(r->stage == CORE_STAGE_TASK);
     if (r->has_job) {
         r->is_canceled = true;
+        if (r->kind == CORE_HASH_KV) {
+            mvcc_hash_cancel(core_hash_of(r)->run);
+        }
         return;
     }
     if (r->kind == CORE_HASH_KV) {
@@ -189,6 +213,9 @@ void core_tasks_restart(struct core *c)
 static void compaction_run(struct core *c)
 {
     struct mvcc_hash *hash;
+    if (c->is_short_of_space) {
+        machine_compact_skip_hash(c->machine); /* it needs a commit, and its view pins free pages */
+    }
     bool has_more = machine_compact_step(c->machine, &hash);
     c->tasks.has_more = c->tasks.has_more || has_more;
     if (hash != NULL) {
@@ -245,7 +272,7 @@ bool core_tasks_run(struct core *c)
     }
     compaction_run(c);
     physical_replies(c);
-    return c->tasks.has_more || (c->tasks.hashing == NULL && !list_is_empty(&c->tasks.hashes));
+    return c->tasks.has_more || next_hash(c) != NULL;
 }
 
 /* ---- jobs that came back ---- */
@@ -267,6 +294,7 @@ void core_task_job_done(struct core *c, struct core_job *job)
         struct core_hash *h = core_hash_of(r);
         h->hash = mvcc_hash_result(h->run);
         hash_end(h, err == 0);
+        err = err == ERR_CLOSED ? ERR_RPC_STOPPED : err; /* mvcc_hash_cancel */
     } else if (job->kind == CORE_JOB_HASH_ALL) {
         core_hash_of(r)->hash.hash = job->hash_all;
     } else if (job->kind == CORE_JOB_KEEP_QUOTA) {

@@ -5,9 +5,8 @@
  * Problem     Removing the records takes long, and the hash that etcd caches for a compaction is
  *             of what was there before.
  * Design      First the hash, over a view, then the removal, in slices. The hash reads the whole
- *             database, so it is taken only where members compare it: a peer that asks a member
- *             without it gets a HashKV with another compact revision, which is not compared
- *             (membership/corrupt). Then the index file (index.c), where there is one.
+ *             database, as in etcd: clients get it as HashKV of the compaction revision. Then the
+ *             index file (index.c), where there is one.
  *
  *               NONE -> COLLECTS (keys) -> WAITS (for the file) -> RUNS (a work thread) -> NONE
  *
@@ -35,6 +34,14 @@ void machine_compaction_deinit(struct machine *m)
 {
     if (m->compaction.hash != NULL) {
         hash_end(m, false);
+    }
+}
+
+/* A stop must not wait for a scan of the whole database. */
+void machine_compaction_stop(struct machine *m)
+{
+    if (m->compaction.hash != NULL) {
+        mvcc_hash_cancel(m->compaction.hash);
     }
 }
 
@@ -104,12 +111,7 @@ bool machine_compact_step(struct machine *m, struct mvcc_hash **out_hash)
         return false;
     }
     switch (mvcc_compact_state(m->epoch->store)) {
-    case MVCC_COMPACT_HASH:
-        if (m->config.hashes_compactions) {
-            return hash_step(m, out_hash);
-        }
-        mvcc_compact_hash_skip(m->epoch->store);
-        return true;
+    case MVCC_COMPACT_HASH: return hash_step(m, out_hash);
     case MVCC_COMPACT_RUN:
         if (!machine_index_holds(m)) {
             slice(m);
@@ -119,6 +121,17 @@ bool machine_compact_step(struct machine *m, struct mvcc_hash **out_hash)
     case MVCC_COMPACT_HELD: break;
     }
     return false;
+}
+
+void machine_compact_skip_hash(struct machine *m)
+{
+    if (m->compaction.stage == MACHINE_HASH_RUNS) {
+        mvcc_hash_cancel(m->compaction.hash);
+    } else if (m->compaction.hash != NULL) {
+        hash_end(m, false);
+    } else {
+        mvcc_compact_hash_skip(m->epoch->store);
+    }
 }
 
 void machine_compact_hashed(struct machine *m, int err)

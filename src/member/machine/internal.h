@@ -96,6 +96,7 @@ void machine_queue_restart(struct machine *m, raft_index applied, raft_term term
 
 /* compact.c */
 void machine_compaction_deinit(struct machine *m);
+void machine_compaction_stop(struct machine *m);
 void machine_compaction_restart(struct machine *m);
 uint64_t machine_slice_ms(const struct machine *m);
 

@@ -64,6 +64,7 @@ void machine_end(struct machine *m)
 {
     ensure_lane(LANE_LOOP);
     m->is_ending = true;
+    machine_compaction_stop(m);
 }
 
 void machine_freeze(struct machine *m, raft_index index)

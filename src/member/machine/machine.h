@@ -34,7 +34,6 @@ struct machine_config {
     uint32_t max_learners;
     uint32_t compaction_batch;      /* records of a batch; a large one goes in slices */
     uint64_t compaction_sleep_ms;   /* pause behind a batch; its slices share it */
-    bool hashes_compactions;        /* each reads the whole database */
     bool ignores_strangers;         /* apply_options */
     bool has_persisted_checkpoints; /* LeaseCheckpointPersist: whatever the cluster version */
 };
@@ -137,6 +136,9 @@ uint64_t machine_wake_ms(const struct machine *m);
 /* A step of one that was applied.  True: more to do at once.  *out_hash not NULL: a job runs it
  * over machine_view, then machine_compact_hashed. */
 bool machine_compact_step(struct machine *m, struct mvcc_hash **out_hash);
+/* Lets the current compaction proceed without its hash; a running hash job returns early. Does
+ * nothing if no compaction waits for a hash. */
+void machine_compact_skip_hash(struct machine *m);
 void machine_compact_hashed(struct machine *m, int err);
 
 /* ---- the index file (index.c) ---- */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "base/json.h"
+#include "wire/kv.h"
 
 /* ---- encode ---- */
 
@@ -154,6 +155,8 @@ struct walker {
     struct v2store *out;
     struct buf path[PATH_MAX_NAMES];
     struct strs with_raft; /* ids whose raftAttributes were seen */
+    bool stops_at_user_data;
+    bool has_user_data;
 };
 
 static bool path_is(const struct walker *w, int level, const char *name)
@@ -219,12 +222,6 @@ static void take_node(struct walker *w, int depth, bool is_dir, struct slice val
         err = take_removed(w);
     } else if (is_cluster && depth == 2 && path_is(w, 1, "version") && !is_dir) {
         err = semver_parse(value, &w->out->cluster_version);
-    } else if (!is_cluster && depth > 0) {
-        /* Empty directories of the old API are nobody's data; /2 always has two of them. */
-        bool is_auth = path_is(w, 0, "2");
-        if (depth >= (is_auth ? 3 : 2)) {
-            w->out->has_user_data = true;
-        }
     }
     if (err != 0) {
         (void)json_fail(&w->r, err);
@@ -241,6 +238,12 @@ static void read_children(struct walker *w, int depth)
         }
         buf_clear(&w->path[depth]);
         buf_append_slice(&w->path[depth], buf_slice(&name));
+        /* "/1" is always there, and "/2" keeps its children when all users are deleted. */
+        if (w->stops_at_user_data && !path_is(w, 0, "0") && depth >= (path_is(w, 0, "2") ? 2 : 1)) {
+            w->has_user_data = true;
+            (void)json_fail(&w->r, ERR_UNSUPPORTED);
+            break;
+        }
         read_node(w, depth + 1);
     }
     buf_deinit(&name);
@@ -304,7 +307,12 @@ static int walk(struct walker *w, struct slice json)
     }
     buf_deinit(&key);
     int err = json_end(&w->r);
-    return err != 0 ? err : check_members(w);
+    err = err != 0 ? err : check_members(w);
+    for (int i = 0; i < PATH_MAX_NAMES; i++) {
+        buf_deinit(&w->path[i]);
+    }
+    strs_deinit(&w->with_raft);
+    return err;
 }
 
 /* An id that is both (no etcd writes that) counts as a member. */
@@ -321,14 +329,10 @@ static void settle_removed(struct membership *ms)
 
 int v2store_decode(struct slice json, struct v2store *out)
 {
-    struct v2store store = {.has_user_data = false};
+    struct v2store store = {.cluster_version = {0}};
     struct walker w = {.out = &store};
     membership_init(&store.membership);
     int err = walk(&w, json);
-    for (int i = 0; i < PATH_MAX_NAMES; i++) {
-        buf_deinit(&w.path[i]);
-    }
-    strs_deinit(&w.with_raft);
     if (err != 0) {
         membership_deinit(&store.membership);
         return err;
@@ -337,4 +341,27 @@ int v2store_decode(struct slice json, struct v2store *out)
     membership_check(&store.membership);
     *out = store;
     return 0;
+}
+
+/* ---- user data of the v2 API ---- */
+
+bool v2store_has_user_data(struct slice json)
+{
+    struct v2store store = {.cluster_version = {0}};
+    struct walker w = {.out = &store, .stops_at_user_data = true};
+    membership_init(&store.membership);
+    (void)walk(&w, json);
+    membership_deinit(&store.membership);
+    return w.has_user_data;
+}
+
+bool v2store_is_user_write(struct slice entry_data)
+{
+    struct wire_v2_request r;
+    if (!wire_v2_request_decode(entry_data, &r)) {
+        return false;
+    }
+    bool is_put = slice_equal_cstr(r.method, "PUT") || slice_equal_cstr(r.method, "POST");
+    return slice_equal_cstr(r.method, "SYNC") ||
+           (is_put && !slice_has_prefix(r.path, SLICE_LIT("/0/")));
 }

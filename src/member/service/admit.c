@@ -40,7 +40,9 @@ static int check_metadata(const struct service *s, struct grpc_call *call)
     }
     struct core_status st;
     core_status(s->core, &st);
-    return st.leader == 0 ? ERR_RPC_NO_LEADER : 0;
+    /* A request admitted during a failover waits for the next leader. If none is elected, it times
+     * out, or leader_wish.c ends its stream. */
+    return st.leader == 0 && !st.is_replacing_leader ? ERR_RPC_NO_LEADER : 0;
 }
 
 bool service_admit(void *arg, struct grpc_call *call, struct slice msg)

@@ -153,6 +153,7 @@ static void hash_kv_on_message(struct grpc_call *call, struct slice msg)
     }
     struct service_call *sc = service_call_begin(service_of(call), call, CORE_HASH_KV, hash_reply);
     sc->hash.rev = (int64_t)rev;
+    sc->hash.is_for_client = true;
     service_call_submit(sc);
 }
 

@@ -209,8 +209,9 @@ static void set_text(struct reader *r, enum flag_id id, const struct file_value 
     }
     if (is_late_flag(id)) {
         r->late[id] = v;
-    } else if (id == FLAG_ID_V2_DEPRECATION) {
-        r->flags->values[id].source = FLAG_BY_FILE; /* any text, and none counts */
+    } else if (id == FLAG_ID_V2_DEPRECATION &&
+               !slice_equal_cstr(v->text, "write-only-skip-check")) {
+        r->flags->values[id].source = FLAG_BY_FILE; /* etcd accepts any other text and ignores it */
     } else if (id != FLAG_ID_HOST_WHITELIST || v->text.len > 0) {
         set_plain(r, id, (const char *)v->text.data);
     }

@@ -13,8 +13,8 @@
  *
  *             A crash leaves scheduled > finished and any part of the records; the index restored
  *             from them drops the rest (compact_resume).  A compaction asked for while another is
- *             under way waits; only the newest of those is done, as the ones between have no hash
- *             and no effect of their own.
+ *             under way waits; only the newest of those is done, as the ones between have no effect
+ *             of their own. They get no hash.
  * Invariants  I1 removal starts when no pin lies below the target; later none can come there. I2
  *             the slice that puts finishedCompactRev comes after all removals.
  * Limits      MVCC_STEP_KEYS looked at, LIMIT_COMPACTION_BATCH removed from MVCC_STEP_BYTES in one
@@ -87,6 +87,7 @@ int mvcc_compact(struct mvcc_store *s, int64_t rev)
     FAILPOINT(compactAfterCommitScheduledCompact);
     if (s->compaction.target >= 0) {
         s->compaction.next = rev;
+        s->compaction.next_prev = prev;
     } else {
         /* A hash of revision 0 would answer every later HashKV(0) (client-api 8.1). */
         start(s, rev, prev, was_finished && rev > 0);
@@ -163,7 +164,9 @@ static void finish(struct mvcc_store *s)
     if (c->next >= 0) {
         int64_t next = c->next;
         c->next = -1;
-        start(s, next, done, false);
+        /* Removal is paced here, so an etcd has usually finished the previous compaction and does
+         * cache a hash for this one. The value does not depend on how far removal has come. */
+        start(s, next, c->next_prev, true);
     }
 }
 

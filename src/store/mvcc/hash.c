@@ -4,6 +4,8 @@
  */
 #include "mvcc/hash.h"
 
+#include <stdatomic.h>
+
 #include "base/err.h"
 #include "base/hash.h"
 #include "base/lane.h"
@@ -25,6 +27,7 @@ struct mvcc_hash {
     bool is_attached;
     bool is_running;
     bool is_done;
+    _Atomic bool is_canceled;
 };
 
 static struct mvcc_hash *hash_create(struct mvcc_store *s, int64_t rev, int64_t compact_rev)
@@ -54,7 +57,7 @@ static const struct mvcc_hash_value *cache_find(const struct mvcc_store *s, int6
 int mvcc_hash_begin(struct mvcc_store *s, int64_t rev, struct mvcc_hash_value *cached,
                     struct mvcc_hash **out)
 {
-    const struct mvcc_hash_value *known = cache_find(s, rev);
+    const struct mvcc_hash_value *known = cached != NULL ? cache_find(s, rev) : NULL;
     ensure_lane(LANE_LOOP);
     if (known != NULL) {
         *cached = *known;
@@ -76,6 +79,17 @@ struct mvcc_hash *mvcc_compact_hash_begin(struct mvcc_store *s)
     struct mvcc_hash *h = hash_create(s, s->compaction.target, s->compaction.prev);
     h->is_compaction = true;
     return h;
+}
+
+bool mvcc_compact_hash_is_pending(const struct mvcc_store *s, int64_t rev)
+{
+    const struct mvcc_compaction *c = &s->compaction;
+    return rev > 0 && ((rev == c->target && c->needs_hash) || rev == c->next);
+}
+
+void mvcc_hash_cancel(struct mvcc_hash *h)
+{
+    atomic_store(&h->is_canceled, true);
 }
 
 /* etcd skips what is not in the keep set, unless that is empty: then it hashes every record that is
@@ -153,6 +167,9 @@ int mvcc_hash_run(struct mvcc_hash *h, const struct mvcc_source *records, size_t
     ensure(!h->is_done);
     ensure(h->is_collected);
     h->is_running = true;
+    if (atomic_load(&h->is_canceled)) {
+        return ERR_CLOSED;
+    }
     for (size_t i = 0; i < records_max; i++) {
         struct slice key;
         struct slice value;

@@ -40,11 +40,16 @@ struct mvcc_hash;
 enum { MVCC_HASH_STEP_KEYS = 2048 }; /* collected in a turn of the main loop: half a millisecond */
 
 /* HashKV(rev), 0 = current.  1: *cached is the answer (a compaction hash), nothing was
- * started.  0: *out was started.  ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV. */
+ * started.  0: *out was started.  ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV.  With cached == NULL the
+ * stored records are always read. */
 MUST_USE int mvcc_hash_begin(struct mvcc_store *s, int64_t rev, struct mvcc_hash_value *cached,
                              struct mvcc_hash **out);
 /* The hash that mvcc_compact_state() == MVCC_COMPACT_HASH waits for. */
 struct mvcc_hash *mvcc_compact_hash_begin(struct mvcc_store *s);
+/* True when a compaction to rev was applied and its hash is still to be cached. */
+bool mvcc_compact_hash_is_pending(const struct mvcc_store *s, int64_t rev);
+/* Makes mvcc_hash_run return ERR_CLOSED, also while it runs on another thread. */
+void mvcc_hash_cancel(struct mvcc_hash *h);
 /* 0 or ERR_AGAIN. */
 MUST_USE int mvcc_hash_collect(struct mvcc_hash *h, size_t keys_max);
 /* A view of everything up to the call of begin is pinned: records may be removed again (not by the

@@ -33,12 +33,13 @@ struct mvcc_leaves {
 
 /* The physical part of a compaction. */
 struct mvcc_compaction {
-    int64_t target;  /* revision under way, -1: none */
-    int64_t prev;    /* compact revision before it */
-    int64_t next;    /* asked for meanwhile, -1: none */
-    bool needs_hash; /* not before its hash was taken or given up */
-    bool has_begun;  /* records may be gone: by a step, or before this start of the member */
-    struct buf key;  /* the walk goes on here */
+    int64_t target;    /* revision under way, -1: none */
+    int64_t prev;      /* compact revision before it */
+    int64_t next;      /* asked for meanwhile, -1: none */
+    int64_t next_prev; /* compact revision before `next` */
+    bool needs_hash;   /* not before its hash was taken or given up */
+    bool has_begun;    /* records may be gone: by a step, or before this start of the member */
+    struct buf key;    /* the walk goes on here */
     struct garbage garbage;
     bool has_taken;    /* revisions have left the index */
     bool is_collected; /* garbage is sorted and being removed */

@@ -25,7 +25,6 @@ struct fixture {
     struct machine *machine;
     raft_index index; /* of the newest entry */
     uint64_t now_ms;
-    bool hashes_compactions;
 };
 
 static void open_epoch(struct fixture *f, struct epoch *e)
@@ -42,7 +41,6 @@ static void open_machine(struct fixture *f)
         .member_id = SELF,
         .level = level_fixed(LEVEL_3_7),
         .compaction_batch = 100,
-        .hashes_compactions = f->hashes_compactions,
     };
     f->epoch = &f->first;
     open_epoch(f, f->epoch);
@@ -60,10 +58,9 @@ static void close_machine(struct fixture *f)
     epoch_close(f->epoch);
 }
 
-static int setup_with(void **state, bool hashes_compactions)
+static int setup(void **state)
 {
     struct fixture *f = mem_zalloc(sizeof(*f));
-    f->hashes_compactions = hashes_compactions;
     f->disk = sim_disk_create();
     f->options = (struct epoch_options){
         .disk = sim_disk_env(f->disk),
@@ -77,20 +74,10 @@ static int setup_with(void **state, bool hashes_compactions)
     return 0;
 }
 
-static int setup(void **state)
-{
-    return setup_with(state, false);
-}
-
-static int setup_hashing(void **state)
-{
-    return setup_with(state, true);
-}
-
 /* So small that every database has an index file. */
 static int setup_indexing(void **state)
 {
-    int err = setup_with(state, false);
+    int err = setup(state);
     struct fixture *f = *state;
     f->options.index_bytes_min = 4096;
     return err;
@@ -264,13 +251,14 @@ static void test_a_compaction_is_carried_out(void **state)
     assert_int_equal(count_keys(f), 1);
 }
 
-/* Each hash reads the whole database: without the gate nobody compares it. */
-static void test_a_compaction_takes_no_hash_that_nobody_asks_for(void **state)
+static void test_a_compaction_can_skip_its_hash(void **state)
 {
     struct fixture *f = *state;
     struct mvcc_hash *hash = NULL;
     struct mvcc_hash_value cached[MVCC_HASHES_MAX];
     compact_at_8(f);
+    assert_true(machine_compact_step(f->machine, &hash)); /* the hash has begun */
+    machine_compact_skip_hash(f->machine);
     for (unsigned i = 0; mvcc_compact_state(machine_store(f->machine)) != MVCC_COMPACT_IDLE; i++) {
         assert_in_range(i, 0, 100);
         machine_begin(f->machine, f->now_ms += FAR_MS);
@@ -306,6 +294,7 @@ static void turns(struct fixture *f)
     do {
         struct mvcc_hash *hash;
         machine_begin(f->machine, f->now_ms += 1000);
+        machine_compact_skip_hash(f->machine);
         (void)machine_compact_step(f->machine, &hash);
         job = machine_index_step(f->machine);
         if (job != NULL) {
@@ -467,9 +456,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_frozen_machine_waits_for_the_next_database, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_a_compaction_is_carried_out, setup_hashing, teardown),
-        cmocka_unit_test_setup_teardown(test_a_compaction_takes_no_hash_that_nobody_asks_for, setup,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_compaction_is_carried_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_compaction_can_skip_its_hash, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_compaction_waits_for_the_index_file, setup_indexing,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_compaction_goes_on_without_an_index_file,

@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "base/prng.h"
 #include "membership/v2store.h"
+#include "wire/kv.h"
 
 static struct membership make(unsigned count, unsigned removed)
 {
@@ -65,7 +66,7 @@ static void round_trip(void **state)
         assert_int_equal(v2store_decode(buf_slice(&b), &out), 0);
         expect_same(&ms, &out.membership);
         assert_int_equal(semver_compare(version, out.cluster_version), 0);
-        assert_false(out.has_user_data);
+        assert_false(v2store_has_user_data(buf_slice(&b)));
         membership_deinit(&out.membership);
         for (size_t i = 0; i < b.len; i++) { /* cut anywhere: refused */
             assert_int_not_equal(v2store_decode(slice_make(b.data, i), &out), 0);
@@ -125,27 +126,54 @@ static void minimal_and_foreign(void **state)
                &s),
         0);
     assert_true(s.membership.count == 1 &&
-                s.membership.members[0].id == UINT64_C(0x8aa3661ffa7eb5cf) && !s.has_user_data);
+                s.membership.members[0].id == UINT64_C(0x8aa3661ffa7eb5cf));
     membership_deinit(&s.membership);
     assert_int_equal(decode("{}", &s), 0);
     assert_int_equal(s.membership.count, 0);
-    /* Empty /2 with its two directories is no data; a key in /1 is. */
-    assert_int_equal(
-        decode("{\"Root\":{\"Children\":{\"2\":{\"Children\":{\"roles\":{\"Children\":{}"
-               "},\"users\":{\"Children\":{}},\"enabled\":{\"Value\":\"false\"}}}}}}",
-               &s),
-        0);
-    assert_false(s.has_user_data);
-    assert_int_equal(
-        decode("{\"Root\":{\"Children\":{\"1\":{\"Children\":{\"k\":{\"Value\":\"v\"}}}}}}", &s),
-        0);
-    assert_true(s.has_user_data);
-    assert_int_equal(
-        decode("{\"Root\":{\"Children\":{\"2\":{\"Children\":{\"roles\":{\"Children\":{"
-               "\"r\":{\"Value\":\"v\"}}}}}}}}",
-               &s),
-        0);
-    assert_true(s.has_user_data);
+}
+
+#define ROOT(children) SLICE_LIT("{\"Root\":{\"Children\":{" children "}}}")
+
+static void user_data_in_a_snapshot(void **state)
+{
+    (void)state;
+    assert_false(v2store_has_user_data(SLICE_NULL));
+    assert_false(v2store_has_user_data(
+        ROOT("\"2\":{\"Children\":{\"roles\":{\"Children\":{}},\"users\":{\"Children\":{}},"
+             "\"enabled\":{\"Value\":\"false\"}}}")));
+    assert_true(v2store_has_user_data(ROOT("\"1\":{\"Children\":{\"k\":{\"Value\":\"v\"}}}")));
+    assert_true(v2store_has_user_data(
+        ROOT("\"2\":{\"Children\":{\"roles\":{\"Children\":{\"r\":{\"Value\":\"v\"}}}}}")));
+    /* A key may be nested deeper than the JSON reader follows. */
+    struct buf deep = BUF_INIT;
+    buf_append_cstr(&deep, "{\"Root\":");
+    for (int i = 0; i < 1000; i++) {
+        buf_append_cstr(&deep, "{\"Children\":{\"1\":");
+    }
+    assert_true(v2store_has_user_data(buf_slice(&deep)));
+    buf_deinit(&deep);
+}
+
+static void user_data_in_an_entry(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *method, *path;
+        bool is_user_write;
+    } cases[] = {
+        {"PUT", "/1/key", true},      {"POST", "/1/queue", true},
+        {"PUT", "/2/users/u", true},  {"SYNC", "", true},
+        {"PUT", "/0/version", false}, {"PUT", "/0/members/ab/attributes", false},
+        {"QGET", "/1/key", false},    {"DELETE", "/1/key", false},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct buf entry = BUF_INIT;
+        wire_append_u64(&entry, 1, 7);
+        wire_append_bytes(&entry, 2, slice_cstr(cases[i].method));
+        wire_append_bytes(&entry, 3, slice_cstr(cases[i].path));
+        assert_int_equal(v2store_is_user_write(buf_slice(&entry)), cases[i].is_user_write);
+        buf_deinit(&entry);
+    }
 }
 
 #define MEMBER(children)                                                                           \
@@ -183,6 +211,8 @@ int main(void)
         cmocka_unit_test(exact_text),
         cmocka_unit_test(minimal_and_foreign),
         cmocka_unit_test(damaged),
+        cmocka_unit_test(user_data_in_a_snapshot),
+        cmocka_unit_test(user_data_in_an_entry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

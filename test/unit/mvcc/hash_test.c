@@ -227,6 +227,26 @@ static void test_nothing_lives(void **state)
     world_deinit(&w);
 }
 
+/* Three compactions at once: the last one has the hash that it would have after the other two. */
+static void test_queued_compaction(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w, 5);
+    for (int n = 0; n < 150; n++) {
+        world_random_step(&w);
+    }
+    uint32_t want = naive_hash(&w, w.rev - 5, w.rev - 15, true);
+    for (int64_t back = 25; back > 0; back -= 10) {
+        assert_int_equal(mvcc_compact(w.store, w.rev - back), 0);
+    }
+    w.compacted = w.rev - 5;
+    world_compact_finish(&w, 10);
+    assert_int_equal(world_hash(&w, w.rev - 5).hash, want);
+    assert_int_equal(world_hash(&w, w.rev - 5).compact_rev, w.rev - 15);
+    world_deinit(&w);
+}
+
 static void test_cache(void **state)
 {
     (void)state;
@@ -245,25 +265,32 @@ static void test_cache(void **state)
     assert_int_equal(cached[0].rev, 7);
     assert_int_equal(cached[9].rev, 16);
     assert_int_equal(cached[9].compact_rev, 15);
-    /* A second compaction before the first is finished has no hash. */
+    /* A compaction that has to wait for the previous one gets its hash too. */
     put(&w, "a", "b");
     assert_int_equal(mvcc_compact(w.store, 17), 0);
     put(&w, "a", "b");
     assert_int_equal(mvcc_compact(w.store, 18), 0);
+    assert_true(mvcc_compact_hash_is_pending(w.store, 18));
     mvcc_compact_hash_skip(w.store);
     world_compact_finish(&w, 10);
     assert_int_equal(mvcc_compact_finished_rev(w.store), 18);
     assert_int_equal(mvcc_hash_cached(w.store, cached), MVCC_HASHES_MAX);
-    assert_int_equal(cached[9].rev, 16);
+    assert_int_equal(cached[9].rev, 18);
+    assert_int_equal(cached[9].compact_rev, 17);
+    assert_false(mvcc_compact_hash_is_pending(w.store, 18));
     world_deinit(&w);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_vector),        cmocka_unit_test(test_vector_of_nothing),
-        cmocka_unit_test(test_random),        cmocka_unit_test(test_during_compaction),
-        cmocka_unit_test(test_nothing_lives), cmocka_unit_test(test_cache),
+        cmocka_unit_test(test_vector),
+        cmocka_unit_test(test_vector_of_nothing),
+        cmocka_unit_test(test_random),
+        cmocka_unit_test(test_during_compaction),
+        cmocka_unit_test(test_nothing_lives),
+        cmocka_unit_test(test_cache),
+        cmocka_unit_test(test_queued_compaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

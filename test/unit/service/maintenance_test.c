@@ -286,6 +286,10 @@ static void metadata(void **state)
     fake.status.leader = 0;
     ask_with("hasleader", "true");
     expect(&sb.r, GRPC_UNAVAILABLE, "etcdserver: no leader");
+    fake.status.is_replacing_leader = true;
+    ask_with("hasleader", "true");
+    assert_int_equal(sb.r.code, GRPC_OK);
+    fake.status.is_replacing_leader = false;
     ask_with("hasleader", "True"); /* exactly */
     assert_int_equal(sb.r.code, GRPC_OK);
     ask_with("client-api-version", "\xff\xfe");

@@ -1,0 +1,73 @@
+#!/usr/bin/env python3
+"""HashKV at and after a compaction revision is equal on Cairn and etcd members of one cluster."""
+import os
+import pathlib
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE)]
+import reference  # noqa: E402
+from cairn_test import Skip, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from failover import make_leader  # noqa: E402
+
+CHECKED = 'finished peer corruption check'
+
+
+def write_history(c, keys):
+    """Returns the revisions at which the first key was deleted. The last of them is the current revision."""
+    tombstones = []
+    for _ in range(3):
+        for value in 'xyz':
+            c.ctl('txn', input='\n' + ''.join(f'put {key} {value}\n' for key in keys) + '\n\n')
+        tombstones.append(c.json('del', keys[0])['header']['revision'])
+    return tombstones
+
+
+def check_mixed(t, version):
+    try:
+        etcd = str(reference.programs(t.build, version)['etcd'])
+    except reference.Missing as e:
+        raise Skip(str(e))
+    check = '--experimental-corrupt-check-time=1s' if version == '3.5' else '--corrupt-check-time=1s'
+    c = Cluster(t, binary=[etcd, etcd, None], args=[check]).start()
+    for keys in (['a'], ['a', 'b']):  # with one key, nothing is left at a tombstone
+        first, _, last = write_history(c, keys)
+        for revision in (first, first + 2, last):
+            c.ctl('compaction', str(revision), '--physical')
+            for m in c.members[:2]:
+                until('etcd has cached the hash', lambda m=m: f'"revision":{revision},"compact-revision"' in m.log())
+            for at in sorted({revision, min(revision + 1, last), last}):
+                hashes = c.hashes(rev=at)
+                assert len(set(hashes)) == 1, (keys, revision, at, hashes)
+    assert c.ctl('alarm', 'list')[0] == ''
+
+
+def test_with_etcd_3_5(t):
+    check_mixed(t, '3.5')
+
+
+def test_with_etcd_3_6(t):
+    check_mixed(t, '3.6')
+
+
+def test_with_etcd_3_7(t):
+    check_mixed(t, '3.7')
+
+
+def test_with_an_older_cairn(t):
+    """Members compare hashes every second during an upgrade, also when the newest revision is compacted."""
+    older = os.environ.get('CAIRN_OLDER')
+    if older is None:
+        raise Skip('CAIRN_OLDER names no program')
+    c = Cluster(t, binary=[older, None, None], args=['--corrupt-check-time=1s']).start()
+    for leader in c.members[:2]:
+        make_leader(c, leader, True)
+        c.ctl('compaction', str(write_history(c, ['a', 'b'])[-1]), '--physical')
+        checks = leader.log().count(CHECKED)
+        until('two more comparisons', lambda m=leader, n=checks: m.log().count(CHECKED) >= n + 2)
+        assert c.ctl('alarm', 'list')[0] == ''
+
+
+if __name__ == '__main__':
+    main(globals())
