@@ -140,7 +140,7 @@ swarm: all
 	@tools/deps.sh build cluster
 	@python3 test/bench/swarm.py --build $(BUILD) $(ARGS)
 
-## failover  the leader is killed, stopped and moved again and again: what clients notice (ARGS="--runs 50")
+## failover  what clients notice when the leader is killed, cut off, stopped or moved, alongside etcd (ARGS="--runs 50")
 failover: all
 	@tools/deps.sh build cluster
 	@python3 test/bench/leader_goes.py --build $(BUILD) $(ARGS)

@@ -56,6 +56,22 @@ def test_a_dead_leader_is_replaced_before_the_time_out(t):
     clients.stop()
 
 
+def test_no_write_fails_early_during_a_partition(t):
+    c = Cluster(t)
+    with network.Network(c) as net:
+        c.start()
+        ops, during = failover.partitioned(c, net)
+        early = failover.failed_early(ops)
+        assert during and not early, f'{len(early)} of {len(during)} puts failed early: {early[:2]}'
+        failover.check(c, ops, 'p/')
+
+
+def test_require_leader_watches_survive_a_killed_leader(t):
+    """The long election timeout only keeps a busy machine from affecting the result."""
+    c = Cluster(t, args=['--election-timeout=3000']).start()
+    assert failover.watches_after_kill(c) == []
+
+
 # ---- a full disk ----
 
 def full_disk(t, of_leader):
@@ -159,8 +175,7 @@ def two_down(t, keep_leader):
 
 
 def forwarded(t):
-    """A put that a follower has sent to a leader that is dead: etcd's error, as soon as it is known that the next leader
-    does not have it."""
+    """A put that a follower has sent to a leader that is dead fails with etcd's error, after etcd's timeout."""
     c = Cluster(t).start()
     leader = c.leader()
     keep = failover.pick(c, of_leader=False)
@@ -175,7 +190,7 @@ def forwarded(t):
     lost.pop('', None)
     tell(lost)
     assert set(lost) <= {LEADER_FAIL, TIMED_OUT, CONN_LOST}, dict(lost)
-    assert all(text == LEADER_FAIL or min(s) > 6 for text, s in lost.items()), dict(lost)
+    assert all(min(s) > 6 for s in lost.values()), dict(lost)
     failover.check(c, ops)
 
 

@@ -6,9 +6,11 @@ import os
 import subprocess
 import time
 
+import grpc_client
 import history
 from cairn_test import Skip
 from cluster import Cluster
+from h2client import field
 from nemesis import go_on, stop
 
 HANG_S = 60
@@ -63,6 +65,55 @@ def unnoticed(c, what, rounds=1, writers=30):
         wait_for_writes(clients, time.monotonic())
     ops = clients.stop()
     return ops, [o for o in ops if o.outcome != 'ok']
+
+
+def partitioned(c, network, seconds=3.0):
+    """Cuts the leader off from its peers while a client writes through one follower.
+    Returns (all operations, the puts begun during the partition)."""
+    leader = c.leader()
+    clients = history.Clients(c, ['stream', 'p/', 25], timeout_ms=30000, members=[pick(c, of_leader=False)])
+    wait_for_writes(clients, 0)
+    network.cut(leader, 'p')
+    begin = time.monotonic()
+    time.sleep(seconds)
+    end = time.monotonic()
+    network.mend(leader, 'p')
+    wait_for_writes_at(c, leader)
+    ops = clients.stop()
+    return ops, [o for o in ops if begin <= o.call <= end]
+
+
+def failed_early(ops):
+    """The operations that failed before etcd's request timeout of 7 s."""
+    return [o for o in ops if o.outcome != 'ok' and o.ret - o.call < 6.5]
+
+
+def watches_after_kill(c, count=20):
+    """Kills the leader and opens require-leader watches on the followers, one every 20 ms, as its clients would.
+    Returns the errors of those that ended instead of seeing the next write. The leader stays down."""
+    leader = c.leader()
+    followers = [m for m in c.members if m is not leader]
+    connections = [grpc_client.Client(m.client_port) for m in followers]
+    create = field(1, field(1, b'watched'))
+    leader.kill()
+    streams = []
+    for i in range(count):
+        connection = connections[i % len(connections)]
+        number = connection.open('/etcdserverpb.Watch/Watch', create, end=False, headers=[('hasleader', 'true')])
+        streams.append((connection, connection.streams[number]))
+        time.sleep(0.02)
+
+    def wait_for_messages(wanted):
+        for connection, stream in streams:
+            while stream.status is None and len(stream.messages) < wanted:
+                connection.pump()
+    wait_for_messages(1)  # created
+    wait_for_writes_at(c, followers[0])
+    c.ctl('put', 'watched', 'x', members=followers)
+    wait_for_messages(2)
+    for connection in connections:
+        connection.close()
+    return [stream.status[1] for _, stream in streams if stream.status is not None]
 
 
 def faults(network):
