@@ -20,7 +20,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants sim-asan check format bench whole instructions size drill failover swarm fuzz interop install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants corruption sim-asan check format bench whole instructions size drill failover swarm fuzz interop install image dist deb asan tsan cov cov-sim clean
 
 all: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -92,6 +92,10 @@ sim-marathon: all
 ## sim-mutants   breaks rules of the sources on purpose, one at a time: the simulator must find each
 sim-mutants: all
 	@tools/sim_mutants.py $(ARGS)
+
+## corruption  5,000 random corruptions of a database beside lagging peers: no wrong byte, no divergence (ARGS="500 7": count, first seed)
+corruption: all
+	@$(BUILD)/test/unit/assembly/corruption_test $(or $(ARGS),5000)
 
 ## sim-asan  the same seeds under the address and undefined behaviour sanitizers: nothing to report, the same traces
 sim-asan: all

@@ -16,6 +16,7 @@ enum {
     REQUEST_TIMEOUT_MS = 7000,
     WATCH_PROGRESS_MS = 2000,
     BACKUP_MS = 4000,
+    COMPARE_REST_MS = 5000,
     BACKUP_IMAGE_S = 60,
     BACKUP_KEEP_S = 86400,
     SEND_MAX = 512, /* messages of one call that faults may touch */
@@ -123,6 +124,7 @@ int sim_member_create(const struct sim_member_config *config, struct sim_member 
         .backup_piece_bytes = config->backup_piece_bytes,
         .backup_keep = {.points_s = BACKUP_KEEP_S},
         .has_plain_pages = true,
+        .compare_rest_ms = COMPARE_REST_MS,
         .client_connections_max = config->connections_max,
         .events = &events,
         .arg = m,

@@ -12,6 +12,7 @@
  *   file behind the own log       applied_look
  *   leases never early            lease_look
  */
+#include "assembly/compare.h"
 #include "base/array.h"
 #include "core/internal.h"
 
@@ -406,6 +407,10 @@ void truth_look(struct run *r, struct run_slot *s)
         committed_look(r, s, replica_raft(c->replica), s->seen + 1);
     }
     applied_look(r, s, c);
+    if (core_is_diverged(c) || s->member->parts->compare->is_disputed) {
+        run_fail(r, "members never diverge: %s reports that its data differs from a peer's",
+                 s->name);
+    }
     if (r->steps >= s->next_check) {
         s->next_check = r->steps + RUN_CHECK_STEPS;
         r->stats.checks++;

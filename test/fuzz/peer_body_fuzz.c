@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What another member answers on its peer port: /members, /version, hashkv, promote, /cairn/records, /cairn/sums.  The first
+ * What another member answers on its peer port: /members, /version, hashkv, promote, /cairn/records, digests.  The first
  * byte is the status.
  */
 #include "base/err.h"
@@ -39,14 +39,20 @@ static void records(struct slice in)
         ensure(record_range_decode(buf_slice(&out), &from2, &to2) == 0);
         ensure(slice_equal(from, from2) && slice_equal(to, to2));
     }
-    struct record_sum sum, again;
-    while (record_sum_next(&rest, &sum) == 0) {
+    struct digest_request request, request2;
+    if (digest_request_decode(in, &request) == 0) {
         buf_clear(&out);
-        record_sum_add(&out, sum);
-        struct slice one = buf_slice(&out);
-        ensure(record_sum_next(&one, &again) == 0 && again.rev == sum.rev && again.sum == sum.sum);
+        digest_request_encode(&out, &request);
+        ensure(digest_request_decode(buf_slice(&out), &request2) == 0);
+        ensure(memcmp(&request, &request2, sizeof(request)) == 0);
     }
-    rest = in;
+    struct digest_response response, response2;
+    if (digest_response_decode(in, &response) == 0) {
+        buf_clear(&out);
+        digest_response_encode(&out, &response);
+        ensure(digest_response_decode(buf_slice(&out), &response2) == 0);
+        ensure(memcmp(&response, &response2, sizeof(response)) == 0);
+    }
     while (record_body_next(&rest, &from, &to) == 0) {
         struct slice key, value, one;
         buf_clear(&out);

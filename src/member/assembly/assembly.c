@@ -72,9 +72,32 @@ static void on_fatal(void *arg, int err, const char *text)
     fail(arg, err, text);
 }
 
+static void on_diverged(void *arg)
+{
+    struct assembly *a = arg;
+    log_error(
+        "this member serves no keys until its database is replaced. Restart it to fetch another "
+        "member's database (needs peer TLS or --backup-plain-peers), or run `cairnctl member "
+        "replace`");
+    driver_diverged(a->parts.driver);
+    assembly_mend_note(&a->mend);
+    service_diverged(a->parts.service);
+}
+
+static void on_repaired(void *arg)
+{
+    struct assembly *a = arg;
+    assembly_compare_soon(&a->compare);
+}
+
 void assembly_start(struct assembly *a)
 {
     advance(a, ASSEMBLY_STARTING);
+    /* With --force-new-cluster the operator has chosen this member's data. */
+    if (a->mend.noted == REPAIR_NOTE_DIVERGED && !a->config.driver.force_new_cluster) {
+        log_error("the stored data of this member differed from the majority when it last ran");
+        on_diverged(a);
+    }
     assembly_backup_start(&a->backup);
     assembly_mend_start(&a->mend);
     assembly_compare_start(&a->compare);
@@ -85,7 +108,8 @@ void assembly_start(struct assembly *a)
 
 static void end_maybe(struct assembly *a)
 {
-    if (a->is_clients_ended && a->is_peers_ended && a->is_backup_ended && a->is_mend_ended) {
+    if (a->is_clients_ended && a->is_peers_ended && a->is_backup_ended && a->is_mend_ended &&
+        a->is_compare_ended) {
         advance(a, ASSEMBLY_ENDED);
         a->config.events->on_ended(a->config.arg);
     }
@@ -105,10 +129,11 @@ static void on_backup_ended(void *arg)
     end_maybe(a);
 }
 
-static void on_difference(void *arg)
+static void on_compare_ended(void *arg)
 {
-    const struct assembly *a = arg;
-    service_check_soon(a->parts.service);
+    struct assembly *a = arg;
+    a->is_compare_ended = true;
+    end_maybe(a);
 }
 
 static void on_mend_ended(void *arg)
@@ -125,7 +150,7 @@ static void on_driver_stopped(void *arg)
     advance(a, ASSEMBLY_PARTING);
     assembly_backup_stop(&a->backup, on_backup_ended, a);
     assembly_mend_stop(&a->mend, on_mend_ended, a);
-    assembly_compare_stop(&a->compare);
+    assembly_compare_stop(&a->compare, on_compare_ended);
     assembly_peers_stop(a, on_peers_ended);
 }
 
@@ -336,10 +361,15 @@ int assembly_open(const struct assembly_config *config, struct assembly **out,
     a->mend.data_dir = a->config.driver.data_dir;
     a->mend.tls = a->config.peer_dial_tls;
     a->mend.pool = a->pool;
+    a->mend.noted = repair_note_get(config->env->disk, config->driver.data_dir);
+    a->mend.on_repaired = on_repaired;
+    a->mend.arg = a;
+    a->parts.compare = &a->compare;
     a->compare = (struct assembly_compare){.driver = a->parts.driver,
                                            .tls = a->config.peer_dial_tls,
                                            .pool = a->pool,
-                                           .on_difference = on_difference,
+                                           .rest_ms = config->compare_rest_ms,
+                                           .on_diverged = on_diverged,
                                            .arg = a};
     make_service(a);
     make_rpc(a);

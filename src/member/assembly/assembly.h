@@ -112,6 +112,8 @@ struct assembly_config {
     uint64_t peer_read_ms; /* of connections to and from peers; at least 5 s */
     uint64_t peer_write_ms;
     bool has_initial_corrupt_check;
+    uint64_t
+        compare_rest_ms; /* between two divergence checks; 0 = default, tests take short ones */
     bool repairs_without_quorum; /* R4 of core/repair.h is waived */
     bool has_json_gateway;
     bool has_pprof;
@@ -143,6 +145,7 @@ struct assembly_parts {
     struct driver *driver;
     struct peer_transport *transport;
     const struct assembly_backup *backup;
+    const struct assembly_compare *compare;
     struct service *service;
     struct metrics *metrics; /* served by the pages, filled by the program */
     struct grpc_server *grpc;

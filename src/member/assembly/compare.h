@@ -1,30 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * assembly/compare: members that were given different records find out within seconds.
+ * assembly/compare: the background divergence check. Each member compares its stored records with the majority.
  *
- * Problem     The hashes that etcd compares read all keys of all members: every few hours at best.
- * Design      The leader asks the others each COMPARE_EACH_MS for what they have put between revisions
- *             (backend/sums), and compares that with its own. A difference is no verdict: it is told, and
- *             has the members' hashes compared at once, which raises the alarm CORRUPT as etcd does.
- *             Members of etcd have no such page.
- * Ownership   The caller's struct, zeroed, with what is marked as In.
- * Thread      main loop. Limits RAFT_MEMBERS_MAX others, one question each.
- * See         test/unit/assembly/assembly_test.c, test/fuzz/peer_body_fuzz.c
+ * Design      A pass reads the database in chunks of 1 MiB (mvcc/digest.h), at most four per second. For each
+ *             chunk the member requests the digest of one voter after another until a majority is on one side:
+ *
+ *                 a majority agrees, or all that can be compared do    next chunk
+ *                 a majority agrees on another digest                  on_diverged
+ *                 some differ, without a majority                      disputed; retry with backoff
+ *                 no peer can be compared                              retry with backoff
+ *
+ *             A peer that lags, is at another compaction, or lacks the endpoint (etcd, Cairn 0.2.0) is not
+ *             counted. A pass starts after a start, after every repair, and after a rest of 1 to 20 minutes.
+ *             At 1 GB it takes about 5 minutes, so a difference is found within about 30.
+ * Invariants  A member judges only itself. Nothing is proposed and no alarm is raised.
+ * Ownership   The caller's struct, zeroed, with the fields marked In.
+ * Thread      main loop; digests are read on the work lane.
+ * Limits      One own chunk at a time, and COMPARE_RESPONSES_MAX for peers.
+ * See         test/unit/assembly/integrity_test.c, test/e2e/divergence_test.py
  */
 #ifndef ASSEMBLY_COMPARE_H
 #define ASSEMBLY_COMPARE_H
 
 #include "core/driver.h"
+#include "membership/record_body.h"
 #include "net/ask.h"
 
-enum { COMPARE_EACH_MS = 10000 };
+struct peer_request;
 
-struct assembly_compare;
-
-struct compare_ask {
-    struct assembly_compare *owner;
-    uint64_t id;
-    struct net_ask *ask; /* NULL: none is open */
+enum {
+    COMPARE_FIRST_MS = 10000, /* from the start to the first pass */
+    COMPARE_CHUNK_MS = 250,   /* between two chunks */
+    COMPARE_REST_MIN_MS = 60000,
+    COMPARE_REST_MAX_MS = 20 * 60000,
+    COMPARE_RESPONSES_MAX = 8,
 };
 
 struct assembly_compare {
@@ -32,17 +41,46 @@ struct assembly_compare {
     struct driver *driver;
     const struct net_tls_factory *tls; /* of peers; NULL: no URL wants it */
     struct net_ask_pool *pool;         /* NULL: none is kept */
-    void (*on_difference)(void *arg);
+    uint64_t rest_ms;                  /* between two passes; 0: by the length of a pass */
+    void (*on_diverged)(void *arg);    /* at most once */
     void *arg;
-    /* Private. */
+    /* Out. */
+    uint64_t passes;  /* completed */
+    bool is_disputed; /* a peer holds other data, and no majority decides which is right */
+    /* Private: the pass. */
     struct env_timer timer;
-    struct compare_ask asks[RAFT_MEMBERS_MAX];
-    int64_t told_rev; /* differences below were told */
+    struct digest_request chunk; /* from_main 0: no pass is running */
+    uint64_t began_ms;
+    unsigned failures; /* consecutive attempts at this chunk */
+    bool wants_pass;   /* another one, without a rest */
+    /* Private: the chunk. */
+    struct digest_response own;
+    struct backend_rev next;
+    uint64_t voters[RAFT_MEMBERS_MAX]; /* the other ones */
+    size_t voter_count;
+    size_t majority;
+    size_t first; /* offset of the voter that is requested first */
+    size_t requested;
+    size_t agreeing; /* includes this member, if it votes */
+    bool has_agreeing_peer;
+    uint64_t differing[RAFT_MEMBERS_MAX]; /* what each contradicting voter holds */
+    size_t differing_count;
+    struct net_ask *ask; /* NULL: no request is open */
+    /* Private: lifecycle. */
+    bool is_reading;
+    unsigned responses; /* being read for peers */
+    bool is_stopped;
+    void (*on_ended)(void *arg);
 };
 
+/* Schedules the first pass. */
 void assembly_compare_start(struct assembly_compare *c);
-void assembly_compare_stop(struct assembly_compare *c);
-/* The page. */
-void assembly_compare_word(const struct assembly_compare *c, struct buf *out);
+/* Starts a pass now, or directly after the running one. Call it after a repair. */
+void assembly_compare_soon(struct assembly_compare *c);
+/* Calls on_ended(c->arg) once, possibly from inside, when no worker reads for it any more. */
+void assembly_compare_stop(struct assembly_compare *c, void (*on_ended)(void *arg));
+/* Handles a peer's request and completes `r`, now or later. `body` is borrowed for the call. */
+void assembly_compare_respond(struct assembly_compare *c, struct slice body,
+                              struct peer_request *r);
 
 #endif

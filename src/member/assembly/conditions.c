@@ -46,6 +46,8 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
                         "use another member and restart this one");
     }
     condition_raise_if(set, CONDITION_CORRUPT_PAGES_FOUND, stats->damaged_runs > 0);
+    condition_raise_if(set, CONDITION_DATA_DIVERGED, core_is_diverged(core));
+    condition_raise_if(set, CONDITION_WAL_CORRUPT, core_is_wal_corrupt(core));
     if (stats->wal_preallocation_err != 0 && stats->wal_preallocation_err != ERR_NO_SPACE) {
         condition_raise(set, CONDITION_WAL_PREALLOCATION_FAILING, "%s",
                         err_text(stats->wal_preallocation_err));
@@ -83,6 +85,7 @@ void assembly_conditions(void *arg, struct condition_set *set)
     collect_raft(driver_core(driver), set);
     collect_storage(driver, set);
     collect_peers(a, set);
+    condition_raise_if(set, CONDITION_DATA_DISPUTED, a->compare.is_disputed);
     condition_raise_if(set, CONDITION_CPU_STARVED, driver_starves(driver));
     if (a->config.events->on_conditions != NULL) {
         a->config.events->on_conditions(a->config.arg, set);

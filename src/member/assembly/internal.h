@@ -35,6 +35,7 @@ struct assembly {
     bool is_peers_ended;
     bool is_backup_ended;
     bool is_mend_ended;
+    bool is_compare_ended;
     struct assembly_backup backup;
     struct assembly_mend mend;
     struct assembly_compare compare;

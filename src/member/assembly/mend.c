@@ -35,31 +35,36 @@ static void end_maybe(struct assembly_mend *m)
 
 /* ---- the note for the next start ---- */
 
-static void note_look(struct assembly_mend *m);
-
 static void note_run(struct env_job *job)
 {
-    const struct assembly_mend *m = container_of(job, struct assembly_mend, note);
-    int err = repair_note_set(env_of(m)->disk, m->data_dir, m->is_noted);
-    if (err != 0) {
-        log_warn("failed to tell the next start whether the database is damaged", LOG_ERR(err));
-    }
+    struct assembly_mend *m = container_of(job, struct assembly_mend, note);
+    m->note_err = repair_note_set(env_of(m)->disk, m->data_dir, m->noting);
 }
 
 static void note_done(struct env_job *job)
 {
     struct assembly_mend *m = container_of(job, struct assembly_mend, note);
     m->is_noting = false;
-    note_look(m);
+    if (m->note_err == 0) {
+        m->noted = m->noting;
+    } else {
+        log_warn("failed to tell the next start whether the database is damaged",
+                 LOG_ERR(m->note_err));
+        m->note_retry_ms = env_mono_ms(env_of(m)) + MEND_AGAIN_MS;
+    }
+    assembly_mend_note(m);
     end_maybe(m);
 }
 
-static void note_look(struct assembly_mend *m)
+void assembly_mend_note(struct assembly_mend *m)
 {
     bool is_lost = backend_damage(core_backend(core_of(m))).lost > 0;
-    if (!m->is_noting && is_lost != m->is_noted) {
+    enum repair_note note = core_is_diverged(core_of(m)) ? REPAIR_NOTE_DIVERGED
+                            : is_lost                    ? REPAIR_NOTE_LOST
+                                                         : REPAIR_NOTE_NONE;
+    if (!m->is_noting && note != m->noted && env_mono_ms(env_of(m)) >= m->note_retry_ms) {
         m->is_noting = true;
-        m->is_noted = is_lost;
+        m->noting = note;
         m->note.run = note_run;
         m->note.done = note_done;
         env_of(m)->exec->ops->submit(env_of(m)->exec, ENV_LANE_WORK, &m->note);
@@ -94,7 +99,7 @@ static void round_end(struct assembly_mend *m)
                  LOG_U64("responses-failing-checksum", m->rejected));
     }
     round_clear(m);
-    note_look(m);
+    assembly_mend_note(m);
     rest(m, mended > 0 ? 0 : MEND_AGAIN_MS);
 }
 
@@ -209,8 +214,13 @@ static void on_timer(struct env_timer *t)
 {
     struct assembly_mend *m = container_of(t, struct assembly_mend, timer);
     m->backend = core_backend(core_of(m));
-    if (backend_damage(m->backend).lost == 0) {
-        note_look(m);
+    const struct bolt_damage damage = backend_damage(m->backend);
+    assembly_mend_note(m);
+    if (damage.lost == 0) {
+        if (damage.found != m->repaired) {
+            m->repaired = damage.found;
+            m->on_repaired(m->arg);
+        }
         rest(m, MEND_TICK_MS);
         return;
     }
@@ -305,14 +315,13 @@ void assembly_mend_answer(struct assembly_mend *m, struct slice body, struct pee
 void assembly_mend_start(struct assembly_mend *m)
 {
     m->timer.fire = on_timer;
-    m->is_noted =
-        repair_is_noted(env_of(m)->disk, m->data_dir); /* it goes, until damage is found */
     rest(m, MEND_TICK_MS);
 }
 
 void assembly_mend_stop(struct assembly_mend *m, void (*on_ended)(void *arg), void *arg)
 {
     m->is_stopped = true;
+    m->note_retry_ms = 0;
     env_of(m)->exec->ops->timer_stop(env_of(m)->exec, &m->timer);
     if (m->ask != NULL) {
         net_ask_cancel(m->ask);
@@ -321,7 +330,7 @@ void assembly_mend_stop(struct assembly_mend *m, void (*on_ended)(void *arg), vo
     if (m->view == NULL) {
         round_clear(m);
     }
-    note_look(m);
+    assembly_mend_note(m);
     m->on_ended = on_ended;
     m->ended_arg = arg;
     end_maybe(m);

@@ -21,7 +21,7 @@
 #ifndef ASSEMBLY_MEND_H
 #define ASSEMBLY_MEND_H
 
-#include "core/driver.h"
+#include "core/repair.h"
 #include "net/ask.h"
 
 struct peer_request;
@@ -40,7 +40,12 @@ struct assembly_mend {
     const char *data_dir;
     const struct net_tls_factory *tls; /* of peers; NULL: no URL wants it */
     struct net_ask_pool *pool;         /* NULL: none is kept */
+    enum repair_note noted;            /* what is on disk */
+    void (*on_repaired)(
+        void *arg); /* corruption was found, and none of it is unrepaired any more */
+    void *arg;
     /* Private. */
+    uint64_t repaired; /* bolt_damage.found at the last on_repaired */
     struct env_timer timer;
     struct env_job job;
     struct backend_view *view; /* of the job; NULL: there is none */
@@ -54,7 +59,9 @@ struct assembly_mend {
     uint64_t rejected;   /* responses of this round that did not match the page checksum */
     unsigned answers;    /* that are being read */
     struct env_job note;
-    bool is_noted; /* for the next start, or is being */
+    enum repair_note noting; /* what the job writes */
+    int note_err;
+    uint64_t note_retry_ms;
     bool is_noting;
     bool is_stopped;
     void (*on_ended)(void *arg);
@@ -62,6 +69,8 @@ struct assembly_mend {
 };
 
 void assembly_mend_start(struct assembly_mend *m);
+/* Starts writing the note for the next start, if the state of the database has changed. */
+void assembly_mend_note(struct assembly_mend *m);
 /* Nobody is asked any more; on_ended once, perhaps from inside, when no thread reads for it. */
 void assembly_mend_stop(struct assembly_mend *m, void (*on_ended)(void *arg), void *arg);
 /* The page: answers r. */

@@ -132,10 +132,10 @@ static void page_records(void *arg, struct slice body, struct peer_request *r)
     assembly_mend_answer(&a->mend, body, r);
 }
 
-static void page_sums(void *arg, struct buf *out)
+static void page_digest(void *arg, struct slice body, struct peer_request *r)
 {
-    const struct assembly *a = arg;
-    assembly_compare_word(&a->compare, out);
+    struct assembly *a = arg;
+    assembly_compare_respond(&a->compare, body, r);
 }
 
 struct database_page {
@@ -185,6 +185,6 @@ const struct peer_pages assembly_pages = {
     .downgrade_enabled = page_downgrade,
     .backup = page_backup,
     .records = page_records,
-    .sums = page_sums,
+    .digest = page_digest,
     .database = page_database,
 };

@@ -107,19 +107,32 @@ static void on_messages(void *arg, const struct raft_message *messages, size_t c
     }
 }
 
+struct snapshot_source {
+    struct backend_view *view;
+    struct bolt_scrub verified;
+};
+
+/* The sender verifies the pages: an etcd would accept corrupt ones, and the receiver cannot repair them. */
 static int view_read(void *arg, uint64_t off, void *dst, size_t len)
 {
-    return bolt_copy_read(backend_view_tx(arg), off, dst, len);
+    struct snapshot_source *source = arg;
+    return bolt_copy_read_verified(backend_view_tx(source->view), &source->verified, off, dst, len);
 }
 
 static void view_release(void *arg)
 {
-    backend_view_unpin(arg);
+    struct snapshot_source *source = arg;
+    bolt_scrub_deinit(&source->verified);
+    backend_view_unpin(source->view);
+    mem_free(source);
 }
 
 static void on_send_snapshot(void *arg, const struct driver_snapshot *s)
 {
     struct assembly *a = arg;
+    struct snapshot_source *source = mem_zalloc(sizeof(*source));
+    source->view = s->view;
+    bolt_scrub_init(&source->verified);
     struct peer_snapshot out = {
         .message = s->message,
         .meta = s->meta,
@@ -128,7 +141,7 @@ static void on_send_snapshot(void *arg, const struct driver_snapshot *s)
         .is_for_repair = s->is_for_repair,
         .read = view_read,
         .release = view_release,
-        .arg = s->view,
+        .arg = source,
     };
     peer_send_snapshot(a->parts.transport, &out);
 }

@@ -39,7 +39,7 @@ static bool is_well(const struct assembly_turn *t)
     struct core_status st;
     core_status(core, &st);
     return st.leader != 0 && !t->is_behind && !t->is_leaving && !core_is_learner(core) &&
-           !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT);
+           !core_is_diverged(core) && !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT);
 }
 
 void assembly_turn_word(const struct assembly_turn *t, struct backup_word *out)

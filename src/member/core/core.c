@@ -128,6 +128,7 @@ static void on_tick(struct core *c)
     core_leases_tick(c);
     core_reads_tick(c);
     core_transfers_check(c, true);
+    core_integrity_tick(c);
     machine_file_pause(c->machine, replica_own_pause_ms(c->replica));
     /* A batch that waits for room does not hang. */
     replica_disk_tick(c->replica,
@@ -369,6 +370,7 @@ int core_step(struct core *c, const struct core_event *ev)
     case CORE_EV_VERSIONS: core_versions(c, ev->versions, ev->version_count); break;
     case CORE_EV_NO_SPACE: on_no_space(c, ev->is_short, ev->is_out); break;
     case CORE_EV_PEER_GONE: replica_peer_gone(c->replica, ev->peer); break;
+    case CORE_EV_DIVERGED: core_integrity_diverged(c); break;
     case CORE_EV_LEAVE: core_leave(c); break;
     case CORE_EV_STOP: core_stop(c); break;
     }

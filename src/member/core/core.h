@@ -79,6 +79,7 @@ struct core_send {
     struct backend_view *view;
     bool is_for_repair;    /* asked for by who gets it, not by raft */
     raft_index wait_index; /* private */
+    uint64_t start_ms;     /* private: end of the backoff */
 };
 
 void core_send_free(struct core_send *s);
@@ -136,6 +137,7 @@ enum core_event_type {
     CORE_EV_SNAPSHOT_WANTED, /* peer, least: its database is damaged */
     CORE_EV_PEER_ACTIVE,     /* peer, is_active: it can be reached, or cannot any more */
     CORE_EV_PEER_GONE,       /* peer: its process has ended, as far as can be seen from here */
+    CORE_EV_DIVERGED,        /* a majority holds other data than this member */
     CORE_EV_VERSIONS,        /* versions, version_count: of the other members */
 };
 
@@ -261,6 +263,11 @@ bool core_leads(const struct core *c);
 uint64_t core_disk_hangs_ms(const struct core *c);
 /* The log has no room to grow: writes are refused with ERR_RPC_DISK_FULL until it has. */
 bool core_disk_is_full(const struct core *c);
+/* Returns true once a majority has contradicted this member's stored data. The member then serves no
+ * keys and sends no snapshots until its database is replaced at a restart. */
+bool core_is_diverged(const struct core *c);
+/* Returns true once committed entries could not be read back from the WAL. */
+bool core_is_wal_corrupt(const struct core *c);
 /* Memory is short: caches give way, a piece a call. */
 void core_shrink(struct core *c);
 uint64_t core_applied_index(const struct core *c);

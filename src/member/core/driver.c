@@ -449,6 +449,12 @@ const char *driver_snap_dir(const struct driver *d)
     return d->snap_dir;
 }
 
+void driver_diverged(struct driver *d)
+{
+    struct core_event ev = {.type = CORE_EV_DIVERGED};
+    driver_step(d, &ev);
+}
+
 void driver_leave(struct driver *d)
 {
     d->is_leaving = true;

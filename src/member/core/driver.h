@@ -167,6 +167,9 @@ const char *driver_snap_dir(const struct driver *d);
 /* Its process has ended, as far as can be seen from here. */
 void driver_peer_gone(struct driver *d, uint64_t id);
 
+/* Reports that a majority holds other data than this member (core_is_diverged). */
+void driver_diverged(struct driver *d);
+
 /* Hands over leadership, and serves on; driver_stop follows. */
 void driver_leave(struct driver *d);
 /* Nobody new comes: hands over leadership, finishes what was accepted, commits everything, then

@@ -110,6 +110,7 @@ struct watch_work {
 struct log_cursor {
     uint64_t to; /* 0: free */
     struct wal_cursor at;
+    bool has_failed;
 };
 
 struct driver {

@@ -25,9 +25,8 @@ enum {
     /* Of proposals that raft has and that are not applied: enough for any disk and any distance, and
      * little to wait behind. */
     CORE_GIVEN_BYTES = 16 << 20,
-    CORE_SENDS_MAX = 16,           /* snapshots to peers under way (peer-protocol 2.9) */
-    CORE_DAMAGED_LEADS_MS = 10000, /* at least, before it hands over for that */
-    CORE_SEND_HOLD_MS = 30000,     /* the log is kept so long behind a snapshot that was sent */
+    CORE_SENDS_MAX = 16,       /* snapshots to peers under way (peer-protocol 2.9) */
+    CORE_SEND_HOLD_MS = 30000, /* the log is kept so long behind a snapshot that was sent */
     CORE_CATCH_UP_MS = 1000,
     CORE_HEALTHY_MS = 5000,       /* connected so long: counts in a guard (peer-protocol 6.6) */
     CORE_VERSIONS_MS = 4000,      /* between two looks at the versions */
@@ -167,6 +166,20 @@ struct core_sends {
     struct list out;     /* with the next take */
     size_t running;      /* in a job or with the transport */
     uint64_t hold_ms;    /* the log is not cut before */
+    struct core_send_backoff {
+        uint64_t to;       /* 0: free */
+        unsigned failures; /* consecutive */
+        uint64_t retry_ms;
+    } backoffs[2 * RAFT_MEMBERS_MAX];
+};
+
+struct core_integrity {
+    bool is_diverged;
+    bool is_wal_corrupt;
+    bool has_wal_failure;     /* since the last leadership transfer */
+    uint64_t pages_intact_ms; /* when no page was unrepaired, last */
+    unsigned transfers;       /* of leadership, since the member was last fit to lead */
+    uint64_t transfer_ms;     /* the next one is not started before */
 };
 
 /* A received snapshot on its way: log lane, then what uses the file, then the file. */
@@ -236,6 +249,7 @@ struct core {
     struct core_leases leases;       /* lease.c */
     struct core_transfers transfers; /* transfer.c */
     struct core_sends sends;         /* send.c */
+    struct core_integrity integrity; /* integrity.c */
     struct core_install install;     /* snapshot.c */
     struct core_cluster cluster;     /* cluster.c */
     struct core_versions versions;   /* version.c */
@@ -465,6 +479,13 @@ void core_send_status(struct core *c, uint64_t to, bool has_failed);
 bool core_is_log_held(const struct core *c);
 void core_log_read(struct core *c, const struct raft_log_read *read);
 void core_log_read_done(struct core *c, struct core_job *job);
+
+/* ---- integrity.c ---- */
+
+void core_integrity_tick(struct core *c);
+void core_integrity_diverged(struct core *c);
+/* Reading old entries for a follower failed with `err`. */
+void core_integrity_log_unreadable(struct core *c, const struct raft_log_read *read, int err);
 
 /* ---- snapshot.c ---- */
 

@@ -21,6 +21,7 @@ enum {
     HASH_RUN_RECORDS = 100000,
     SPARE_RETRY_MS = 1000,
     COMMIT_RETRY_MS = 1000,
+    LOG_READ_RETRY_MS = 1000,
     LATE_MS = 5, /* from an answer until the log says that its entry is committed */
 };
 
@@ -484,7 +485,7 @@ struct work_job {
     struct wal_cursor cursor; /* LOG_READ */
     int64_t quota_flag_bytes; /* KEEP_QUOTA */
     uint64_t ns;
-    struct env_timer again; /* FETCH: a lost page was met */
+    struct env_timer again; /* FETCH: a lost page was met; LOG_READ: it failed again */
     unsigned tries;
 };
 
@@ -571,6 +572,8 @@ static int run_log_read(struct work_job *w)
         job->entries = c.entries;
         job->entry_count = c.count;
     } else {
+        log_warn("failed to read old entries from the WAL", LOG_HEX("to", read->to),
+                 LOG_U64("index", read->lo), LOG_ERR(err), LOG_STR("detail", detail.text));
         wal_contents_deinit(&c);
     }
     return err;
@@ -647,7 +650,15 @@ static void work_done(struct env_job *j)
         return;
     }
     if (w->core_job->kind == CORE_JOB_LOG_READ) {
-        cursor_of(d, w->core_job->read.to)->at = w->cursor;
+        struct log_cursor *cursor = cursor_of(d, w->core_job->read.to);
+        bool has_failed_again = cursor->has_failed && w->core_job->err != 0;
+        cursor->at = w->cursor;
+        cursor->has_failed = w->core_job->err != 0;
+        if (has_failed_again && w->tries == 0 && !d->is_stopping && !d->is_failed) {
+            w->again.fire = work_again; /* Raft would repeat the read with every heartbeat */
+            d->env->exec->ops->timer_start(d->env->exec, &w->again, LOG_READ_RETRY_MS);
+            return;
+        }
     }
     work_timed(d, w);
     struct core_event ev = {.type = CORE_EV_JOB_DONE, .job = w->core_job};

@@ -9,7 +9,7 @@
 
 #define NOTE "member/cairn/repair-wanted"
 
-enum { DIR_MODE = 0700, FILE_MODE = 0600 };
+enum { DIR_MODE = 0700, FILE_MODE = 0600, NOTE_BYTES_MAX = 4096 };
 
 /* ---- what a database says of itself ---- */
 
@@ -195,20 +195,23 @@ int repair_log_install(struct repair_log *l, const struct raft_message *m, struc
         err = log_write(l, m, v2_json, level_rules(received.level)->emission);
     }
     err = err != 0 ? err : damaged_keep(l);
-    err = err != 0 ? err : repair_note_set(l->disk, l->data_dir, false);
+    err = err != 0 ? err : repair_note_set(l->disk, l->data_dir, REPAIR_NOTE_NONE);
     err = err != 0 ? err : snap_db_install(l->disk, l->snap_dir, meta->index);
     return err != 0 ? err : snap_release_dbs(l->disk, l->snap_dir, meta->index);
 }
 
 /* ---- the note ---- */
 
-int repair_note_set(struct env_disk *disk, const char *data_dir, bool is_damaged)
+#define LOST_TEXT "The database has lost pages. The next start asks the other members for theirs.\n"
+#define DIVERGED_TEXT                                                                              \
+    "The database differs from the majority. It is not served until it is replaced.\n"
+
+int repair_note_set(struct env_disk *disk, const char *data_dir, enum repair_note note)
 {
-    const struct slice words = SLICE_LIT(
-        "The database has lost pages. The next start asks the other members for theirs.\n");
+    const struct slice words = slice_cstr(note == REPAIR_NOTE_DIVERGED ? DIVERGED_TEXT : LOST_TEXT);
     char *path = env_path_join(data_dir, NOTE), *dir = env_path_dir(path);
     int err;
-    if (is_damaged) {
+    if (note != REPAIR_NOTE_NONE) {
         err = env_mkdir_all(disk, dir, DIR_MODE);
         err = err != 0 ? err : env_write_file(disk, path, words, FILE_MODE);
     } else {
@@ -228,9 +231,18 @@ static bool has_file(struct env_disk *disk, const char *data_dir, const char *na
     return is_there;
 }
 
-bool repair_is_noted(struct env_disk *disk, const char *data_dir)
+enum repair_note repair_note_get(struct env_disk *disk, const char *data_dir)
 {
-    return has_file(disk, data_dir, NOTE);
+    if (!has_file(disk, data_dir, NOTE)) {
+        return REPAIR_NOTE_NONE;
+    }
+    struct buf text = BUF_INIT;
+    char *path = env_path_join(data_dir, NOTE);
+    bool is_lost = env_read_file(disk, path, NOTE_BYTES_MAX, &text) == 0 &&
+                   slice_equal_cstr(buf_slice(&text), LOST_TEXT);
+    mem_free(path);
+    buf_deinit(&text);
+    return is_lost ? REPAIR_NOTE_LOST : REPAIR_NOTE_DIVERGED; /* an unreadable note may be either */
 }
 
 bool repair_has_kept(struct env_disk *disk, const char *data_dir)

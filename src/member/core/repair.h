@@ -52,9 +52,15 @@ MUST_USE int repair_log_install(struct repair_log *l, const struct raft_message 
                                 struct slice v2_json);
 void repair_log_close(struct repair_log *l);
 
-/* The note: the database is damaged, though it may open. */
-MUST_USE int repair_note_set(struct env_disk *disk, const char *data_dir, bool is_damaged);
-bool repair_is_noted(struct env_disk *disk, const char *data_dir);
+/* Why the next start must replace the database, although it may open. Version 0.2.0 reads any note as LOST. */
+enum repair_note {
+    REPAIR_NOTE_NONE,
+    REPAIR_NOTE_LOST,     /* corrupt pages; without a replacement the rest is served */
+    REPAIR_NOTE_DIVERGED, /* a majority holds other data; without a replacement nothing is served */
+};
+/* Writes the note durably, or removes it. Returns the disk's error. Both calls block. */
+MUST_USE int repair_note_set(struct env_disk *disk, const char *data_dir, enum repair_note note);
+enum repair_note repair_note_get(struct env_disk *disk, const char *data_dir);
 /* There was a repair, and nobody has taken the old file away. */
 bool repair_has_kept(struct env_disk *disk, const char *data_dir);
 

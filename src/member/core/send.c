@@ -14,9 +14,13 @@
  *
  * Invariants  T1 CORE_SENDS_MAX at most are behind waiting. T2 the log is not cut while one is
  *             under way, nor for CORE_SEND_HOLD_MS behind it: who got it must find what follows.
+ *             T3 after a failure the next snapshot for that follower waits, with exponential backoff.
  */
+#include "base/backoff.h"
 #include "base/log.h"
 #include "core/internal.h"
+
+enum { RETRY_FIRST_MS = 200, RETRY_MAX_MS = 10000 };
 
 /* ---- snapshots for peers ---- */
 
@@ -50,6 +54,29 @@ void core_sends_deinit(struct core *c)
     free_all(&c->sends.out);
 }
 
+/* The peer's entry; otherwise the least recently used one, cleared. */
+static struct core_send_backoff *backoff_of(struct core *c, uint64_t to)
+{
+    struct core_send_backoff *oldest = &c->sends.backoffs[0];
+    for (size_t i = 0; i < ARRAY_LEN(c->sends.backoffs); i++) {
+        struct core_send_backoff *b = &c->sends.backoffs[i];
+        if (b->to == to) {
+            return b;
+        }
+        oldest = b->to == 0 || b->retry_ms < oldest->retry_ms ? b : oldest;
+    }
+    *oldest = (struct core_send_backoff){.to = to};
+    return oldest;
+}
+
+static void send_report(struct core *c, uint64_t to, bool has_failed)
+{
+    struct core_send_backoff *b = backoff_of(c, to);
+    b->failures = has_failed ? b->failures + 1 : 0;
+    b->retry_ms = c->now_ms + backoff_ms(b->failures, RETRY_FIRST_MS, RETRY_MAX_MS);
+    replica_snapshot_status(c->replica, to, has_failed);
+}
+
 static struct core_send *send_add(struct core *c, uint64_t to)
 {
     ensure(to != c->member_id);
@@ -64,7 +91,9 @@ static struct core_send *send_add(struct core *c, uint64_t to)
 void core_send_begin(struct core *c, const struct raft_message *m)
 {
     ensure(m->type == RAFT_MSG_SNAP);
-    send_add(c, m->to)->term = m->term;
+    struct core_send *s = send_add(c, m->to);
+    s->term = m->term;
+    s->start_ms = backoff_of(c, m->to)->retry_ms;
 }
 
 int core_send_wanted(struct core *c, uint64_t to, raft_index least)
@@ -72,7 +101,8 @@ int core_send_wanted(struct core *c, uint64_t to, raft_index least)
     if (to == c->member_id || membership_find(core_members(c), to) == NULL) {
         return ERR_RPC_MEMBER_NOT_FOUND;
     }
-    if (bolt_damage_is_in_file(backend_damage(machine_backend(c->machine)))) {
+    if (core_is_diverged(c) ||
+        bolt_damage_is_in_file(backend_damage(machine_backend(c->machine)))) {
         return ERR_RPC_DAMAGED;
     }
     if (machine_applied(c->machine) < least) {
@@ -101,7 +131,14 @@ void core_sends_run(struct core *c)
         struct core_send *s = LIST_ENTRY(n, struct core_send, node);
         bool is_over = (!s->is_for_repair && !replica_leads(c->replica)) || c->is_stopping ||
                        machine_is_frozen(c->machine);
-        if (is_over || c->sends.running >= CORE_SENDS_MAX) {
+        if (!is_over && c->now_ms < s->start_ms) {
+            continue;
+        }
+        if (s->start_ms != 0) { /* the log may have been cut during the backoff */
+            s->start_ms = 0;
+            s->wait_index = machine_applied(c->machine);
+        }
+        if (is_over || core_is_diverged(c) || c->sends.running >= CORE_SENDS_MAX) {
             send_refuse(c, s);
         } else if (machine_is_index_in_file(c->machine, s->wait_index)) {
             list_remove(n);
@@ -124,22 +161,11 @@ void core_send_built(struct core *c, struct core_job *job)
         log_warn("failed to prepare a snapshot for a peer", LOG_HEX("to", s->to),
                  LOG_ERR(job->err));
         c->sends.running--;
-        replica_snapshot_status(c->replica, s->to, true);
+        send_report(c, s->to, true);
         core_send_free(s);
         return;
     }
     list_push_back(&c->sends.out, &s->node);
-}
-
-/* Nobody takes a database with lost pages, and who waits for it cannot help to mend them.  Not at once: if the next
- * leader has lost some, too, there is time between two changes. */
-static void hand_over_if_damaged(struct core *c)
-{
-    if (backend_damage(machine_backend(c->machine)).lost > 0 &&
-        c->now_ms >= replica_elected_ms(c->replica) + CORE_DAMAGED_LEADS_MS) {
-        replica_hand_over_for(c->replica,
-                              "the database of this leader is damaged, and a member needs one");
-    }
 }
 
 void core_send_status(struct core *c, uint64_t to, bool has_failed)
@@ -150,15 +176,17 @@ void core_send_status(struct core *c, uint64_t to, bool has_failed)
     if (!has_failed) {
         c->sends.hold_ms = c->now_ms + CORE_SEND_HOLD_MS;
     }
-    replica_snapshot_status(c->replica, to, has_failed);
-    if (has_failed) {
-        hand_over_if_damaged(c);
-    }
+    send_report(c, to, has_failed);
 }
 
 bool core_wants_sends(const struct core *c)
 {
-    return !list_is_empty(&c->sends.waiting);
+    LIST_FOREACH (&c->sends.waiting, n) {
+        if (c->now_ms >= LIST_ENTRY(n, struct core_send, node)->start_ms) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void core_sends_take(struct core *c, struct core_update *out)
@@ -170,8 +198,7 @@ void core_sends_take(struct core *c, struct core_update *out)
 /* Who was sent a snapshot must find the entries behind it. */
 bool core_is_log_held(const struct core *c)
 {
-    return c->sends.running > 0 || !list_is_empty(&c->sends.waiting) ||
-           c->now_ms < c->sends.hold_ms;
+    return c->sends.running > 0 || core_wants_sends(c) || c->now_ms < c->sends.hold_ms;
 }
 
 /* ---- old entries ---- */
@@ -186,9 +213,7 @@ void core_log_read_done(struct core *c, struct core_job *job)
 {
     ensure(job->err == 0 || job->entry_count == 0);
     if (job->err != 0) {
-        /* Purged meanwhile, most likely; a snapshot goes instead. */
-        log_warn("failed to read old entries from the WAL", LOG_HEX("to", job->read.to),
-                 LOG_U64("index", job->read.lo), LOG_ERR(job->err));
+        core_integrity_log_unreadable(c, &job->read, job->err); /* Raft sends a snapshot instead */
     }
     if (replica_entries_read(c->replica, &job->read, job->entries, job->entry_count) != 0) {
         core_fail(c, ERR_CORRUPT, "the WAL holds other entries than the log");

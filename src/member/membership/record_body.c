@@ -67,29 +67,51 @@ int record_body_next(struct slice *rest, struct slice *key, struct slice *value)
     return err;
 }
 
-void record_sum_add(struct buf *out, struct record_sum s)
-{
-    size_t start = out->len;
-    ensure(s.rev > 0);
-    wire_append_u64(out, 1, (uint64_t)s.rev);
-    wire_append_u64(out, 2, s.sum);
-    wire_close_message(out, start, 1);
-}
+enum { DIGEST_FIELDS = 6 };
 
-int record_sum_next(struct slice *rest, struct record_sum *out)
+static int varints_decode(struct slice body, uint64_t out[DIGEST_FIELDS])
 {
-    struct slice message;
     struct wire_scan s;
-    uint64_t n[3] = {0};
-    int err = next_message(rest, &message);
-    if (err != 0) {
-        return err;
-    }
-    for (wire_scan_init(&s, message); wire_scan_next(&s);) {
-        if (s.type == WIRE_VARINT && s.field < ARRAY_LEN(n)) {
-            n[s.field] = s.number;
+    for (wire_scan_init(&s, body); wire_scan_next(&s);) {
+        if (s.type == WIRE_VARINT && s.field < DIGEST_FIELDS) {
+            out[s.field] = s.number;
         }
     }
-    *out = (struct record_sum){(int64_t)n[1], n[2]};
-    return s.err != 0 || n[1] == 0 || n[1] > INT64_MAX ? ERR_MALFORMED : 0;
+    return s.err;
+}
+
+void digest_request_encode(struct buf *out, const struct digest_request *r)
+{
+    wire_append_u64(out, 1, (uint64_t)r->from_main);
+    wire_append_u64(out, 2, (uint64_t)r->from_sub);
+    wire_append_u64(out, 3, (uint64_t)r->last_rev);
+}
+
+int digest_request_decode(struct slice body, struct digest_request *out)
+{
+    uint64_t n[DIGEST_FIELDS] = {0};
+    if (varints_decode(body, n) != 0 || n[1] == 0 || (n[1] | n[2] | n[3]) > INT64_MAX) {
+        return ERR_MALFORMED;
+    }
+    *out = (struct digest_request){(int64_t)n[1], (int64_t)n[2], (int64_t)n[3]};
+    return 0;
+}
+
+void digest_response_encode(struct buf *out, const struct digest_response *r)
+{
+    wire_append_u64(out, 1, r->member_id);
+    wire_append_u64(out, 2, r->index);
+    wire_append_u64(out, 3, (uint64_t)r->rev);
+    wire_append_u64(out, 4, (uint64_t)r->compaction);
+    wire_append_u64(out, 5, r->hash);
+}
+
+int digest_response_decode(struct slice body, struct digest_response *out)
+{
+    uint64_t n[DIGEST_FIELDS] = {0};
+    if (varints_decode(body, n) != 0 || n[1] == 0 || n[3] > INT64_MAX) {
+        return ERR_MALFORMED;
+    }
+    *out = (struct digest_response){n[1], n[2], (int64_t)n[3], (int64_t)n[4], n[5]};
+    return 0;
 }

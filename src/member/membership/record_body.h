@@ -6,9 +6,10 @@
  *   question   1 from bytes | 2 to bytes, none: to the end
  *   answer     1 record { 1 key bytes | 2 value bytes }, again and again, in order
  *
- * And of /cairn/sums: what was put between revisions (backend/sums):
+ * And of /members/digest/v1 (assembly/compare.h), all varints:
  *
- *   answer     1 sum { 1 revision varint | 2 sum varint }, again and again, revisions ascending
+ *   request    1 first revision | 2 its sub-revision | 3 last revision
+ *   response   1 member ID | 2 Raft index | 3 revision | 4 compaction | 5 hash
  *
  * Ownership   What is read lies in the body. Thread any. Limits the caller's, on the body.
  * Failure     ERR_MALFORMED.
@@ -26,13 +27,25 @@ void record_body_add(struct buf *out, struct slice key, struct slice value);
 /* Takes the first one off *rest; ERR_END. */
 MUST_USE int record_body_next(struct slice *rest, struct slice *key, struct slice *value);
 
-struct record_sum {
-    int64_t rev;
-    uint64_t sum;
+struct digest_request {
+    int64_t from_main;
+    int64_t from_sub;
+    int64_t last_rev;
 };
 
-void record_sum_add(struct buf *out, struct record_sum s);
-/* As record_body_next. */
-MUST_USE int record_sum_next(struct slice *rest, struct record_sum *out);
+/* One member's mvcc_digest, and the Raft index of the state that it was read from. */
+struct digest_response {
+    uint64_t member_id;
+    uint64_t index;
+    int64_t rev;
+    int64_t compaction;
+    uint64_t hash;
+};
+
+/* Encoders append to `out`. Decoders return ERR_MALFORMED for bad bytes or values out of range. */
+void digest_request_encode(struct buf *out, const struct digest_request *r);
+MUST_USE int digest_request_decode(struct slice body, struct digest_request *out);
+void digest_response_encode(struct buf *out, const struct digest_response *r);
+MUST_USE int digest_response_decode(struct slice body, struct digest_response *out);
 
 #endif

@@ -318,6 +318,7 @@ void peer_handlers_init(struct peer_transport *t)
         {.prefix = "/members", .on_request = peer_page_request},
         {.prefix = "/members/promote/", .on_request = peer_page_request},
         {.prefix = "/members/hashkv", .on_request = peer_page_request},
+        {.prefix = PEER_DIGEST_PATH, .on_request = peer_page_request},
         {.prefix = "/leases", .on_request = peer_page_request},
         {.prefix = "/leases/internal", .on_request = peer_page_request},
         {.prefix = "/version", .on_request = peer_page_request},

@@ -229,7 +229,7 @@ struct peer_report {
 
 /* ---- the transport ---- */
 
-enum { PEER_HANDLERS = 12 };
+enum { PEER_HANDLERS = 13 };
 
 #define PEER_REPAIR_PATH "/cairn/repair"
 

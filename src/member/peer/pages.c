@@ -24,7 +24,7 @@ enum page_kind {
     PAGE_DOWNGRADE,
     PAGE_BACKUP,
     PAGE_RECORDS,
-    PAGE_SUMS,
+    PAGE_DIGEST,
     PAGE_DATABASE,
 };
 
@@ -46,7 +46,7 @@ static const struct page_row PAGES[] = {
     {PAGE_DOWNGRADE, SLICE_LIT("/downgrade/enabled"), "GET", true, true},
     {PAGE_BACKUP, SLICE_LIT("/cairn/backup"), "GET", true, false},
     {PAGE_RECORDS, SLICE_LIT("/cairn/records"), "GET", true, false},
-    {PAGE_SUMS, SLICE_LIT("/cairn/sums"), "GET", true, false},
+    {PAGE_DIGEST, SLICE_LIT(PEER_DIGEST_PATH), "GET", true, false},
     {PAGE_DATABASE, SLICE_LIT("/cairn/database"), "POST", true, false},
 };
 
@@ -365,10 +365,7 @@ static void dispatch(struct peer_transport *t, struct peer_request *r)
         break;
     case PAGE_RECORDS: t->pages->records(t->arg, buf_slice(&r->body), r); break;
     case PAGE_DATABASE: database(t, r); break;
-    case PAGE_SUMS:
-        t->pages->sums(t->arg, &out);
-        peer_request_records(r, buf_slice(&out));
-        break;
+    case PAGE_DIGEST: t->pages->digest(t->arg, buf_slice(&r->body), r); break;
     }
     buf_deinit(&out);
 }
@@ -390,7 +387,7 @@ static bool is_served(const struct peer_pages *p, enum page_kind kind)
     case PAGE_DOWNGRADE: return p->downgrade_enabled != NULL;
     case PAGE_BACKUP: return p->backup != NULL;
     case PAGE_RECORDS: return p->records != NULL;
-    case PAGE_SUMS: return p->sums != NULL;
+    case PAGE_DIGEST: return p->digest != NULL;
     case PAGE_DATABASE: return p->database != NULL;
     }
     return false;
@@ -465,8 +462,9 @@ void peer_page_request(void *arg, struct net_http_req *req)
         return;
     }
     struct slice cluster = net_http_header(req, "X-Etcd-Cluster-Id");
-    if (page->kind == PAGE_HASH_KV && cluster.len > 0 &&
-        !slice_equal_cstr(cluster, t->cluster_hex)) {
+    bool needs_cluster =
+        page->kind == PAGE_DIGEST || (page->kind == PAGE_HASH_KV && cluster.len > 0);
+    if (needs_cluster && !slice_equal_cstr(cluster, t->cluster_hex)) {
         peer_answer_text(t, req, 412, "cluster ID mismatch", false);
         return;
     }

@@ -3,7 +3,7 @@
  * peer/pages: the peer port's endpoints that need the member behind it: /members, /version, /leases
  * and the like (peer-protocol 2.13).
  *
- *             /cairn/backup, /cairn/records, /cairn/sums and /cairn/database are our own, and for members only: over TLS with a verified certificate,
+ *             /cairn/backup, /cairn/records and /cairn/database are our own, and for members only: over TLS with a verified certificate,
  *             or in plain clusters from this machine, or from all when peer_config says so.
  * Design      The transport checks method, cluster id and body and calls one function a page, which
  *             answers through the request, at once or later.  Statuses and texts of errors are
@@ -23,6 +23,10 @@ struct peer_request;
 /* The door of our own pages, also while there is no member yet; closed: 403 with that text. */
 #define PEER_MEMBERS_ONLY "only for members: over TLS, with a certificate"
 bool peer_is_member_asking(const struct net_http_req *req, bool has_plain_pages);
+
+/* Open to the same callers as etcd's /members/hashkv, so that divergence is detected without peer TLS too.
+ * Both return only hashes. */
+#define PEER_DIGEST_PATH "/members/digest/v1"
 
 /* The body of /cairn/database: fields 1, 2, 3. */
 struct peer_wish {
@@ -47,8 +51,8 @@ struct peer_pages {
     void (*downgrade_enabled)(void *arg, struct peer_request *r);
     /* This member's backup report (backup/status.h); false: 404, with `out` as its text. */
     bool (*backup)(void *arg, struct slice body, struct buf *out);
-    /* What was put between revisions, for comparing (membership/record_body.h). */
-    void (*sums)(void *arg, struct buf *out);
+    /* The hash of a chunk of records (membership/record_body.h); body is borrowed for the call. */
+    void (*digest)(void *arg, struct slice body, struct peer_request *r);
     /* The records of a range (membership/record_body.h); body is borrowed for the call. */
     void (*records)(void *arg, struct slice body, struct peer_request *r);
     /* A member whose own is damaged; it comes by peer_send_snapshot.  wish is borrowed for the call. */

@@ -11,6 +11,8 @@
 #include "base/log.h"
 #include "peer/internal.h"
 
+enum { REASON_BYTES = 200 };
+
 struct snap_out {
     struct list_node node;
     struct peer_transport *transport;
@@ -24,6 +26,7 @@ struct snap_out {
     struct env_job job;
     int read_err;
     int status;
+    char reason[REASON_BYTES]; /* the start of the response body */
     uint64_t progress_ms;
     bool is_reading;
     bool is_sent; /* all of the body is given to the connection */
@@ -48,6 +51,15 @@ static void out_free(struct snap_out *out)
     mem_free(out);
 }
 
+static const char *failure_text(struct snap_out *out, int err)
+{
+    if (out->status == 0) {
+        return err_text(err);
+    }
+    out->reason[strcspn(out->reason, "\r\n")] = 0;
+    return out->reason[0] != 0 ? out->reason : "the peer rejected the snapshot";
+}
+
 static void over(struct snap_out *out, int err)
 {
     struct peer_transport *t = out->transport;
@@ -66,10 +78,12 @@ static void over(struct snap_out *out, int err)
     } else {
         log_warn("failed to send database snapshot", LOG_U64("snapshot-index", out->index),
                  LOG_STR("remote-peer-id", p->hex), LOG_U64("bytes", out->at),
-                 LOG_I64("status", out->status), LOG_ERR(err));
+                 LOG_I64("status", out->status), LOG_STR("error", failure_text(out, err)));
         p->stats.snapshots_failed++;
-        peer_url_rotate(p);
-        peer_deactivate(p, "post", err);
+        if (out->status != 500 && out->read_err == 0) { /* 500: the right peer was reached */
+            peer_url_rotate(p);
+            peer_deactivate(p, "post", err);
+        }
         peer_report_add(t, p->id, PEER_REPORT_UNREACHABLE);
         peer_report_add(t, p->id, PEER_REPORT_SNAPSHOT_FAILED);
     }
@@ -84,6 +98,16 @@ static void on_response(void *arg, const struct h1_head *head)
 {
     struct snap_out *out = arg;
     out->status = head->status;
+}
+
+static void on_body(void *arg, struct slice bytes)
+{
+    struct snap_out *out = arg;
+    size_t len = strlen(out->reason);
+    size_t n = (size_t)u64_min(bytes.len, sizeof(out->reason) - 1 - len);
+    if (n > 0) {
+        memcpy(out->reason + len, bytes.data, n);
+    }
 }
 
 static void on_end(void *arg)
@@ -113,6 +137,7 @@ static void on_down(void *arg, int err)
 
 static const struct net_http_client_events events = {
     .on_response = on_response,
+    .on_body = on_body,
     .on_end = on_end,
     .on_writable = on_writable,
     .on_down = on_down,

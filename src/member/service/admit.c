@@ -28,6 +28,32 @@ static bool is_for_learners(const struct grpc_method *m, struct slice msg)
            (is_method(m, "etcdserverpb.KV", "Range") && is_serializable_range(msg));
 }
 
+/* Status, hashes, alarms and membership stay available for diagnosis and replacement. */
+static bool uses_stored_keys(const struct grpc_method *m)
+{
+    static const char *const services[] = {"etcdserverpb.KV", "etcdserverpb.Watch",
+                                           "etcdserverpb.Lease", "v3lockpb.Lock",
+                                           "v3electionpb.Election"};
+    for (size_t i = 0; i < ARRAY_LEN(services); i++) {
+        if (strcmp(m->service, services[i]) == 0) {
+            return true;
+        }
+    }
+    return is_method(m, "etcdserverpb.Maintenance", "Snapshot");
+}
+
+static void reject_diverged(struct service *s, struct grpc_call *call)
+{
+    if (apply_has_alarm(core_apply(s->core), SCHEMA_ALARM_CORRUPT)) {
+        service_refuse_at(core_level(s->core), call, ERR_RPC_CORRUPT);
+    } else {
+        grpc_call_fail_code(
+            call, GRPC_UNAVAILABLE,
+            "cairn: the data of this member differs from the majority and is not served. Use "
+            "another member, and restart this one to replace its database");
+    }
+}
+
 static int check_metadata(const struct service *s, struct grpc_call *call)
 {
     struct slice version = grpc_call_metadata(call, "client-api-version");
@@ -49,6 +75,10 @@ bool service_admit(void *arg, struct grpc_call *call, struct slice msg)
 {
     struct service *s = arg;
     int err = 0;
+    if (core_is_diverged(s->core) && uses_stored_keys(grpc_call_method(call))) {
+        reject_diverged(s, call);
+        return false;
+    }
     if (semver_is_none(core_cluster_version(s->core))) {
         err = ERR_RPC_NOT_CAPABLE;
     } else if (core_is_learner(s->core) && !is_for_learners(grpc_call_method(call), msg)) {

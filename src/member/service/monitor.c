@@ -346,10 +346,10 @@ void service_stop(struct service *s)
     compactor_stop(s);
 }
 
-void service_check_soon(struct service *s)
+void service_diverged(struct service *s)
 {
-    s->monitor->is_due[MONITOR_PERIODIC] = true;
-    begin_due(s->monitor);
+    watches_stop(s);
+    sessions_stop(s);
 }
 
 void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),

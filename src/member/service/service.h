@@ -103,8 +103,8 @@ void service_stop(struct service *s);
  * service may go. */
 void service_end(struct service *s, void (*on_ended)(void *arg), void *arg);
 
-/* The leader compares all members' hashes as soon as it can, as it does with --corrupt-check-time. */
-void service_check_soon(struct service *s);
+/* Ends the open watch, lock and election streams of a member that has diverged (core_is_diverged). */
+void service_diverged(struct service *s);
 /* The initial corruption check (gate InitialCorruptCheck), once, before clients are served. on_done
  * later: 0, or ERR_CORRUPT or why it could not be made, with the text that ends the start. */
 void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),

@@ -13,7 +13,7 @@
  *             While others make requests, each piece is followed by a pause of twice the time that
  *             it took: its digest costs most of a core, and who saves it another one.
  *
- * Failure     The file goes as the disk has it.  While damage is known it is refused, and damage that is
+ * Failure     Pages are verified against their checksums while the file is sent.  While damage is known it is refused, and damage that is
  *             found meanwhile ends the stream before its digest: no such file could be restored.
  * Limits      SNAPSHOT_HELD_BYTES a stream, which count as what the client does not take
  *             (http/share.h); a piece that is not taken within LIMIT_PLAN_PIN_MS ends the stream: the
@@ -42,6 +42,7 @@ struct snapshot {
     struct service *service;
     struct grpc_call *call; /* NULL when the client has gone */
     struct backend_view *view;
+    struct bolt_scrub verified;
     struct sha256 *sha;
     struct rcbuf
         *piece; /* being read, or sent; the stream keeps what it has queued of the one before */
@@ -67,6 +68,7 @@ static void snapshot_free(struct snapshot *sn)
     if (sn->sha != NULL) {
         sha256_finish(sn->sha, digest);
     }
+    bolt_scrub_deinit(&sn->verified);
     backend_view_unpin(sn->view);
     rcbuf_unref(sn->piece);
     mem_free(sn);
@@ -109,7 +111,8 @@ static void piece_run(struct env_job *job)
     uint64_t left = sn->total - sn->read_at;
     piece->len = left < SNAPSHOT_PIECE_BYTES ? (size_t)left : (size_t)SNAPSHOT_PIECE_BYTES;
     sn->piece_at = 0;
-    sn->err = bolt_copy_read(backend_view_tx(sn->view), sn->read_at, piece->data, piece->len);
+    sn->err = bolt_copy_read_verified(backend_view_tx(sn->view), &sn->verified, sn->read_at,
+                                      piece->data, piece->len);
     if (sn->err == 0) {
         sha256_update(sn->sha, piece->data, piece->len);
         sn->read_at += piece->len;
@@ -140,9 +143,10 @@ static void piece_done(struct env_job *job)
         snapshot_free(sn);
     } else if (sn->err != 0) {
         struct grpc_call *call = sn->call;
+        int err = sn->err == ERR_CORRUPT ? ERR_RPC_DAMAGED : ERR_RPC_INTERNAL;
         log_error("failed to read the database for a snapshot", LOG_ERR(sn->err));
         snapshot_end(sn);
-        grpc_call_fail(call, ERR_RPC_INTERNAL, NULL);
+        grpc_call_fail(call, err, NULL);
     } else {
         exec_of(sn)->ops->timer_start(exec_of(sn), &sn->slow, LIMIT_PLAN_PIN_MS);
         pause_plan(sn);
@@ -272,6 +276,7 @@ static void on_view(struct service_call *sc)
     sn->service = s;
     sn->call = call;
     sn->view = sc->view.view;
+    bolt_scrub_init(&sn->verified);
     sn->sha = sha256_create();
     sn->slow.fire = on_slow;
     sn->pause.fire = on_pause_over;

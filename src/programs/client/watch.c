@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "client/watch.h"
 
+#include "base/backoff.h"
 #include "base/list.h"
 
 enum watch_state { WATCH_NEW, WATCH_ASKED, WATCH_ACTIVE };
@@ -24,6 +25,7 @@ struct client_watcher {
     struct env *env;
     struct client_call *call; /* NULL: no stream */
     struct env_timer pause;
+    unsigned failures; /* consecutive streams that ended without a response */
     struct list watches;
     struct list answers;
     size_t answer_count;
@@ -285,6 +287,7 @@ static void on_message(void *arg, struct slice msg)
         arena_deinit(&scratch);
         return; /* not from a server of this API; the stream goes on */
     }
+    w->failures = 0;
     if (r.created) {
         on_created(w, &r);
         ask_next(w);
@@ -325,7 +328,9 @@ static void on_done(void *arg, const struct client_status *status)
         }
     }
     buf_deinit(&reason);
-    exec->ops->timer_start(exec, &w->pause, CLIENT_WATCH_PAUSE_MS);
+    exec->ops->timer_start(
+        exec, &w->pause,
+        backoff_ms(++w->failures, CLIENT_WATCH_PAUSE_MS, CLIENT_WATCH_PAUSE_MAX_MS));
 }
 
 static void ask_next(struct client_watcher *w)

@@ -26,7 +26,7 @@
 #include "client/client.h"
 #include "wire/watch.h"
 
-enum { CLIENT_WATCH_QUEUE_MAX = 64, CLIENT_WATCH_PAUSE_MS = 50 };
+enum { CLIENT_WATCH_QUEUE_MAX = 64, CLIENT_WATCH_PAUSE_MS = 50, CLIENT_WATCH_PAUSE_MAX_MS = 1000 };
 
 struct client_watcher;
 struct client_watch;

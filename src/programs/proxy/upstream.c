@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proxy/upstream.h"
 
+#include "base/backoff.h"
 #include "base/hash.h"
 #include "proxy/keys.h"
 
@@ -433,6 +434,7 @@ static void on_message(void *arg, struct slice msg)
         arena_deinit(&scratch);
         return; /* not from a server of this API; the stream goes on */
     }
+    h->failures = 0;
     h->header = r.header.revision > 0 ? r.header : h->header;
     struct upstream_feed *f = map_get(&h->by_id, (uint64_t)r.watch_id);
     if (r.created) {
@@ -504,7 +506,8 @@ static void on_done(void *arg, const struct client_status *status)
     LIST_FOREACH (&h->asked, n) {
         feed_renew(h, LIST_ENTRY(n, struct upstream_feed, state_node));
     }
-    exec->ops->timer_start(exec, &h->pause, UPSTREAM_PAUSE_MS);
+    exec->ops->timer_start(exec, &h->pause,
+                           backoff_ms(++h->failures, UPSTREAM_PAUSE_MS, UPSTREAM_PAUSE_MAX_MS));
     if (!passes(h, status)) {
         char *text = mem_strndup(status->text.data, status->text.len);
         h->ops->on_failed(h, status->code, text);

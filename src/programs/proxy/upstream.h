@@ -32,7 +32,8 @@
 
 enum {
     UPSTREAM_METADATA_MAX = 3,
-    UPSTREAM_PAUSE_MS = 50, /* before a stream that ended is opened again */
+    UPSTREAM_PAUSE_MS = 50,       /* before a stream that ended is opened again */
+    UPSTREAM_PAUSE_MAX_MS = 1000, /* the pause doubles up to this */
     UPSTREAM_LEADER_MS =
         10000, /* without a stream: who wants a leader is told that there is none */
     UPSTREAM_PROGRESS_MS = 60000, /* between two questions how far everything is */
@@ -77,6 +78,7 @@ struct upstream {
     struct client_call *up; /* NULL: no stream */
     bool is_open;           /* it is on a connection */
     struct env_timer pause;
+    unsigned failures; /* consecutive streams that ended without a response */
     struct env_timer leaderless;
     struct env_timer progress;
     struct list fresh, asked, active; /* feeds */

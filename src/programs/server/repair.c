@@ -85,9 +85,13 @@ int server_open_repaired(struct server_run *r, int (*open)(struct server_run *r,
         return open(r, text);
     }
     bool is_allowed = flag_bool(r->flags, FLAG_ID_REPAIR);
-    bool is_noted = is_allowed && repair_is_noted(r->env->disk, r->config.data_dir);
-    /* Without another's, a database that opens is better than none. */
-    int repair_err = is_noted ? repair(r, "pages were lost when the member ran last") : 0;
+    enum repair_note note = repair_note_get(r->env->disk, r->config.data_dir);
+    bool is_noted = is_allowed && note != REPAIR_NOTE_NONE;
+    const char *reason = note == REPAIR_NOTE_DIVERGED
+                             ? "it differed from the majority when the member ran last"
+                             : "pages were lost when the member ran last";
+    /* Without a replacement the member still starts and votes. It serves no diverged database. */
+    int repair_err = is_noted ? repair(r, reason) : 0;
     int err = open(r, text);
     if (err == ERR_DATABASE && is_allowed && !is_noted) {
         repair_err = repair(r, text);

@@ -200,20 +200,6 @@ MUST_USE int backend_view_scan(struct backend_view *v, int64_t from,
                                int (*each)(void *arg, struct backend_rev rev, struct slice value),
                                void *arg);
 
-/* ---- what members compare (sums.c) ---- */
-
-/* The sum of all records that were put below a revision since the file was opened: its difference to
- * another one is that of the records between, and the same on every member. */
-struct backend_sum {
-    int64_t rev;
-    uint64_t sum;
-};
-
-enum { BACKEND_SUM_EACH = 4096, BACKEND_SUMS_MAX = 256 };
-
-/* The newest ones, at the first revision of each BACKEND_SUM_EACH, ascending. */
-size_t backend_sums(const struct backend *b, struct backend_sum out[BACKEND_SUMS_MAX]);
-
 /* ---- the size of the file (space.c) ---- */
 
 /* A batch that changes nothing but where pages lie, when that is due and backend_batch_take had

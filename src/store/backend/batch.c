@@ -104,7 +104,6 @@ static struct backend_batch *batch_create(struct backend *b, const struct tail_m
     arena_init(batch->arena, 4096);
     batch->records = tail_part(&b->tail.records, b->taken_records, m->record_end);
     batch->ops = tail_part(&b->tail.ops, b->taken_ops, m->op_end);
-    batch->sums.step = b->sums.step;
     space_join(b, &batch->space, now_ms);
     batch->index = names_join(b, m);
     return batch;
@@ -184,21 +183,15 @@ static int op_run(struct backend *b, struct bolt_bucket *const *buckets, const s
     return ERR_INVALID;
 }
 
-static int records_run(struct bolt_tx *tx, struct bolt_bucket *key_bucket,
-                       struct backend_batch *batch)
+static int records_run(struct bolt_bucket *key_bucket, struct backend_batch *batch)
 {
     int err = 0;
-    struct bolt_records all = bolt_tx_records(tx);
-    sums_begin(&batch->sums, &all);
     for (uint64_t i = batch->records.first; err == 0 && i < batch->records.end; i++) {
         const struct tail_record *r = tail_ring_at(&batch->records, i);
         uint8_t *key = arena_alloc(batch->arena, BACKEND_TOMBSTONE_BYTES);
         size_t len = backend_rev_encode(r->rev, key);
-        sums_record(&batch->sums, r->rev.main, &all);
         err = bolt_bucket_put_ref(key_bucket, slice_make(key, len), r->value);
-        all = bolt_tx_records(tx);
     }
-    sums_end(&batch->sums, &all);
     return err;
 }
 
@@ -259,7 +252,7 @@ int backend_batch_commit(struct backend_batch *batch)
     }
     if (err == 0) {
         bolt_bucket_pack(buckets[BACKEND_BUCKET_KEY]); /* revisions arrive in order */
-        err = records_run(tx, buckets[BACKEND_BUCKET_KEY], batch);
+        err = records_run(buckets[BACKEND_BUCKET_KEY], batch);
     }
     if (err == 0) {
         err = ops_run(buckets, batch);
@@ -284,7 +277,6 @@ static void batch_destroy(struct backend_batch *batch)
     tail_part_deinit(&batch->records);
     tail_part_deinit(&batch->ops);
     mem_free(batch->extra);
-    mem_free(batch->sums.marks);
     mem_free(batch);
 }
 
@@ -307,7 +299,6 @@ int backend_batch_done(struct backend *b, struct backend_batch *batch, int err)
         b->has_deferred = b->deferred.count > 0;
         tail_drop(&b->tail, &batch->mark);
         space_done(b, &batch->space);
-        sums_done(&b->sums, &batch->sums);
     }
     if (batch->view != NULL) {
         backend_view_unpin(batch->view);

@@ -87,24 +87,6 @@ struct space_work {
     struct bolt_numbers numbers; /* behind the commit */
 };
 
-/* sums.c */
-struct sums {
-    struct backend_sum ring[BACKEND_SUMS_MAX];
-    uint64_t count; /* ever; the next one's place is its rest */
-    uint64_t total; /* of all that was put */
-    int64_t step;   /* revision / BACKEND_SUM_EACH of the last record */
-};
-
-/* What a batch adds: sums count from its own beginning. */
-struct sums_work {
-    int64_t step; /* in, out */
-    struct backend_sum *marks;
-    size_t count;
-    size_t cap;
-    uint64_t total;
-    bool is_known; /* out: bolt has counted all of it */
-};
-
 /* What batches name (backend_index_set). */
 struct index_names {
     struct bolt_index now;
@@ -149,7 +131,6 @@ struct backend {
     uint64_t first_seal_ms; /* of what is not handed over; 0 = nothing */
     atomic_uint open_views;
     struct space space;
-    struct sums sums;
     struct index_names names;
     const char *compaction_end_key;
     struct deferred deferred; /* backend lane */
@@ -167,7 +148,6 @@ struct backend_batch {
     size_t extra_cap;
     struct arena *arena;
     struct space_work space;
-    struct sums_work sums;
     struct bolt_index index;
     struct backend_view *view; /* of the state behind it, opened by the lane: it may read pages */
     struct bolt_tx *tx;        /* begun, and waits for room on the disk; else NULL */
@@ -176,12 +156,6 @@ struct backend_batch {
 int backend_view_open(struct backend *b, struct backend_file *file, uint64_t index,
                       struct backend_view **out);
 void backend_file_unref(struct backend_file *f);
-
-/* Backend lane: before the record of this revision is put, and behind the last one. */
-void sums_record(struct sums_work *w, int64_t rev, const struct bolt_records *all);
-void sums_begin(struct sums_work *w, const struct bolt_records *all);
-void sums_end(struct sums_work *w, const struct bolt_records *all);
-void sums_done(struct sums *s, struct sums_work *w);
 
 /* deferred.c; backend lane, inside a batch's transaction. */
 MUST_USE int deferred_retry(struct backend *b, struct bolt_bucket *const *buckets);

@@ -382,6 +382,8 @@ struct bolt_scrub {
     uint64_t bytes;   /* read so far */
     uint64_t damaged; /* runs, whose contents are not known */
     bool finds_free;  /* it is the first one (bolt_db_free), and reads what memory has, too */
+    bool is_for_copy; /* private, as is_complete: used by bolt_copy_read_verified */
+    bool is_complete;
     struct bolt_tour at;
 };
 
@@ -423,6 +425,15 @@ MUST_USE int bolt_check(struct bolt_tx *tx, void (*on_problem)(void *arg, const 
 /* The file as it is for this read tx, as `snapshot save` has it: bolt_tx_size_bytes long, meta 0
  * with its txid T, meta 1 with T-1.  Works while a writer commits.  off + len inside the size. */
 MUST_USE int bolt_copy_read(struct bolt_tx *tx, uint64_t off, void *dst, size_t len);
+/* As bolt_copy_read, for a copy that is read from start to end and leaves this process. Each call also
+ * verifies about `len` bytes of the tree against their checksums, and the call for the last byte verifies
+ * the rest, so a copy with a corrupt page is never completed.
+ *
+ * progress  from bolt_scrub_init; the same for all calls of one copy.
+ *
+ * ERR_CORRUPT, ERR_IO: the page is recorded in bolt_damage and named by bolt_tx_error. Thread: work lane. */
+MUST_USE int bolt_copy_read_verified(struct bolt_tx *tx, struct bolt_scrub *progress, uint64_t off,
+                                     void *dst, size_t len);
 /* Pushes it in chunks; a non-zero result of write ends it with that result. */
 MUST_USE int bolt_tx_write_to(struct bolt_tx *tx, int (*write)(void *arg, struct slice chunk),
                               void *arg);

@@ -55,6 +55,21 @@ int bolt_copy_read(struct bolt_tx *tx, uint64_t off, void *dst, size_t len)
     return 0;
 }
 
+int bolt_copy_read_verified(struct bolt_tx *tx, struct bolt_scrub *progress, uint64_t off,
+                            void *dst, size_t len)
+{
+    bool is_last = off + len == bolt_tx_size_bytes(tx);
+    int err = bolt_copy_read(tx, off, dst, len);
+    if (err != 0 || progress->is_complete) {
+        return err;
+    }
+    progress->is_for_copy = true;
+    err = bolt_scrub_step(tx, progress, is_last ? UINT64_MAX : len);
+    ensure(err != 0 || !is_last);
+    progress->is_complete = err == ERR_END;
+    return err == ERR_END ? 0 : err;
+}
+
 int bolt_tx_write_to(struct bolt_tx *tx, int (*write)(void *arg, struct slice chunk), void *arg)
 {
     uint64_t size = bolt_tx_size_bytes(tx);

@@ -220,6 +220,17 @@ int pager_look(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
     return err != 0 ? recover(tx, ref, err, &why, out) : 0;
 }
 
+int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
+{
+    struct why why;
+    struct bolt_frame *known;
+    int err = read_valid(tx, WAIT_GENTLY, ref, &why, out);
+    if (err != 0 && recover(tx, ref, err, &why, &known) == 0) {
+        frame_unpin(known);
+    }
+    return err;
+}
+
 /* Upkeep changes a page and does not come back: clients would pay for the memory of all that it has read. */
 static enum cache_use cache_use(const struct bolt_tx *tx, enum wait wait, unsigned read_flags)
 {

@@ -16,6 +16,9 @@ MUST_USE int pager_pin(struct bolt_tx *tx, struct page_ref ref, unsigned read_fl
 /* The same as the disk has it now, past all memory.  What it does not give back as it was written is
  * remembered (damage.h), and is an error only where its contents are not known otherwise. */
 MUST_USE int pager_look(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out);
+/* Reads the run as a copy of the file would contain it, bypassing the page cache. Corruption is recorded
+ * (damage.h) and returned as an error even if the correct contents are known. */
+MUST_USE int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out);
 /* Without the cache and with the header validated only: any type; for the checker and the stored
  * freelist.  On ERR_CORRUPT why says it and nothing is remembered. */
 MUST_USE int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct why *why,

@@ -61,9 +61,10 @@ static int look_at(struct look *l, struct page_ref ref, struct slice from, unsig
     }
     lane_give_way();
     bool finds_free = l->scrub->finds_free;
-    int err = finds_free ? pager_pin(l->tx, ref, BOLT_READ_SCAN | BOLT_READ_GENTLE, &f)
-                         : pager_look(l->tx, ref, &f);
-    if (err == ERR_CORRUPT || err == ERR_IO) {
+    int err = finds_free              ? pager_pin(l->tx, ref, BOLT_READ_SCAN | BOLT_READ_GENTLE, &f)
+              : l->scrub->is_for_copy ? pager_verify(l->tx, ref, &f)
+                                      : pager_look(l->tx, ref, &f);
+    if ((err == ERR_CORRUPT || err == ERR_IO) && !l->scrub->is_for_copy) {
         l->scrub->damaged++;
         if (finds_free) {
             free_search_lost(l->tx, ref);
@@ -98,8 +99,8 @@ static bool is_at_beginning(const struct bolt_scrub *s)
 int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max)
 {
     ensure_lane(LANE_WORK);
-    s->finds_free =
-        is_at_beginning(s) ? free_search_begin(tx) : s->finds_free && free_search_goes_on(tx);
+    s->finds_free = is_at_beginning(s) ? !s->is_for_copy && free_search_begin(tx)
+                                       : s->finds_free && free_search_goes_on(tx);
     struct look l = {.tx = tx, .scrub = s, .bytes_max = bytes_max, .next = BUF_INIT};
     int err = 0;
     while (err == 0 && l.bytes < bytes_max) {

@@ -3,8 +3,10 @@
  * mvcc/file: what this folder reads from a transaction of the file: records, compact revisions,
  * hashes of whole files.
  */
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/hash.h"
+#include "mvcc/digest.h"
 #include "mvcc/store.h"
 #include "schema/schema.h"
 
@@ -300,5 +302,83 @@ int mvcc_file_status(struct bolt_tx *tx, struct mvcc_file_status *out)
     }
     keyindex_deinit(&x);
     mvcc_tx_source_close(src);
+    return err;
+}
+
+/* ---- digests ---- */
+
+static int newest_rev(struct bolt_cursor *c, int64_t *out)
+{
+    struct bolt_item item;
+    struct backend_rev rev = {.main = 0};
+    int err = bolt_cursor_last(c, &item);
+    err = err == 0 ? backend_rev_decode(item.key, &rev) : err;
+    *out = rev.main;
+    return err == ERR_END ? 0 : err;
+}
+
+/* Returns the number of bytes hashed. */
+static size_t digest_add(struct sha256 *sha, const struct bolt_item *item)
+{
+    uint8_t lengths[8];
+    store_le32(lengths, (uint32_t)item->key.len);
+    store_le32(lengths + 4, (uint32_t)item->value.len);
+    sha256_update(sha, lengths, sizeof(lengths));
+    sha256_update(sha, item->key.data, item->key.len);
+    sha256_update(sha, item->value.data, item->value.len);
+    return sizeof(lengths) + item->key.len + item->value.len;
+}
+
+static int digest_chunk(struct bolt_cursor *c, struct backend_rev from, int64_t last_rev,
+                        int64_t compact_rev, struct mvcc_digest *out)
+{
+    uint8_t key[BACKEND_TOMBSTONE_BYTES], sum[SHA256_BYTES];
+    struct sha256 *sha = sha256_create();
+    struct bolt_item item;
+    size_t bytes = 0;
+    int err = bolt_cursor_seek(c, slice_make(key, backend_rev_encode(from, key)), &item);
+    for (; err == 0; err = bolt_cursor_next(c, &item)) {
+        struct backend_rev rev;
+        err = backend_rev_decode(item.key, &rev);
+        if (err != 0 || rev.main > last_rev) {
+            break;
+        }
+        if (bytes >= MVCC_DIGEST_BYTES) {
+            out->next = (struct backend_rev){.main = rev.main, .sub = rev.sub};
+            break;
+        }
+        bytes += rev.is_tombstone && rev.main <= compact_rev ? 0 : digest_add(sha, &item);
+    }
+    sha256_finish(sha, sum);
+    out->hash = load_le64(sum);
+    return err == ERR_END ? 0 : err;
+}
+
+int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_rev,
+                     struct mvcc_digest *out)
+{
+    const unsigned flags = BOLT_READ_SCAN | BOLT_READ_GENTLE;
+    struct mvcc_digest d = {.hash = 0};
+    struct bolt_bucket *records;
+    struct bolt_cursor c;
+    int64_t finished, scheduled;
+    int err = meta_read(tx, &finished, &scheduled);
+    err = err != 0 ? err : bolt_bucket_open(tx, NULL, flags, bucket_name(SCHEMA_KEY), &records);
+    if (err != 0) {
+        return err;
+    }
+    int64_t compact_rev = scheduled > finished ? scheduled : finished;
+    if (from.main <= compact_rev) {
+        d.compaction = finished == compact_rev ? compact_rev : MVCC_DIGEST_COMPACTING;
+    }
+    bolt_cursor_init(&c, tx, records, flags);
+    err = newest_rev(&c, &d.rev);
+    err = err != 0 ? err : digest_chunk(&c, from, last_rev, compact_rev, &d);
+    bolt_cursor_release(&c);
+    d.rev =
+        d.rev > compact_rev ? d.rev : compact_rev; /* the newest record may have been a tombstone */
+    if (err == 0) {
+        *out = d;
+    }
     return err;
 }

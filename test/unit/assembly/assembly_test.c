@@ -14,7 +14,6 @@
 
 #include "apply/apply.h"
 #include "assembly/assembly.h"
-#include "assembly/compare.h"
 #include "auth/password.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -781,114 +780,11 @@ static void a_thousand_bits_and_two_hundred_writes(void **state)
     world_free(&w);
 }
 
-/* ---- members that were given different records ---- */
-
-enum { AT_ONCE = 200 };
-
-struct many {
-    struct asked all[AT_ONCE];
-};
-
-static bool are_answered(void *arg)
-{
-    const struct many *m = arg;
-    for (size_t i = 0; i < AT_ONCE; i++) {
-        if (m->all[i].replies == 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static void put_until(struct world *w, struct many *m, int64_t rev)
-{
-    char key[16];
-    while (core_rev(driver_core(leader_of(w)->driver)) < rev) {
-        for (int i = 0; i < AT_ONCE; i++) {
-            (void)snprintf(key, sizeof(key), "%d", i);
-            put_begin(leader_of(w), &m->all[i], key);
-        }
-        assert_true(sim_run_until(w->sim, are_answered, m, RUN_MS));
-    }
-}
-
-/* A bit of what is applied and not in the file yet: as if apply had an error there. */
-static bool spoil(void *arg)
-{
-    struct node *n = arg;
-    struct backend_rev rev;
-    struct slice value;
-    const struct backend *b = core_backend(driver_core(n->driver));
-    if (backend_is_busy(b) ||
-        !backend_tail_next(b, (struct backend_rev){.main = 1}, &rev, &value)) {
-        return false;
-    }
-    ((uint8_t *)(uintptr_t)value.data)[value.len - 1] ^= 1;
-    return true;
-}
-
-static bool is_told(void *arg)
-{
-    struct world *w = arg;
-    return apply_has_alarm(core_apply(driver_core(leader_of(w)->driver)), SCHEMA_ALARM_CORRUPT);
-}
-
-static void members_that_differ_are_found(void **state)
-{
-    (void)state;
-    struct world w;
-    struct many *m = mem_zalloc(sizeof(*m));
-    struct asked a;
-    world_make(&w, MEMBERS);
-    start_all(&w);
-    struct node *n = &w.nodes[leader_of(&w) == &w.nodes[0] ? 1 : 0];
-    put_until(&w, m, BACKEND_SUM_EACH + 10);
-    sim_advance_ms(w.sim, 3 * COMPARE_EACH_MS);
-    assert_false(is_told(&w));
-    put_begin(leader_of(&w), &a, "spoilt");
-    assert_true(sim_run_until(w.sim, spoil, n, RUN_MS));
-    assert_true(sim_run_until(w.sim, is_answered, &a, RUN_MS));
-    put_until(&w, m, 2 * BACKEND_SUM_EACH + 10);
-    assert_true(sim_run_until(w.sim, is_told, &w, 3 * COMPARE_EACH_MS));
-    mem_free(m);
-    world_free(&w);
-}
-
-static void count_errors(void *arg, const struct log_line *line)
-{
-    *(unsigned *)arg += line->level >= LOG_ERROR;
-}
-
-static void a_restart_is_no_difference(void **state)
-{
-    (void)state;
-    struct world w;
-    struct many *m = mem_zalloc(sizeof(*m));
-    unsigned errors = 0;
-    world_make(&w, MEMBERS);
-    start_all(&w);
-    size_t i = leader_of(&w) == &w.nodes[0] ? 1 : 0;
-    put_until(&w, m, BACKEND_SUM_EACH + 10);
-    stop_node(&w, &w.nodes[i]);
-    open_node(&w, i);
-    assembly_start(w.nodes[i].member);
-    assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
-    put_until(&w, m, 2 * BACKEND_SUM_EACH + 10);
-    log_sink_set(count_errors, &errors);
-    sim_advance_ms(w.sim, 3 * COMPARE_EACH_MS);
-    log_sink_set(NULL, NULL);
-    assert_int_equal(errors, 0);
-    mem_free(m);
-    world_free(&w);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lost_pages_come_back),
         cmocka_unit_test(a_thousand_bits_and_two_hundred_writes),
-        cmocka_unit_test(members_that_differ_are_found),
-        cmocka_unit_test(a_restart_is_no_difference),
         cmocka_unit_test(clients_wait_at_the_door),
         cmocka_unit_test(an_address_in_use_ends_a_start),
         cmocka_unit_test(a_bad_directory_or_option_ends_a_start),

@@ -325,6 +325,12 @@ void driver_cancel(struct driver *d, struct core_request *r)
     fake.canceled++;
 }
 
+bool core_is_diverged(const struct core *c)
+{
+    (void)c;
+    return false;
+}
+
 bool driver_waits_for_page(const struct driver *d, int err, unsigned tries)
 {
     (void)d;

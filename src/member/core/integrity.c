@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * core/integrity: what is known to be wrong with this member's data, and the leadership transfer that follows.
+ *
+ * Design      A leader with unrepaired pages, an unreadable WAL or a diverged database cannot bring followers up
+ *             to date, so it transfers leadership. Transfers back off exponentially, across terms, because the
+ *             other members may be in the same state.
+ * Invariants  is_diverged and is_wal_corrupt stay set until the process ends.
+ */
+#include "base/backoff.h"
+#include "base/log.h"
+#include "core/internal.h"
+
+enum {
+    REPAIR_GRACE_MS = 3000, /* a repair from peers usually takes about a second */
+    TRANSFER_FIRST_MS = 2000,
+    TRANSFER_MAX_MS = 300000,
+};
+
+bool core_is_diverged(const struct core *c)
+{
+    return c->integrity.is_diverged;
+}
+
+bool core_is_wal_corrupt(const struct core *c)
+{
+    return c->integrity.is_wal_corrupt;
+}
+
+void core_integrity_diverged(struct core *c)
+{
+    c->integrity.is_diverged = true;
+}
+
+/* Only entries up to the last Raft snapshot are ever purged. A zeroed sector looks like the end of the log. */
+static bool is_corruption(const struct core *c, const struct raft_log_read *read, int err)
+{
+    if (err == ERR_NOT_FOUND) {
+        return read->lo > replica_snapshot_index(c->replica);
+    }
+    return err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_MALFORMED ||
+           err == ERR_TRUNCATED || err == ERR_GAP || err == ERR_IO;
+}
+
+void core_integrity_log_unreadable(struct core *c, const struct raft_log_read *read, int err)
+{
+    if (!replica_leads(c->replica) || read->term != core_term(c)) {
+        return; /* another leader may have replaced these entries */
+    }
+    if (replica_snapshot_index(c->replica) == 0) {
+        replica_save_soon(c->replica, false); /* Raft sends a snapshot only if one was saved */
+    }
+    if (!is_corruption(c, read, err)) {
+        return;
+    }
+    if (!c->integrity.is_wal_corrupt) {
+        log_error(
+            "the WAL is corrupt; this member may fail to restart. Check its disk and replace it "
+            "with `cairnctl member replace`",
+            LOG_U64("first-unreadable-index", read->lo), LOG_ERR(err));
+    }
+    c->integrity.is_wal_corrupt = true;
+    c->integrity.has_wal_failure = true;
+}
+
+/* NULL: the member is fit to lead. */
+static const char *transfer_reason(const struct core *c)
+{
+    if (c->integrity.is_diverged) {
+        return "the database of this leader differs from the majority; transferring leadership";
+    }
+    if (c->now_ms >= c->integrity.pages_intact_ms + REPAIR_GRACE_MS) {
+        return "the database of this leader is damaged; transferring leadership";
+    }
+    return c->integrity.has_wal_failure
+               ? "the WAL of this leader is corrupt; transferring leadership"
+               : NULL;
+}
+
+void core_integrity_tick(struct core *c)
+{
+    struct core_integrity *x = &c->integrity;
+    if (backend_damage(machine_backend(c->machine)).lost == 0) {
+        x->pages_intact_ms = c->now_ms;
+    }
+    if (c->now_ms < x->transfer_ms) {
+        return;
+    }
+    const char *reason = transfer_reason(c);
+    if (reason == NULL) {
+        x->transfers = x->is_wal_corrupt ? x->transfers : 0;
+    } else if (replica_leads(c->replica) && c->fatal == 0) {
+        replica_hand_over_for(c->replica, reason);
+        x->has_wal_failure = false;
+        x->transfer_ms = c->now_ms + backoff_ms(++x->transfers, TRANSFER_FIRST_MS, TRANSFER_MAX_MS);
+    }
+}

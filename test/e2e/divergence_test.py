@@ -1,0 +1,122 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A member whose stored data differs from the majority stops serving, and a leader with a corrupt page does not
+block a follower.  test/unit/assembly/integrity_test.c has further cases."""
+import base64
+import pathlib
+import subprocess
+import sys
+import urllib.error
+import urllib.request
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+import bolt_file  # noqa: E402
+from cairn_test import HANG_S, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from conditions import expect_cleared, expect_condition  # noqa: E402
+
+VALUE = 'the value that was written'
+LOG_MIB = 8  # LIMIT_RAFT_LOG_BYTES
+REJECTED = 'differs from the majority'
+
+
+def db(m):
+    return m.data_dir / 'member/snap/db'
+
+
+def forge(path, text):
+    """Changes the text without changing any CRC32C over it, by adding the generator polynomial."""
+    data = path.read_bytes()
+    forged = bytes(a ^ b for a, b in zip(text, b'\xf1\x76\xec\x05\x01'.ljust(len(text), b'\0')))
+    assert text in data
+    path.write_bytes(data.replace(text, forged))
+
+
+def get(m):
+    """The JSON response to a serializable get of the key `k`, or the error."""
+    try:
+        with urllib.request.urlopen(m.url + '/v3/kv/range', b'{"key": "aw==", "serializable": true}', HANG_S) as r:
+            return r.read().decode()
+    except urllib.error.HTTPError as e:
+        return e.read().decode()
+    except OSError as e:
+        return str(e)
+
+
+def test_a_diverged_member_stops_serving_until_it_is_resynced(t):
+    c = Cluster(t).start()
+    c.ctl('put', 'k', VALUE)
+    c.assert_equal()
+    m, witness, late = c.members
+    want = base64.b64encode(VALUE.encode()).decode()
+    m.stop()
+    late.stop()
+    forge(db(m), VALUE.encode())
+    m.start()
+    c.wait([m, witness])
+    expect_condition(m, 'data_disputed')
+    assert REJECTED not in get(m) and want in get(witness)
+    watch = subprocess.Popen([str(t.bin('cairnctl')), *c.flags([m]), 'watch', 'k', '--rev', '1', '--hex'], stdout=subprocess.PIPE,
+                             stderr=subprocess.DEVNULL, bufsize=0)
+    t.processes.append(watch)
+    assert watch.stdout.readline() == b'PUT\n'
+
+    late.start()
+    until('it stops serving', lambda: REJECTED in get(m))
+    expect_condition(m, 'data_diverged')
+    assert REJECTED in c.ctl('snapshot', 'save', str(t.dir / 'saved.db'), ctl='etcdctl', members=[m], ok=False)[1]
+    c.wait([witness, late]).ctl('del', 'k', members=[witness])
+    c.ctl('put', 'k', VALUE, members=[witness])
+    assert c.ctl('alarm', 'list', members=[witness])[0] == '' and want in get(witness)
+    c.assert_equal([witness, late])
+    watch.kill()
+    assert b'DELETE' not in watch.stdout.read()
+
+    m.kill()
+    m.args = ['--repair=false']
+    m.start()
+    until('it runs, and still serves nothing', lambda: REJECTED in get(m))
+    m.kill()
+    m.args = []
+    m.start()
+    c.wait().assert_equal()
+    assert want in get(m) and not (m.data_dir / 'member/cairn/repair-wanted').exists()
+    expect_cleared(witness, 'data_disputed')
+
+
+def test_a_leader_with_a_corrupt_wal_does_not_block_a_follower(t):
+    c = Cluster(t).start()
+    leader = c.leader()
+    behind, other = [m for m in c.members if m is not leader]
+    behind.stop()
+    c.ctl('put', 'k', VALUE, members=[leader])
+    for i in range(LOG_MIB + 4):  # the first entries leave the leader's memory
+        c.ctl('put', 'large', members=[leader], input='v' * (1 << 20))
+    for segment in (leader.data_dir / 'member/wal').glob('*.wal'):
+        with open(segment, 'r+b') as f:
+            if (at := f.read().find(VALUE.encode())) >= 0:
+                f.seek(at)
+                f.write(b'garbage')
+    behind.start()
+    c.wait([behind]).assert_equal()
+    expect_condition(leader, 'wal_corrupt')
+    until('another member leads', lambda: c.leader() is not leader)
+
+
+def test_a_leader_with_an_unread_corrupt_page_does_not_block_a_follower(t):
+    c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1']).start()
+    leader = c.leader()
+    behind, other = [m for m in c.members if m is not leader]
+    behind.stop()
+    for i in range(40):
+        c.ctl('put', f'k{i}', members=[leader], input='v' * 200_000)
+    c.assert_equal([leader, other])
+    leaves = [r for r in bolt_file.runs(db(leader).read_bytes()) if r.bucket == b'key' and not r.is_branch]
+    bolt_file.wipe(db(leader), [leaves[-1].page + 1])  # the oldest one has left the cache
+    behind.start()
+    c.wait([behind]).assert_equal([behind, other])
+    assert 'does not return the database' in leader.log() and leader.log().count('sending database snapshot') <= 8
+
+
+if __name__ == '__main__':
+    main(globals())
