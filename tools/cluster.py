@@ -92,6 +92,16 @@ def stop(processes):
             p.wait()
 
 
+def create_backup_directory():
+    """Members never create it, because a missing one usually means a missing mount.  A restore needs the real one."""
+    url = ENV.get('CAIRN_BACKUP_TO') or ENV.get('ETCD_BACKUP_TO', '')
+    if url.startswith('file:///') and (ENV.get('CAIRN_RESTORE') or ENV.get('ETCD_RESTORE', 'none')) == 'none':
+        try:
+            pathlib.Path(url[len('file://'):]).mkdir(mode=0o700, parents=True, exist_ok=True)
+        except OSError as e:
+            sys.exit(f'cannot create the backup repository {url}: {e.strerror}')
+
+
 def main():
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     ap.add_argument('--build', default='build')
@@ -104,6 +114,7 @@ def main():
     if port is not None:
         sys.exit(f'127.0.0.1:{port} is in use: another cluster or etcd runs here (ss -ltnp shows it); stop it first')
     subprocess.run([str(ROOT / 'tools' / 'certs.sh'), str(base / 'certs')], check=True)
+    create_backup_directory()
     processes = []
     ended = []
     for s in (signal.SIGINT, signal.SIGTERM):

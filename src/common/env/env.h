@@ -64,6 +64,9 @@ enum env_open_flag {
      * sync at the end would keep everybody else there waiting for all of it. For the same reason
      * close frees it in small steps if it has no name any more: nobody else may have it open. */
     ENV_OPEN_GENTLE = 64,
+    /* For directories that others can write to: ERR_INVALID if the last part of the path is a
+     * symbolic link, a FIFO or a device.  Never blocks on one. */
+    ENV_OPEN_REGULAR = 1024,
 };
 
 enum { ENV_DIRECT_ALIGN = 4096 }; /* of addresses, offsets and lengths */
@@ -102,6 +105,7 @@ struct env_file_ops {
 
 struct env_stat {
     bool is_dir;
+    bool is_link;        /* this name is a symbolic link; the other fields describe its target */
     bool has_other_name; /* of a file: it has a hard link, or this name is a symbolic one */
     uint32_t mode;       /* permission bits */
     uint64_t size;
@@ -126,6 +130,10 @@ struct env_disk_ops {
     int (*list)(struct env_disk *d, const char *path, int (*on_name)(void *arg, const char *name),
                 void *arg);
     int (*sync_dir)(struct env_disk *d, const char *path);
+    /* Gives `path` the group and the group permissions of the directory `like`, and no access for
+     * others.  If the group cannot be set, it gets no group permissions either.  What root created
+     * also gets that directory's owner.  Does not follow a symbolic link at `path`.  NULL: the disk has no groups. */
+    int (*share)(struct env_disk *d, const char *path, const char *like);
     /* Bytes that can still be written where path is.  NULL: nobody knows. */
     int (*room)(struct env_disk *d, const char *path, uint64_t *out_bytes);
     /* Why the last failed call on this thread failed, for people: "No space left on device". */
@@ -137,6 +145,9 @@ int env_mkdir_all(struct env_disk *d, const char *path, uint32_t mode);
 /* Makes the name of path durable.  A parent that may be written to but not read cannot be synced,
  * which is no error: it is the administrator's, not ours. */
 int env_sync_parent(struct env_disk *d, const char *path);
+/* env_sync_parent for copies: backup repositories and saved snapshots.  Succeeds on file systems
+ * that cannot sync a directory (some SMB mounts return EINVAL).  Never for a data directory. */
+int env_sync_parent_of_copy(struct env_disk *d, const char *path);
 /* The whole file into out (appended); ERR_TOO_LARGE above max. */
 int env_read_file(struct env_disk *d, const char *path, size_t max, struct buf *out);
 /* Writes tmp, syncs, renames over path, syncs the directory: the file appears whole or not at all.

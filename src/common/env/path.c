@@ -74,6 +74,12 @@ int env_sync_parent(struct env_disk *d, const char *path)
     return err == ERR_ACCESS ? 0 : err;
 }
 
+int env_sync_parent_of_copy(struct env_disk *d, const char *path)
+{
+    int err = env_sync_parent(d, path);
+    return err == ERR_INVALID || err == ERR_UNSUPPORTED ? 0 : err;
+}
+
 int env_read_file(struct env_disk *d, const char *path, size_t max, struct buf *out)
 {
     struct env_file *f;

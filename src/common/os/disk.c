@@ -336,6 +336,7 @@ static int open_flags(unsigned flags)
     out |= (flags & ENV_OPEN_EXCL) != 0 ? O_EXCL : 0;
     out |= (flags & ENV_OPEN_TRUNC) != 0 ? O_TRUNC : 0;
     out |= (flags & ENV_OPEN_DIRECT) != 0 ? O_DIRECT : 0;
+    out |= (flags & ENV_OPEN_REGULAR) != 0 ? O_NOFOLLOW | O_NONBLOCK | O_NOCTTY : 0;
     return out | O_CLOEXEC;
 }
 
@@ -363,6 +364,10 @@ static int disk_open(struct env_disk *d, const char *path, unsigned flags, uint3
         int err = os_fail_with(EISDIR);
         (void)close(fd);
         return err;
+    }
+    if ((flags & ENV_OPEN_REGULAR) != 0 && !S_ISREG(st.st_mode)) {
+        (void)close(fd);
+        return os_fail_with(EINVAL);
     }
     struct os_file *f = mem_alloc(sizeof(*f));
     bool no_sync = container_of(d, struct os_disk, base)->no_sync;
@@ -410,6 +415,7 @@ static int disk_stat(struct env_disk *d, const char *path, struct env_stat *out)
         return os_fail();
     }
     *out = (struct env_stat){.is_dir = S_ISDIR(st.st_mode),
+                             .is_link = is_link,
                              .has_other_name = is_link || st.st_nlink > 1,
                              .mode = (uint32_t)st.st_mode & 07777,
                              .size = (uint64_t)st.st_size,
@@ -495,6 +501,56 @@ static int disk_sync_dir(struct env_disk *d, const char *path)
     return err;
 }
 
+static bool is_own_group(gid_t group)
+{
+    int count = getgroups(0, NULL);
+    gid_t *groups = mem_alloc_array(count > 0 ? (size_t)count : 1, sizeof(*groups));
+    bool is_own = geteuid() == 0 || getegid() == group;
+    count = count > 0 ? getgroups(count, groups) : 0;
+    for (int i = 0; i < count; i++) {
+        is_own = is_own || groups[i] == group;
+    }
+    mem_free(groups);
+    return is_own;
+}
+
+static int fd_share(int fd, const struct stat *like)
+{
+    struct stat st;
+    if (fstat(fd, &st) != 0) {
+        return os_fail();
+    }
+    mode_t group = like->st_mode & (S_ISDIR(st.st_mode) ? S_IRWXG | S_ISGID : S_IRGRP | S_IWGRP);
+    if (geteuid() == 0 && st.st_uid == 0 && like->st_uid != 0) {
+        (void)!fchown(fd, like->st_uid,
+                      (gid_t)-1); /* a command run with sudo must not lock members out */
+    }
+    /* A seccomp filter may kill the process for chown, so it is only called when it can succeed. */
+    if (group != 0 && st.st_gid != like->st_gid &&
+        (!is_own_group(like->st_gid) || fchown(fd, (uid_t)-1, like->st_gid) != 0)) {
+        group = 0;
+    }
+    mode_t mode = (st.st_mode & S_IRWXU) | group;
+    if (mode == (st.st_mode & 07777) || fchmod(fd, mode) == 0) {
+        return 0;
+    }
+    /* systemd's RestrictSUIDSGID= rejects the setgid bit. */
+    return fchmod(fd, mode & ~(mode_t)S_ISGID) == 0 ? 0 : os_fail();
+}
+
+static int disk_share(struct env_disk *d, const char *path, const char *like)
+{
+    struct stat st;
+    (void)d;
+    int fd = stat(like, &st) != 0 ? -1 : open_again(path, open_flags(ENV_OPEN_REGULAR), 0);
+    if (fd < 0) {
+        return os_fail();
+    }
+    int err = fd_share(fd, &st);
+    (void)close(fd);
+    return err;
+}
+
 static int disk_room(struct env_disk *d, const char *path, uint64_t *out_bytes)
 {
     (void)d;
@@ -516,6 +572,7 @@ static const struct env_disk_ops disk_ops = {
     .stat = disk_stat,
     .list = disk_list,
     .sync_dir = disk_sync_dir,
+    .share = disk_share,
     .room = disk_room,
     .last_text = disk_last_text,
 };

@@ -81,7 +81,7 @@ static void on_late(struct object_pending *p)
 static void job_run(struct env_job *job)
 {
     struct file_job *j = container_of(job, struct file_job, job);
-    if (!atomic_load(&j->task.is_over)) {
+    if (!atomic_load(&j->task.is_over) && file_task_link_check(&j->task) == 0) {
         j->run(&j->task);
     }
 }

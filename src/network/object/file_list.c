@@ -118,7 +118,8 @@ static int entry_look(struct folder *f, struct entry *e)
     buf_deinit(&path);
     e->is_seen = true;
     e->is_there = err == 0;
-    return err == 0 || err == ERR_NOT_FOUND ? 0 : file_task_fail(f->task, err, "look at", e->name);
+    bool is_gone = err == ERR_NOT_FOUND || err == ERR_INVALID; /* or a loop of links */
+    return err == 0 || is_gone ? 0 : file_task_fail(f->task, err, "look at", e->name);
 }
 
 static int item_visit(struct folder *f, const struct item *i)
@@ -131,14 +132,17 @@ static int item_visit(struct folder *f, const struct item *i)
         return 0;
     }
     int err = entry_look(f, i->entry);
-    if (err != 0 || !i->entry->is_there || i->entry->stat.is_dir != i->as_folder) {
+    const struct env_stat *st = &i->entry->stat;
+    /* A link is listed but not entered.  Hiding it could hide the newest data; reading it fails. */
+    bool is_folder = st->is_dir && (t->folders || !st->is_link);
+    if (err != 0 || !i->entry->is_there || is_folder != i->as_folder) {
         return err;
     }
     if (i->as_folder && !t->folders) {
         whole[strlen(whole) - 1] = '\0';
         return folder_walk(t, whole);
     }
-    (void)object_answer_name(&t->answer, whole, i->as_folder ? 0 : i->entry->stat.size);
+    (void)object_answer_name(&t->answer, whole, i->as_folder || st->is_link ? 0 : st->size);
     return 0;
 }
 

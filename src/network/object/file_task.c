@@ -18,8 +18,8 @@ struct advice {
 static const struct advice advices[] = {
     {ERR_NO_SPACE, ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
     {ERR_ACCESS, ERR_ACCESS,
-     "the folder must be writable for the user of this process, and its mount too (under systemd "
-     "it must stand in ReadWritePaths=)"},
+     "this user needs read and write access (under systemd, add the directory to ReadWritePaths=); "
+     "members with different uids need a common group that owns the directory, with mode 2770"},
     {ERR_NET, ERR_NET, "look at the share's server, then mount it again"},
     {ERR_TIMED_OUT, ERR_NET, "look at the share's server"},
     {ERR_REFUSED, ERR_NET, "look at the share's server"},
@@ -63,6 +63,53 @@ const char *file_task_path(const struct file_task *t, const char *name, struct b
     return buf_cstr(out);
 }
 
+int file_task_link_check(struct file_task *t)
+{
+    struct env_disk *disk = t->env->disk;
+    struct buf path = BUF_INIT;
+    struct env_stat st;
+    int err = 0;
+    for (size_t len = 1; err == 0 && t->name[len - 1] != '\0'; len++) {
+        if (t->name[len] == '/' || t->name[len] == '\0') {
+            buf_clear(&path);
+            buf_printf(&path, "%s/%.*s", t->root, (int)len, t->name);
+            if (disk->ops->stat(disk, buf_cstr(&path), &st) != 0) {
+                break; /* the operation itself reports it */
+            }
+            err = !st.is_link
+                      ? 0
+                      : object_answer_fail(&t->answer, ERR_IO,
+                                           "%s: %.*s is a symbolic link, and links inside a "
+                                           "repository are not followed; move its target "
+                                           "there instead",
+                                           t->url, (int)len, t->name);
+        }
+    }
+    buf_deinit(&path);
+    return err;
+}
+
+/* Best effort: on SMB the mount options decide.  A member that lacks access reports that itself. */
+static void share(const struct file_task *t, const char *path)
+{
+    struct env_disk *disk = t->env->disk;
+    if (disk->ops->share != NULL) {
+        (void)disk->ops->share(disk, path, t->root);
+    }
+}
+
+/* Existing directories too: the root's permissions may have changed since they were created. */
+static void folders_share(const struct file_task *t)
+{
+    struct buf path = BUF_INIT;
+    for (const char *at = t->name; (at = strchr(at, '/')) != NULL; at++) {
+        buf_clear(&path);
+        buf_printf(&path, "%s/%.*s", t->root, (int)(at - t->name), t->name);
+        share(t, buf_cstr(&path));
+    }
+    buf_deinit(&path);
+}
+
 /* The folders of t->name below the root. */
 static int folders_make(struct file_task *t)
 {
@@ -73,7 +120,10 @@ static int folders_make(struct file_task *t)
         buf_clear(&path);
         buf_printf(&path, "%s/%.*s", t->root, (int)(at - t->name), t->name);
         err = disk->ops->mkdir(disk, buf_cstr(&path), FOLDER_MODE);
-        err = err == 0 ? env_sync_parent(disk, buf_cstr(&path)) : err;
+        if (err == 0) {
+            share(t, buf_cstr(&path)); /* first, so that the next level inherits the group */
+            err = env_sync_parent_of_copy(disk, buf_cstr(&path));
+        }
         err = err == 0 || err == ERR_EXISTS ? 0 : file_task_fail(t, err, "make the folder of", at);
     }
     buf_deinit(&path);
@@ -82,7 +132,7 @@ static int folders_make(struct file_task *t)
 
 /* ---- put ---- */
 
-static int file_write(struct file_task *t, const char *path)
+static int file_write(struct file_task *t, const char *path, struct slice body)
 {
     struct env_disk *disk = t->env->disk;
     struct env_file *f;
@@ -92,7 +142,7 @@ static int file_write(struct file_task *t, const char *path)
     if (err != 0) {
         return err;
     }
-    struct slice body = rcbuf_slice(t->body);
+    share(t, path);
     err = body.len == 0 ? 0 : f->ops->write_at(f, &body, 1, 0);
     err = err == 0 ? f->ops->sync(f) : err;
     f->ops->close(f);
@@ -108,7 +158,7 @@ static int file_publish(struct file_task *t, const char *tmp, const char *path)
     if (err != 0) {
         return err;
     }
-    err = env_sync_parent(disk, path);
+    err = env_sync_parent_of_copy(disk, path);
     if (err != 0) {
         (void)disk->ops->unlink(disk, path);
     }
@@ -118,13 +168,14 @@ static int file_publish(struct file_task *t, const char *tmp, const char *path)
 static int put_as(struct file_task *t, const char *tmp, const char *path)
 {
     struct env_disk *disk = t->env->disk;
-    int err = file_write(t, tmp);
+    folders_share(t);
+    int err = file_write(t, tmp, rcbuf_slice(t->body));
     if (err == ERR_NOT_FOUND) {
         err = folders_make(t);
         if (err != 0) {
             return err;
         }
-        err = file_write(t, tmp);
+        err = file_write(t, tmp, rcbuf_slice(t->body));
     }
     if (err == 0 && !atomic_load(&t->is_over)) {
         err = file_publish(t, tmp, path);
@@ -136,6 +187,25 @@ static int put_as(struct file_task *t, const char *tmp, const char *path)
     return err;
 }
 
+/* As on S3, a caller without write access gets that error, not ERR_EXISTS.  Members rely on it to
+ * test their access. */
+static void put_existing(struct file_task *t, const char *tmp, const char *path, bool is_dir)
+{
+    struct env_disk *disk = t->env->disk;
+    int err = is_dir ? 0 : file_write(t, tmp, SLICE_NULL);
+    if (is_dir) {
+        (void)object_answer_fail(&t->answer, ERR_IO, "%s: cannot write %s: it is a directory",
+                                 t->url, t->name);
+    } else if (err != 0) {
+        (void)file_task_fail(t, err, "write", t->name);
+    } else {
+        (void)object_answer_fail(&t->answer, ERR_EXISTS, "%s: %s is there already", t->url,
+                                 t->name);
+    }
+    (void)disk->ops->unlink(disk, tmp);
+    (void)env_sync_parent(disk, path); /* an earlier put may have ended before this step */
+}
+
 void file_task_put(struct file_task *t)
 {
     struct env_disk *disk = t->env->disk;
@@ -145,10 +215,7 @@ void file_task_put(struct file_task *t)
     buf_printf(&tmp, "%s/.%016" PRIx64 ".tmp", folder, t->number);
     struct env_stat st;
     if (disk->ops->stat(disk, buf_cstr(&path), &st) == 0) {
-        /* Perhaps from a put whose last step nobody has seen. */
-        (void)disk->ops->sync_dir(disk, folder);
-        (void)object_answer_fail(&t->answer, ERR_EXISTS, "%s: %s is there already", t->url,
-                                 t->name);
+        put_existing(t, buf_cstr(&tmp), buf_cstr(&path), st.is_dir);
     } else if (put_as(t, buf_cstr(&tmp), buf_cstr(&path)) == 0 &&
                disk->ops->stat(disk, buf_cstr(&path), &st) == 0) {
         t->answer.store_ms = st.changed_ms;
@@ -192,7 +259,8 @@ void file_task_get(struct file_task *t)
     struct env_disk *disk = t->env->disk;
     struct buf path = BUF_INIT;
     struct env_file *f;
-    int err = disk->ops->open(disk, file_task_path(t, t->name, &path), ENV_OPEN_READ, 0, &f);
+    int err = disk->ops->open(disk, file_task_path(t, t->name, &path),
+                              ENV_OPEN_READ | ENV_OPEN_REGULAR, 0, &f);
     if (err == 0) {
         (void)file_read(t, f);
         f->ops->close(f);
@@ -223,7 +291,7 @@ void file_task_remove(struct file_task *t)
     struct buf path = BUF_INIT;
     int err = disk->ops->unlink(disk, file_task_path(t, t->name, &path));
     if (err == 0) {
-        err = env_sync_parent(disk, buf_cstr(&path));
+        err = env_sync_parent_of_copy(disk, buf_cstr(&path));
         folders_prune(t, buf_cstr(&path));
     }
     if (err == ERR_NOT_FOUND) {

@@ -6,6 +6,10 @@
  *             folder.  Folders below the root are made when they are needed and go when they are
  *             empty.  The root itself is never made: without it the share is not mounted, and
  *             backups would go to the local disk.
+ *             Files and directories get the root's group and group permissions; others get none.
+ *             The root may be a symbolic link.  Links below it are never followed: an operation on a
+ *             name that leads through one fails.  Directories are checked just before their use, so a
+ *             writer to the repository can still race that check; the file itself cannot be raced.
  * Thread      ENV_LANE_BACKUP; the main loop only sets is_over.
  */
 #ifndef OBJECT_FILE_TASK_H
@@ -36,6 +40,8 @@ void file_task_remove(struct file_task *t);
 
 /* For file_list.c: says what the disk said last, and what to do; returns the error. */
 int file_task_fail(struct file_task *t, int err, const char *doing, const char *name);
+/* Before each operation: fails if a part of t->name is a symbolic link. */
+int file_task_link_check(struct file_task *t);
 /* Something was not found: is the whole store? */
 int file_task_root_check(struct file_task *t);
 /* The path of an object or folder; "" is the root. */

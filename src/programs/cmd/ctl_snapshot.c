@@ -185,10 +185,7 @@ static int finish(struct save *s)
                         "could not rename %s to %s (rename %s %s: %s)", s->part, s->path, s->part,
                         s->path, is_dir ? "file exists" : why);
     }
-    char *dir = env_path_dir(s->path);
-    int err = disk->ops->sync_dir(disk, dir);
-    mem_free(dir);
-    if (err != 0) {
+    if (env_sync_parent_of_copy(disk, s->path) != 0) {
         return fail_io(c, "could not fsync directory");
     }
     log_info("saved", LOG_STR("path", s->path));

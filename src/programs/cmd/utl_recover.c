@@ -332,7 +332,7 @@ static int file_make(struct recover *r, const char *dir)
     int err = utl_db_seal(r->u->env, db, r->why);
     if (err == 0) {
         err = disk->ops->rename(disk, db, r->file);
-        err = err == 0 ? env_sync_parent(disk, r->file) : err;
+        err = err == 0 ? env_sync_parent_of_copy(disk, r->file) : err;
         if (err != 0) {
             buf_printf(r->why, "cannot write %s: %s", r->file, os_last_text_go());
         }

@@ -92,6 +92,14 @@ static void a_full_share_is_told_and_heals(void **state)
     assert_int_equal(umount(dir), 0);
 }
 
+static const struct env_disk_ops *real_ops;
+
+static int open_blocking(struct env_disk *d, const char *path, unsigned flags, uint32_t mode,
+                         struct env_file **out)
+{
+    return real_ops->open(d, path, flags & ~(unsigned)ENV_OPEN_REGULAR, mode, out);
+}
+
 /* Who opens a pipe to read waits until somebody opens it to write. */
 static void a_share_that_never_answers_holds_up_nobody(void **state)
 {
@@ -99,7 +107,16 @@ static void a_share_that_never_answers_holds_up_nobody(void **state)
     char pipe[80];
     (void)snprintf(pipe, sizeof(pipe), "%s/hangs", dir);
     assert_int_equal(mkfifo(pipe, 0600), 0);
-    struct object_call c = {.on_done = on_done, .timeout_ms = 20};
+    struct object_call c = {.on_done = on_done};
+    object_get(store, "hangs", &c);
+    os_loop_run(env);
+    assert_int_equal(c.err, ERR_IO); /* a pipe in a repository is rejected */
+    static struct env_disk_ops blocking; /* so the test must make it hang */
+    real_ops = env->disk->ops;
+    blocking = *real_ops;
+    blocking.open = open_blocking;
+    env->disk->ops = &blocking;
+    c.timeout_ms = 20;
     object_get(store, "hangs", &c);
     os_loop_run(env);
     assert_int_equal(c.err, ERR_NET);
