@@ -3,6 +3,7 @@
  * Credentials as a file, a machine or STS has them: what is taken can stand in a header.
  * deps: object_dep
  */
+#include "object/s3_config.h"
 #include "object/s3_secret.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -20,6 +21,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice text = slice_make(data, size);
     struct s3_secret s = {.end_s = 0};
+    ensure(s3_config_value(text, "default", NULL, "region").len <= text.len);
+    ensure(s3_config_value(text, "default", "s3", "endpoint_url").len <= text.len);
     check(s3_secret_read_ini(text, "default", &s), &s);
     check(s3_secret_read_json(text, &s), &s);
     check(s3_secret_read_xml(text, &s), &s);

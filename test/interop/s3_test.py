@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The store s3:// (src/network/object) beside moto, a published S3 server that checks signatures: over plain text and
-over TLS; and a server that backs up there."""
+"""S3 repositories (src/network/object) against moto, which checks signatures, with and without TLS, and against real MinIO and
+SeaweedFS servers.  Those are taken from PATH, or installed from conda-forge if micromamba is available."""
+import http.client
+import json
+import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -10,7 +14,7 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
-from cairn_test import HANG_S, ROOT, Skip, free_port, main  # noqa: E402
+from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
 
 INSTALL_S = 600
 
@@ -54,6 +58,66 @@ class Store:
         return r.stdout.splitlines()
 
 
+def conda_program(t, name, package):
+    prefix = t.build / 'interop' / package
+    if path := shutil.which(name) or shutil.which(name, path=prefix / 'bin'):
+        return path
+    if not shutil.which('micromamba'):
+        raise Skip(f'{name} is not on PATH, and there is no micromamba to install {package}')
+    run(['micromamba', 'create', '-y', '-q', '-p', str(prefix), '-c', 'conda-forge', package])
+    return str(prefix / 'bin' / name)
+
+
+class RealStore(Store):
+    KEY, SECRET = 'cairn', 'cairn-secret'
+
+    def __init__(self, t):
+        self.t, self.port, self.credentials, self.scheme = t, free_port(), t.dir / 'credentials', 'http'
+        self.credentials.write_text(f'[default]\naws_access_key_id = {self.KEY}\naws_secret_access_key = {self.SECRET}\n')
+
+    def serve(self, command, **env):
+        with open(self.t.dir / 's3.log', 'wb') as log:
+            self.t.processes.append(subprocess.Popen(command, stdout=log, stderr=log, cwd=self.t.dir, env={**os.environ, **env}))
+
+    def wait_ready(self):
+        until('the server stores objects', lambda: self.ask('put ready x', 'remove ready') == ['ok', 'ok'], 3 * HANG_S)
+        return self
+
+
+def minio(t):
+    store = RealStore(t)
+    (t.dir / 'minio/backups').mkdir(parents=True)
+    store.serve([conda_program(t, 'minio', 'minio-server'), 'server', 'minio', f'--address=127.0.0.1:{store.port}'],
+                MINIO_ROOT_USER=store.KEY, MINIO_ROOT_PASSWORD=store.SECRET, MINIO_BROWSER='off', MINIO_UPDATE='off',
+                MINIO_KMS_SECRET_KEY='backups:' + 'A' * 43 + '=', HOME=str(t.dir))
+    return store.wait_ready()
+
+
+def seaweedfs(t):
+    store, filer = RealStore(t), free_port()
+    (t.dir / 'weed').mkdir()
+    (t.dir / 's3.json').write_text(json.dumps({'identities': [
+        {'name': 'cairn', 'credentials': [{'accessKey': store.KEY, 'secretKey': store.SECRET}],
+         'actions': ['Admin', 'Read', 'Write', 'List']}]}))
+    ports = {'s3.port': store.port, 'filer.port': filer, 'master.port': free_port(), 'volume.port': free_port()}
+    ports.update({f'{name}.grpc': free_port() for name in list(ports)})
+    weed = conda_program(t, 'weed', 'seaweedfs')
+    usage = subprocess.run([weed, 'server', '-h'], capture_output=True, text=True).stderr
+    ports.update({name: 0 for name in re.findall(r'^ +-(s3\.port\.\w+)', usage, re.M) if name not in ports})  # other services
+    store.serve([weed, 'server', '-s3', '-s3.config=s3.json', '-dir=weed', '-ip=127.0.0.1', '-ip.bind=127.0.0.1',
+                 '-master.volumeSizeLimitMB=64', '-volume.max=20', *(f'-{name}={port}' for name, port in ports.items())])
+
+    def create_bucket():
+        try:
+            c = http.client.HTTPConnection('127.0.0.1', filer, timeout=HANG_S)
+            c.request('POST', '/buckets/backups/')
+            return c.getresponse().status < 300
+        except OSError:
+            return None
+    until('a bucket', create_bucket, 3 * HANG_S)
+    return store.wait_ready()
+
+
 def check(store, **kw):
     got = store.ask('list - - files', 'put log/1 hello world', 'put log/1 again', 'get log/1', 'get log/2',
                     'put image/x/1 a', 'put image/x/2 b', 'list - - files', 'list - - folders', 'list image - folders',
@@ -69,6 +133,10 @@ def check(store, **kw):
 def test_objects_come_and_go(t):
     store = Store(t)
     check(store)
+    check_pages(store)
+
+
+def check_pages(store):
     names = [f'put log/{i:06} x' for i in range(1010)]
     assert store.ask(*names) == ['ok'] * len(names)
     page = store.ask('list log - files')[0].split()
@@ -97,10 +165,9 @@ def test_over_tls(t):
     assert line.startswith('ERR_NET ') and 'certificate' in line, line
 
 
-def test_a_cluster_is_lost_and_comes_back(t):
+def check_restore(t, store, parameters=''):
     """The whole way: a server that backs up to the bucket, and a new one out of it."""
-    store = Store(t)
-    url = f's3://backups/cluster?endpoint=http://127.0.0.1:{store.port}'
+    url = f's3://backups/cluster?endpoint=http://127.0.0.1:{store.port}{parameters}'
     known = {'ETCD_BACKUP_CREDENTIALS_FILE': str(store.credentials)}
     s = t.server(args=['--backup-to', url, '--backup-interval', '1s', '--backup-credentials-file',
                        str(store.credentials)]).start()
@@ -111,6 +178,8 @@ def test_a_cluster_is_lost_and_comes_back(t):
     while f'revision {revision}' not in (out := t.run([str(t.bin('cairnutl')), 'backup', 'ls', url], env=known)[0]):
         assert time.monotonic() < end, out + s.log()[-3000:]
         time.sleep(0.2)
+    until('a verification', lambda: 'verification  ok' in s.ctl('backup', 'status', ok=False)[0])
+    assert 'repository    ok' in s.ctl('backup', 'status')[0]
     s.kill()
     shutil.rmtree(s.data_dir)
     t.run([str(t.bin('cairnutl')), 'backup', 'restore', url, '--name', s.name, '--data-dir', str(s.data_dir)], env=known)
@@ -119,6 +188,25 @@ def test_a_cluster_is_lost_and_comes_back(t):
     got = s.json('get', 'k', '--prefix')
     assert [(kv['key'], kv['value']) for kv in got['kvs']] == [(kv['key'], kv['value']) for kv in want['kvs']]
     assert int(got['header']['revision']) > int(revision)
+
+
+def test_a_cluster_is_lost_and_comes_back(t):
+    check_restore(t, Store(t))
+
+
+def test_minio(t):
+    store = minio(t)
+    check(store)
+    check_pages(store)
+    check_restore(t, store, '&sse=aws:kms&sse-kms-key-id=backups')
+    assert b'Server-Side-Encryption' in next((t.dir / 'minio/backups/cluster').glob('*/log/*/xl.meta')).read_bytes()
+
+
+def test_seaweedfs(t):
+    store = seaweedfs(t)
+    check(store)
+    check_pages(store)
+    check_restore(t, store)
 
 
 if __name__ == '__main__':

@@ -7,12 +7,14 @@
  */
 #include "net/http_client.h"
 
+#include <stdio.h>
+
 #include "base/url.h"
 
 #include "base/limits.h"
 #include "net/link.h"
 
-enum { HTTP_CLIENT_CONNECT_MS = 20000 };
+enum { HTTP_CLIENT_CONNECT_MS = 20000, TUNNEL_HEAD_BYTES_MAX = 16384 };
 
 struct net_http_client {
     struct net_link link;
@@ -22,7 +24,11 @@ struct net_http_client {
     void *arg;
     struct h1_client *h1;
     char *host;
-    struct env_timer timer; /* limit of connecting */
+    struct env_timer timer;     /* limit of connecting */
+    bool is_proxied;            /* without TLS: targets are absolute */
+    struct net_tls *tunnel_tls; /* starts when the proxy has accepted CONNECT; NULL: not waiting */
+    struct buf tunnel_head;     /* the CONNECT request until it is sent, then the response */
+    char tunnel_error[64];
     int why_err;
     int telling; /* depth of events being told */
     bool is_up;
@@ -37,6 +43,10 @@ static void shell_free(struct net_http_client *c)
     if (c->is_open || c->is_deferred || c->telling > 0 || !c->is_destroyed) {
         return;
     }
+    if (c->tunnel_tls != NULL) {
+        c->tunnel_tls->ops->destroy(c->tunnel_tls);
+    }
+    buf_deinit(&c->tunnel_head);
     h1_client_destroy(c->h1);
     net_scratch_deinit(&c->scratch);
     mem_free(c->host);
@@ -133,6 +143,50 @@ static const struct h1_client_ops h1_ops = {
     .on_want_write = want_write,
 };
 
+/* ---- a tunnel through a proxy (RFC 9110, 9.3.6) ---- */
+
+static void tunnel_prepare(struct net_http_client *c, const struct net_http_client_options *o,
+                           struct net_tls *tls)
+{
+    c->tunnel_tls = tls;
+    buf_printf(&c->tunnel_head, "CONNECT %s HTTP/1.1\r\nHost: %s\r\n", o->addr, o->addr);
+    if (o->proxy_authorization != NULL) {
+        buf_printf(&c->tunnel_head, "Proxy-Authorization: %s\r\n", o->proxy_authorization);
+    }
+    buf_append_cstr(&c->tunnel_head, "\r\n");
+}
+
+static void tunnel_request(struct net_http_client *c)
+{
+    struct slice request = buf_slice(&c->tunnel_head);
+    c->link.conn->ops->write(c->link.conn, &request, 1);
+    buf_clear(&c->tunnel_head);
+}
+
+/* The client speaks first in TLS, so nothing follows the response's head. */
+static void tunnel_receive(struct net_http_client *c, struct slice bytes)
+{
+    enum { STATUS_AT = sizeof("HTTP/1.1 ") - 1 };
+    buf_append_slice(&c->tunnel_head, bytes);
+    const char *head = buf_cstr(&c->tunnel_head);
+    bool is_complete = strstr(head, "\r\n\r\n") != NULL;
+    if (!is_complete && c->tunnel_head.len < TUNNEL_HEAD_BYTES_MAX) {
+        return;
+    }
+    bool is_http = is_complete && strncmp(head, "HTTP/1.", 7) == 0 && strlen(head) > STATUS_AT &&
+                   strspn(head + STATUS_AT, "0123456789") == 3;
+    if (!is_http || head[STATUS_AT] != '2') {
+        (void)snprintf(c->tunnel_error, sizeof(c->tunnel_error),
+                       "the proxy rejected CONNECT with status %.3s",
+                       is_http ? head + STATUS_AT : "???");
+        close_because(c, ERR_REFUSED);
+        return;
+    }
+    net_link_start_tls(&c->link, c->tunnel_tls);
+    c->tunnel_tls = NULL;
+    net_link_feed(&c->link, SLICE_NULL);
+}
+
 /* ---- link events ---- */
 
 static void timer_fire(struct env_timer *t)
@@ -146,6 +200,10 @@ static void timer_fire(struct env_timer *t)
 static void on_ready(struct net_link *l)
 {
     struct net_http_client *c = container_of(l, struct net_http_client, link);
+    if (c->tunnel_tls != NULL) {
+        tunnel_request(c);
+        return;
+    }
     c->is_up = true;
     timer_stop(c);
     if (c->is_destroyed) {
@@ -161,6 +219,10 @@ static void on_bytes(struct net_link *l, struct slice bytes)
 {
     struct net_http_client *c = container_of(l, struct net_http_client, link);
     if (c->is_destroyed) {
+        return;
+    }
+    if (c->tunnel_tls != NULL) {
+        tunnel_receive(c, bytes);
         return;
     }
     c->telling++;
@@ -233,7 +295,13 @@ int net_http_client_open(const struct net_http_client_options *o, struct net_htt
     c->h1 = h1_client_create(&h1_ops, c);
     c->timer.fire = timer_fire;
     net_scratch_init(&c->scratch);
-    int err = net_link_connect(&c->link, c->env, o->addr, timeout_ms, tls, &c->scratch, &link_ops);
+    c->is_proxied = o->proxy_addr != NULL && tls == NULL;
+    if (o->proxy_addr != NULL && tls != NULL) {
+        tunnel_prepare(c, o, tls);
+        tls = NULL;
+    }
+    const char *addr = o->proxy_addr != NULL ? o->proxy_addr : o->addr;
+    int err = net_link_connect(&c->link, c->env, addr, timeout_ms, tls, &c->scratch, &link_ops);
     if (err != 0) {
         c->is_destroyed = true;
         shell_free(c);
@@ -261,7 +329,13 @@ void net_http_client_destroy(struct net_http_client *c)
 void net_http_client_begin(struct net_http_client *c, const char *method, const char *target,
                            const struct h1_header *headers, size_t count, int64_t body_bytes)
 {
+    struct buf absolute = BUF_INIT;
+    if (c->is_proxied) {
+        buf_printf(&absolute, "http://%s%s", c->host, target);
+        target = buf_cstr(&absolute);
+    }
     h1_client_begin(c->h1, method, target, c->host, headers, count, body_bytes);
+    buf_deinit(&absolute);
 }
 
 void net_http_client_write(struct net_http_client *c, struct slice bytes)
@@ -301,7 +375,7 @@ bool net_http_client_can_begin(const struct net_http_client *c)
 
 const char *net_http_client_tls_error(const struct net_http_client *c)
 {
-    return net_link_tls_error(&c->link);
+    return c->tunnel_error[0] != '\0' ? c->tunnel_error : net_link_tls_error(&c->link);
 }
 
 int net_http_client_dial(struct env *env, const struct net_tls_factory *tls, const char *url,

@@ -35,7 +35,11 @@ struct net_http_client_options {
     const char *addr; /* "host:port" or "unix:/path" */
     const char *host; /* Host header; NULL: addr */
     const struct net_tls_factory *tls;
-    uint64_t connect_timeout_ms; /* 0: 20 s; over TLS too */
+    /* "host:port" of an HTTP proxy; NULL: none.  With `tls` the client tunnels through it with CONNECT.
+     * Without, it sends absolute targets, and the caller adds Proxy-Authorization to each request. */
+    const char *proxy_addr;
+    const char *proxy_authorization; /* for CONNECT; NULL: none */
+    uint64_t connect_timeout_ms;     /* 0: 20 s; over TLS too */
     const struct net_http_client_events *events;
     void *arg;
 };
@@ -54,7 +58,7 @@ void net_http_client_request(struct net_http_client *c, const char *method, cons
 bool net_http_client_can_write(struct net_http_client *c);
 /* False: the server closes, or the connection is down: a new request needs a new client. */
 bool net_http_client_can_begin(const struct net_http_client *c);
-/* Why TLS has failed, "" when it has not; valid inside on_down. */
+/* Why TLS or the tunnel has failed, "" when it has not; valid inside on_down. */
 const char *net_http_client_tls_error(const struct net_http_client *c);
 
 /* The same to a checked URL; tls for https and unixs.  ERR_UNSUPPORTED: it is needed and NULL. */

@@ -13,6 +13,7 @@ struct object_http {
     const char *addr;
     const char *host;
     const struct net_tls_factory *tls;
+    const struct object_proxy *proxy;
     struct list idle; /* the last used first */
     size_t idle_count;
 };
@@ -125,8 +126,17 @@ static void ask_begin(struct object_http_conn *c, struct object_ask *a)
     c->is_heard = false;
     a->conn = c;
     a->sent = 0;
-    net_http_client_begin(c->client, a->method, a->target, a->headers, a->count,
-                          (int64_t)a->body.len);
+    struct h1_header *headers = mem_alloc_array(a->count + 1, sizeof(*headers));
+    size_t count = 0;
+    for (; count < a->count; count++) {
+        headers[count] = a->headers[count];
+    }
+    if (c->http->tls == NULL && c->http->proxy->authorization != NULL) {
+        headers[count++] = (struct h1_header){SLICE_LIT("Proxy-Authorization"),
+                                              slice_cstr(c->http->proxy->authorization)};
+    }
+    net_http_client_begin(c->client, a->method, a->target, headers, count, (int64_t)a->body.len);
+    mem_free(headers);
     if (a->body.len == 0) {
         net_http_client_finish(c->client);
     } else {
@@ -242,6 +252,8 @@ static int conn_open(struct object_http *h, struct object_ask *a)
                                         .addr = h->addr,
                                         .host = h->host,
                                         .tls = h->tls,
+                                        .proxy_addr = h->proxy->addr,
+                                        .proxy_authorization = h->proxy->authorization,
                                         .events = &client_events,
                                         .arg = c};
     int err = net_http_client_open(&o, &c->client);
@@ -291,10 +303,11 @@ void object_ask_deinit(struct object_ask *a)
 }
 
 struct object_http *object_http_create(struct env *env, const char *addr, const char *host,
-                                       const struct net_tls_factory *tls)
+                                       const struct net_tls_factory *tls,
+                                       const struct object_proxy *proxy)
 {
     struct object_http *h = mem_zalloc(sizeof(*h));
-    *h = (struct object_http){.env = env, .addr = addr, .host = host, .tls = tls};
+    *h = (struct object_http){.env = env, .addr = addr, .host = host, .tls = tls, .proxy = proxy};
     list_init(&h->idle);
     return h;
 }

@@ -14,6 +14,7 @@
 
 #include "base/rcbuf.h"
 #include "net/http_client.h"
+#include "object/proxy.h"
 
 enum {
     OBJECT_HTTP_IDLE = 32,         /* connections kept, ... */
@@ -45,9 +46,10 @@ struct object_ask {
     size_t sent;
 };
 
-/* addr: "host:port"; host: the header; tls: NULL for plain; all outlive it. */
+/* addr: "host:port"; host: the header; tls: NULL for plain; all, and proxy, outlive it. */
 struct object_http *object_http_create(struct env *env, const char *addr, const char *host,
-                                       const struct net_tls_factory *tls);
+                                       const struct net_tls_factory *tls,
+                                       const struct object_proxy *proxy);
 /* No ask may be open. */
 void object_http_destroy(struct object_http *h);
 /* An error: nothing was begun, and on_end does not come. */

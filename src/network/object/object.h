@@ -79,6 +79,10 @@ struct object_ops {
 struct object_store {
     const struct object_ops *ops;
     const char *url; /* for texts: without what stood behind '?' */
+    /* A URL that opens the same store on another machine; it has no secrets.  NULL: `url` does. */
+    const char *location;
+    /* The server rejects conditional writes, so two simultaneous puts of one name may both succeed. */
+    bool lacks_conditions;
 };
 
 struct object_options {
@@ -93,7 +97,7 @@ struct object_options {
     const char *(*variable)(const char *name); /* os_getenv; NULL: there are none */
 };
 
-/* Only looks at the URL, asks nothing of the store.  ERR_INVALID: *why says what is wrong. */
+/* Reads the URL and local settings, asks nothing of the store.  ERR_INVALID: *why says what is wrong. */
 MUST_USE int object_open(const struct object_options *options, struct object_store **out,
                          struct buf *why);
 /* No call may be open.  Never waits, even for a share that hangs. */

@@ -19,6 +19,7 @@
 
 #include <stdio.h>
 
+#include "base/log.h"
 #include "object/sigv4.h"
 
 static struct s3_store *store_of(struct object_store *o)
@@ -35,6 +36,9 @@ static void store_unref(struct s3_store *s)
     tls_context_unref(s->tls);
     s3_keys_destroy(s->keys);
     s3_place_deinit(&s->place);
+    object_proxy_deinit(&s->proxy);
+    buf_deinit(&s->problem);
+    buf_deinit(&s->route);
     mem_free(s);
 }
 
@@ -82,7 +86,7 @@ static void on_late(struct object_pending *p)
     (void)object_answer_fail(c, ERR_NET,
                              "%s: no answer from %s in time; look at the way there (everything but "
                              "backups goes on)",
-                             s->base.url, s->place.addr);
+                             s->base.url, buf_cstr(&s->route));
     c->on_done(c);
 }
 
@@ -95,7 +99,8 @@ static void call_ask(struct s3_call *k)
     struct s3_store *s = k->store;
     int64_t now_s = s->env->clock->ops->wall_ns(s->env->clock) / 1000000000 + s->skew_s;
     s3_request_make(k, now_s);
-    k->ask.answer_max = k->verb == S3_GET ? LIMIT_OBJECT_BYTES : LIMIT_OBJECT_LIST_BYTES;
+    k->ask.answer_max =
+        k->verb == S3_GET || k->is_checking ? LIMIT_OBJECT_BYTES : LIMIT_OBJECT_LIST_BYTES;
     k->ask.on_end = on_answer;
     int err = object_http_ask(s->http, &k->ask);
     if (err != 0) {
@@ -117,11 +122,31 @@ static bool call_mend(struct s3_call *k, const struct s3_error *e)
     }
     bool is_unknown = k->ask.status == 501 || strcmp(e->code, "NotImplemented") == 0 ||
                       strstr(e->message, "nsupported header") != NULL;
-    if (k->verb == S3_PUT && is_unknown && !s->is_plain) {
-        s->is_plain = true;
-        return true;
+    if (k->verb != S3_PUT || !is_unknown || k->form == S3_FORM_NO_CONDITION) {
+        return false;
     }
-    return false;
+    /* One 501 may come from a proxy that is restarting, so the same request is repeated first. */
+    k->form += k->was_unsupported ? 1 : 0;
+    k->was_unsupported = true;
+    k->is_checking = k->form == S3_FORM_NO_CONDITION;
+    return true;
+}
+
+/* A PUT has succeeded in this form.  A weaker one is used for S3_FORM_MS, and never silently. */
+static void form_adopt(struct s3_store *s, const struct s3_call *k)
+{
+    if (k->form > s->form) {
+        log_warn(k->form == S3_FORM_NO_CONDITION
+                     ? "the S3 server rejects If-None-Match; each upload now checks first that its "
+                       "name is free, which does not protect against a simultaneous writer"
+                     : "the S3 server rejects x-amz-checksum-sha256; uploads continue without it",
+                 LOG_STR("store", s->base.url));
+    }
+    if (k->was_unsupported) {
+        s->form_until_ms = env_mono_ms(s->env) + S3_FORM_MS;
+    }
+    s->form = k->form;
+    s->base.lacks_conditions = k->form == S3_FORM_NO_CONDITION;
 }
 
 /* ---- the answer ---- */
@@ -148,7 +173,12 @@ static void on_answer(struct object_ask *a, int err)
     if (err != 0) {
         s3_unreachable(k, err);
     } else if (a->status / 100 == 2) {
-        if (k->verb == S3_GET) {
+        if (k->is_checking) {
+            (void)object_answer_fail(&k->answer, ERR_EXISTS, "%s: %s is there already",
+                                     k->store->base.url, k->name);
+        } else if (k->verb == S3_PUT) {
+            form_adopt(k->store, k);
+        } else if (k->verb == S3_GET) {
             k->answer.bytes = a->answer == NULL ? rcbuf_create(0) : rcbuf_ref(a->answer);
         } else if (k->verb == S3_LIST && !page_take(k)) {
             call_ask(k);
@@ -156,7 +186,9 @@ static void on_answer(struct object_ask *a, int err)
         }
     } else {
         s3_error_read(a->answer == NULL ? SLICE_NULL : rcbuf_slice(a->answer), &e);
-        if (call_mend(k, &e)) {
+        bool is_name_free = k->is_checking && a->status == 404;
+        k->is_checking = k->is_checking && !is_name_free;
+        if (is_name_free || call_mend(k, &e)) {
             call_ask(k);
             return;
         }
@@ -173,7 +205,11 @@ static void on_answer(struct object_ask *a, int err)
 static void job_run(struct env_job *job)
 {
     struct s3_call *k = container_of(job, struct s3_call, job);
-    if (s3_keys_read(k->store->keys, &k->secret, &k->proof, &k->answer) == 0) {
+    const struct s3_store *s = k->store;
+    if (s->problem.len > 0) {
+        (void)object_answer_fail(&k->answer, ERR_ACCESS, "%s: %.*s", s->base.url,
+                                 (int)s->problem.len, (const char *)s->problem.data);
+    } else if (s3_keys_read(k->store->keys, &k->secret, &k->proof, &k->answer) == 0) {
         sha256_of(k->body == NULL ? SLICE_NULL : rcbuf_slice(k->body), k->body_hash);
     }
 }
@@ -243,7 +279,10 @@ static void s3_put(struct object_store *o, const char *name, struct rcbuf *body,
                    struct object_call *c)
 {
     struct s3_call *k = call_create(o, S3_PUT, name);
+    struct s3_store *s = k->store;
     k->body = rcbuf_ref(body);
+    k->form = env_mono_ms(s->env) < s->form_until_ms ? s->form : S3_FORM_FULL;
+    k->is_checking = k->form == S3_FORM_NO_CONDITION;
     call_begin(k, c);
 }
 
@@ -284,14 +323,14 @@ static const struct object_ops s3_ops = {s3_put, s3_get, s3_list, s3_remove, s3_
 /* ---- life ---- */
 
 /* For the bucket, or for who gives out credentials. */
-static int tls_open(struct s3_store *s, const struct object_options *o, struct buf *why)
+static int tls_open(struct s3_store *s, const char *ca_file, struct buf *why)
 {
     struct s3_giver *giver = s3_keys_giver(s->keys);
     bool giver_needs = giver != NULL && s3_giver_needs_tls(giver);
     if (!s->place.is_tls && !giver_needs) {
         return 0;
     }
-    struct tls_config conf = {.side = TLS_CLIENT, .ca_file = o->ca_file == NULL ? "" : o->ca_file};
+    struct tls_config conf = {.side = TLS_CLIENT, .ca_file = ca_file == NULL ? "" : ca_file};
     int err = tls_context_create(s->env, &conf, &s->tls, why);
     if (err != 0) {
         return err;
@@ -304,27 +343,67 @@ static int tls_open(struct s3_store *s, const struct object_options *o, struct b
     return 0;
 }
 
+/* A wrong URL is an error.  A wrong default from the environment is a problem of the store. */
+static int place_find(const char *url, struct s3_config *config, struct s3_place *out,
+                      struct buf *why)
+{
+    const struct s3_place_defaults defaults = {config->region, config->endpoint, config->style};
+    struct buf reason = BUF_INIT;
+    int err = s3_place_parse(url, &defaults, out, &reason);
+    if (err != 0) {
+        err = s3_place_parse(url, &(struct s3_place_defaults){0}, out, why);
+        buf_printf(&config->problem,
+                   "AWS_ENDPOINT_URL, AWS_REGION or the AWS profile is invalid (%s)",
+                   buf_cstr(&reason));
+    }
+    buf_deinit(&reason);
+    return err;
+}
+
+static int store_init(struct s3_store *s, const struct object_options *o, struct s3_config *config,
+                      struct buf *why)
+{
+    const struct s3_place *p = &s->place;
+    bool has_own_ca = o->ca_file != NULL && o->ca_file[0] != '\0';
+    s->env = o->env;
+    s->base = (struct object_store){.ops = &s3_ops, .url = p->url, .location = p->location};
+    s->keys = s3_keys_create(o, config, p->url, p->region);
+    s->http = object_http_create(o->env, p->addr, p->host, p->is_tls ? &s->source.factory : NULL,
+                                 &s->proxy);
+    if (config->problem.len == 0) {
+        (void)!object_proxy_select(o, p->addr, p->is_tls, &s->proxy, &config->problem);
+    }
+    buf_append_cstr(&s->route, p->addr);
+    if (s->proxy.addr != NULL) {
+        buf_printf(&s->route, " through the proxy %s", s->proxy.addr);
+    }
+    struct buf reason = BUF_INIT;
+    int err = tls_open(s, has_own_ca ? o->ca_file : config->ca_file, &reason);
+    if (err != 0 && !has_own_ca && config->ca_file != NULL) {
+        buf_printf(&s->problem, "cannot use AWS_CA_BUNDLE or ca_bundle: %s", buf_cstr(&reason));
+        err = 0;
+    } else {
+        buf_append_slice(why, buf_slice(&reason));
+        buf_append_slice(&s->problem, buf_slice(&config->problem));
+    }
+    buf_deinit(&reason);
+    return err;
+}
+
 int object_s3_open(const struct object_options *o, struct object_store **out, struct buf *why)
 {
-    const char *region = object_variable(o, "AWS_REGION");
-    region = region == NULL ? object_variable(o, "AWS_DEFAULT_REGION") : region;
-    struct s3_place place;
-    int err = s3_place_parse(o->url, region, &place, why);
-    if (err != 0) {
-        return err;
-    }
     struct s3_store *s = mem_zalloc(sizeof(*s));
-    s->env = o->env;
-    s->place = place;
-    s->base = (struct object_store){&s3_ops, s->place.url};
-    s->keys = s3_keys_create(o, s->place.url, s->place.region);
-    err = tls_open(s, o, why);
-    s->http = object_http_create(o->env, s->place.addr, s->place.host,
-                                 s->place.is_tls ? &s->source.factory : NULL);
+    struct s3_config config;
+    s3_config_load(o, &config);
+    int err = place_find(o->url, &config, &s->place, why);
     if (err != 0) {
+        mem_free(s);
+    } else if (store_init(s, o, &config, why) != 0) {
         s3_close(&s->base);
-        return ERR_INVALID;
+        err = ERR_INVALID;
+    } else {
+        *out = &s->base;
     }
-    *out = &s->base;
-    return 0;
+    s3_config_deinit(&config);
+    return err;
 }

@@ -13,7 +13,14 @@
 #include "object/sigv4.h"
 #include "net/tls_profile.h"
 
-enum { S3_TRIES = 3, S3_HEADERS_MAX = 8 };
+enum { S3_TRIES = 5, S3_HEADERS_MAX = 8, S3_FORM_MS = 3600000 };
+
+/* Which optional headers a PUT has.  Some servers answer them with 501. */
+enum s3_form {
+    S3_FORM_FULL,
+    S3_FORM_NO_CHECKSUM,  /* the signed x-amz-content-sha256 still protects the body */
+    S3_FORM_NO_CONDITION, /* nor If-None-Match; a GET checks first that the name is free */
+};
 
 struct s3_store {
     struct object_store base;
@@ -23,10 +30,14 @@ struct s3_store {
     struct tls_context *tls;
     struct net_tls_profile source;
     struct object_http *http;
-    size_t jobs;    /* calls on the lane */
-    size_t calls;   /* all that are not freed */
-    int64_t skew_s; /* the server's clock against ours, if that mattered once */
-    bool is_plain;  /* the server knows neither conditions nor checksums */
+    size_t jobs;            /* calls on the lane */
+    size_t calls;           /* all that are not freed */
+    int64_t skew_s;         /* the server's clock against ours, if that mattered once */
+    enum s3_form form;      /* that last worked */
+    uint64_t form_until_ms; /* then the full form is tried again */
+    struct object_proxy proxy;
+    struct buf problem; /* of the settings (s3_config.h): every call fails with it */
+    struct buf route;   /* for messages: the address, and the proxy's */
     bool is_closed;
 };
 
@@ -58,6 +69,9 @@ struct s3_call {
     struct buf proof; /* for who gives credentials */
     struct s3_wait wait;
     unsigned tries;
+    enum s3_form form;
+    bool was_unsupported; /* a 501 was seen */
+    bool is_checking;     /* S3_FORM_NO_CONDITION: the request is the GET before the PUT */
     struct s3_page page;
     struct s3_request request;
     struct object_ask ask;

@@ -127,5 +127,8 @@ static void text_copy(char *out, size_t size, struct slice text)
 void s3_error_read(struct slice xml, struct s3_error *out)
 {
     text_copy(out->code, sizeof(out->code), s3_element(xml, "Code"));
-    text_copy(out->message, sizeof(out->message), s3_element(xml, "Message"));
+    struct slice message = s3_element(xml, "Message");
+    /* Proxies answer in HTML. */
+    text_copy(out->message, sizeof(out->message),
+              message.len > 0 ? message : s3_element(xml, "title"));
 }

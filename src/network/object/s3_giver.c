@@ -2,6 +2,7 @@
 #include "object/s3_giver.h"
 
 #include <stdio.h>
+#include <strings.h>
 
 #include "object/http.h"
 #include "object/private.h"
@@ -28,6 +29,8 @@ struct s3_giver {
     char *proof;      /* out of a variable; NULL: none */
     char *role;       /* KIND_WEB */
     char *session;
+    struct object_proxy proxy; /* KIND_WEB; the other addresses are link-local */
+    bool allows_imds_v1;
     struct object_http *http;
     struct s3_secret secret;
     struct list waits;
@@ -80,35 +83,38 @@ static bool container_set(struct s3_giver *g, const struct object_options *o)
     return is_good;
 }
 
-static bool web_set(struct s3_giver *g, const struct object_options *o, const char *region)
+static bool web_set(struct s3_giver *g, const struct object_options *o, struct s3_config *config,
+                    const char *region)
 {
-    const char *endpoint = object_variable(o, "AWS_ENDPOINT_URL_STS");
+    const char *endpoint = config->sts_endpoint;
     const char *session = object_variable(o, "AWS_ROLE_SESSION_NAME");
     struct buf url = BUF_INIT;
     buf_printf(&url, "https://sts.%s.amazonaws.com%s", region,
                strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
     g->kind = KIND_WEB;
-    g->proof_file = copy(object_variable(o, "AWS_WEB_IDENTITY_TOKEN_FILE"));
-    g->role = copy(object_variable(o, "AWS_ROLE_ARN"));
+    g->proof_file = copy(config->token_file);
+    g->role = copy(config->role);
     g->session = mem_strdup(session == NULL ? "cairn" : session);
     bool is_good = place_set(g, endpoint == NULL ? buf_cstr(&url) : endpoint);
     buf_deinit(&url);
-    return is_good;
+    return is_good && object_proxy_select(o, g->addr, g->is_tls, &g->proxy, &config->problem) == 0;
 }
 
-static bool giver_set(struct s3_giver *g, const struct object_options *o, const char *region)
+static bool giver_set(struct s3_giver *g, const struct object_options *o, struct s3_config *config,
+                      const char *region)
 {
     const char *disabled = object_variable(o, "AWS_EC2_METADATA_DISABLED");
     const char *imds = object_variable(o, "AWS_EC2_METADATA_SERVICE_ENDPOINT");
-    if (object_variable(o, "AWS_WEB_IDENTITY_TOKEN_FILE") != NULL &&
-        object_variable(o, "AWS_ROLE_ARN") != NULL) {
-        return web_set(g, o, region);
+    const char *no_v1 = object_variable(o, "AWS_EC2_METADATA_V1_DISABLED");
+    g->allows_imds_v1 = no_v1 == NULL || strcasecmp(no_v1, "true") != 0;
+    if (config->role != NULL) {
+        return web_set(g, o, config, region);
     }
     if (object_variable(o, "AWS_CONTAINER_CREDENTIALS_FULL_URI") != NULL ||
         object_variable(o, "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != NULL) {
         return container_set(g, o);
     }
-    return (disabled == NULL || strcmp(disabled, "true") != 0) &&
+    return (disabled == NULL || strcasecmp(disabled, "true") != 0) &&
            place_set(g, imds == NULL ? IMDS_URL : imds);
 }
 
@@ -136,11 +142,25 @@ static void answer(struct s3_giver *g, const char *why)
     }
 }
 
+static void next(struct s3_giver *g, enum step step, const char *path, struct slice more);
+
+/* Continues with the token in g->token; without one, that is IMDSv1. */
+static void ask_for_role(struct s3_giver *g)
+{
+    g->env->exec->ops->timer_start(g->env->exec, &g->timer, S3_GIVER_MS - S3_IMDS_TOKEN_MS);
+    next(g, STEP_ROLE, IMDS_PATH, SLICE_NULL);
+}
+
 static void on_late(struct env_timer *t)
 {
     struct s3_giver *g = container_of(t, struct s3_giver, timer);
     char why[128];
     object_http_cancel(&g->ask);
+    /* The response to the token request has a hop limit of 1, so it may not reach a container. */
+    if (g->step == STEP_TOKEN && g->allows_imds_v1) {
+        ask_for_role(g);
+        return;
+    }
     (void)snprintf(why, sizeof(why), "no answer from %s", g->host);
     answer(g, why);
 }
@@ -217,7 +237,10 @@ static void on_end(struct object_ask *a, int err)
     struct s3_giver *g = container_of(a, struct s3_giver, ask);
     struct slice text = a->answer == NULL ? SLICE_NULL : rcbuf_slice(a->answer);
     char why[192];
-    if (err != 0 || a->status != 200) {
+    bool lacks_v2 = err == 0 && (a->status == 403 || a->status == 404 || a->status == 405);
+    if (g->step == STEP_TOKEN && lacks_v2 && g->allows_imds_v1) {
+        ask_for_role(g);
+    } else if (err != 0 || a->status != 200) {
         struct s3_error e;
         s3_error_read(text, &e);
         (void)snprintf(why, sizeof(why), "%s says %d %s", g->host, a->status, e.code);
@@ -229,7 +252,7 @@ static void on_end(struct object_ask *a, int err)
     } else if (g->step == STEP_TOKEN) {
         buf_clear(&g->token);
         buf_append_slice(&g->token, text);
-        next(g, STEP_ROLE, IMDS_PATH, SLICE_NULL);
+        ask_for_role(g);
     } else {
         next(g, STEP_LAST, IMDS_PATH, text);
     }
@@ -246,7 +269,9 @@ void s3_giver_ask(struct s3_giver *g, struct slice proof, struct s3_wait *w)
         return;
     }
     g->is_asking = true;
-    g->env->exec->ops->timer_start(g->env->exec, &g->timer, S3_GIVER_MS);
+    g->env->exec->ops->timer_start(g->env->exec, &g->timer,
+                                   g->kind == KIND_MACHINE && g->allows_imds_v1 ? S3_IMDS_TOKEN_MS
+                                                                                : S3_GIVER_MS);
     buf_clear(&g->token);
     buf_append_slice(&g->token, proof.len > 0 || g->proof == NULL ? proof : slice_cstr(g->proof));
     while (g->token.len > 0 && g->token.data[g->token.len - 1] == '\n') {
@@ -280,17 +305,18 @@ void s3_giver_renew(struct s3_giver *g)
 
 /* ---- life ---- */
 
-struct s3_giver *s3_giver_create(const struct object_options *o, const char *region)
+struct s3_giver *s3_giver_create(const struct object_options *o, struct s3_config *config,
+                                 const char *region)
 {
     struct s3_giver *g = mem_zalloc(sizeof(*g));
     g->env = o->env;
     g->timer.fire = on_late;
     list_init(&g->waits);
-    if (!giver_set(g, o, region)) {
+    if (!giver_set(g, o, config, region)) {
         s3_giver_destroy(g);
         return NULL;
     }
-    g->http = object_http_create(g->env, g->addr, g->host, NULL);
+    g->http = object_http_create(g->env, g->addr, g->host, NULL, &g->proxy);
     return g;
 }
 
@@ -306,6 +332,7 @@ void s3_giver_destroy(struct s3_giver *g)
     if (g->http != NULL) {
         object_http_destroy(g->http);
     }
+    object_proxy_deinit(&g->proxy);
     s3_secret_deinit(&g->secret);
     buf_deinit(&g->target);
     buf_deinit(&g->body);
@@ -325,7 +352,7 @@ bool s3_giver_needs_tls(const struct s3_giver *g)
 void s3_giver_tls_set(struct s3_giver *g, const struct net_tls_factory *tls)
 {
     object_http_destroy(g->http);
-    g->http = object_http_create(g->env, g->addr, g->host, g->is_tls ? tls : NULL);
+    g->http = object_http_create(g->env, g->addr, g->host, g->is_tls ? tls : NULL, &g->proxy);
 }
 
 const char *s3_giver_proof_file(const struct s3_giver *g)

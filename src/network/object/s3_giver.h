@@ -4,7 +4,7 @@
  *
  * Design      One of three, by the variables that the cloud has set: web identity (a token in a
  *             file is changed for credentials at STS), a container's address, else the machine
- *             itself (IMDSv2).  They are kept, and asked for anew before they end.
+ *             itself (IMDSv2, with a fallback to IMDSv1).  They are kept, and asked for anew before they end.
  * Ownership   struct s3_wait is the caller's until on_given or s3_giver_leave.
  * Thread      main loop.
  * Limits      S3_GIVER_MS for all questions of one try.
@@ -13,10 +13,11 @@
 #define OBJECT_S3_GIVER_H
 
 #include "object/object.h"
+#include "object/s3_config.h"
 #include "object/s3_secret.h"
 #include "net/tls.h"
 
-enum { S3_GIVER_MS = 10000, S3_RENEW_S = 300 /* before the end */ };
+enum { S3_GIVER_MS = 10000, S3_IMDS_TOKEN_MS = 2000, S3_RENEW_S = 300 /* before the end */ };
 
 struct s3_giver;
 
@@ -26,8 +27,10 @@ struct s3_wait {
     void (*on_given)(struct s3_wait *w, const struct s3_secret *secret, const char *why);
 };
 
-/* NULL: AWS_EC2_METADATA_DISABLED, and no other is named. */
-struct s3_giver *s3_giver_create(const struct object_options *o, const char *region);
+/* NULL: AWS_EC2_METADATA_DISABLED, and no other is named.  An invalid proxy setting is added to
+ * config->problem. */
+struct s3_giver *s3_giver_create(const struct object_options *o, struct s3_config *config,
+                                 const char *region);
 /* Nobody may wait. */
 void s3_giver_destroy(struct s3_giver *g);
 bool s3_giver_needs_tls(const struct s3_giver *g);

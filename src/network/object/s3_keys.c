@@ -24,25 +24,23 @@ static void append(struct buf *to, const char *text)
     buf_append_cstr(to, text == NULL ? "" : text);
 }
 
-struct s3_keys *s3_keys_create(const struct object_options *o, const char *url, const char *region)
+struct s3_keys *s3_keys_create(const struct object_options *o, struct s3_config *config,
+                               const char *url, const char *region)
 {
     struct s3_keys *k = mem_zalloc(sizeof(*k));
     const char *access = object_variable(o, "AWS_ACCESS_KEY_ID");
     const char *secret = object_variable(o, "AWS_SECRET_ACCESS_KEY");
-    const char *profile = object_variable(o, "AWS_PROFILE");
     k->env = o->env;
     k->url = mem_strdup(url);
-    k->file = copy(o->credentials_file);
-    k->profile = mem_strdup(profile == NULL ? "default" : profile);
+    k->file = copy(config->keys_file);
+    k->profile = copy(config->keys_section);
     if (k->file == NULL && access != NULL && secret != NULL) {
         append(&k->fixed.access, access);
         append(&k->fixed.secret, secret);
         append(&k->fixed.token, object_variable(o, "AWS_SESSION_TOKEN"));
-    } else if (k->file == NULL) {
-        k->file = copy(object_variable(o, "AWS_SHARED_CREDENTIALS_FILE"));
     }
     if (k->file == NULL && k->fixed.access.len == 0) {
-        k->giver = s3_giver_create(o, region);
+        k->giver = s3_giver_create(o, config, region);
     }
     return k;
 }

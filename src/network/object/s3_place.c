@@ -29,7 +29,7 @@ static struct slice cut(struct slice *s, char c)
 
 static char *copy(struct slice s)
 {
-    return mem_strndup(s.data, s.len);
+    return s.len == 0 ? mem_strdup("") : mem_strndup(s.data, s.len);
 }
 
 /* ---- endpoints ---- */
@@ -55,7 +55,11 @@ bool s3_endpoint_parse(struct slice url, bool *out_is_tls, struct slice *out_hos
     buf_append_cstr(&addr, has_port ? "" : is_tls ? ":443" : ":80");
     *out_addr = (char *)(uintptr_t)buf_cstr(&addr);
     *out_is_tls = is_tls;
-    *out_host = host;
+    /* Proxies and servers drop a default port from Host, which would break the signature. */
+    struct slice port = is_tls ? SLICE_LIT(":443") : SLICE_LIT(":80");
+    bool is_default =
+        host.len > port.len && slice_equal(slice_skip(host, host.len - port.len), port);
+    *out_host = slice_make(host.data, host.len - (is_default ? port.len : 0));
     return true;
 }
 
@@ -65,20 +69,25 @@ struct parameters {
     struct slice region;
     struct slice endpoint;
     struct slice style;
+    struct slice sse;
+    struct slice sse_key_id;
 };
 
 static int parameters_read(struct slice query, struct parameters *out, struct buf *why)
 {
     while (query.len > 0) {
         struct slice value = cut(&query, '&'), name = cut(&value, '=');
-        struct slice *to = slice_equal_cstr(name, "region")     ? &out->region
-                           : slice_equal_cstr(name, "endpoint") ? &out->endpoint
-                           : slice_equal_cstr(name, "style")    ? &out->style
-                                                                : NULL;
+        struct slice *to = slice_equal_cstr(name, "region")           ? &out->region
+                           : slice_equal_cstr(name, "endpoint")       ? &out->endpoint
+                           : slice_equal_cstr(name, "style")          ? &out->style
+                           : slice_equal_cstr(name, "sse")            ? &out->sse
+                           : slice_equal_cstr(name, "sse-kms-key-id") ? &out->sse_key_id
+                                                                      : NULL;
         if (to == NULL) {
-            buf_printf(why,
-                       "an s3:// URL has the parameters region, endpoint and style, no others; "
-                       "credentials belong into a file or into AWS_* variables");
+            buf_printf(
+                why,
+                "an s3:// URL has the parameters region, endpoint, style, sse and sse-kms-key-id; "
+                "credentials belong into a file or into AWS_* variables");
             return ERR_INVALID;
         }
         *to = value;
@@ -142,10 +151,45 @@ static bool root_fill(struct s3_place *p, struct slice root)
     return is_good;
 }
 
-int s3_place_parse(const char *url, const char *region, struct s3_place *out, struct buf *why)
+static void parameter_add(struct buf *url, const char *name, struct slice value)
+{
+    if (value.len > 0) {
+        buf_printf(url, "&%s=%.*s", name, (int)value.len, (const char *)value.data);
+    }
+}
+
+static void location_fill(struct s3_place *p, const struct parameters *from)
+{
+    struct buf url = BUF_INIT;
+    buf_printf(&url, "%s?region=%s", p->url, p->region);
+    parameter_add(&url, "endpoint", from->endpoint);
+    parameter_add(&url, "style", from->style);
+    parameter_add(&url, "sse", from->sse);
+    parameter_add(&url, "sse-kms-key-id", from->sse_key_id);
+    p->location = (char *)(uintptr_t)buf_cstr(&url);
+}
+
+static bool encryption_fill(struct s3_place *p, const struct parameters *from)
+{
+    bool is_kms =
+        slice_equal_cstr(from->sse, "aws:kms") || slice_equal_cstr(from->sse, "aws:kms:dsse");
+    p->sse = copy(from->sse);
+    p->sse_key_id = copy(from->sse_key_id);
+    return is_kms ? has_only(from->sse_key_id, "-_:/.")
+                  : from->sse_key_id.len == 0 &&
+                        (from->sse.len == 0 || slice_equal_cstr(from->sse, "AES256"));
+}
+
+static struct slice or_default(struct slice given, const char *fallback)
+{
+    return given.len > 0 || fallback == NULL ? given : slice_cstr(fallback);
+}
+
+int s3_place_parse(const char *url, const struct s3_place_defaults *defaults, struct s3_place *out,
+                   struct buf *why)
 {
     struct s3_place p = {.url = NULL};
-    struct parameters given = {SLICE_NULL, SLICE_NULL, SLICE_NULL};
+    struct parameters given = {.region = SLICE_NULL};
     struct slice query = slice_cstr(url), where = cut(&query, '?');
     if (memchr(url, '@', strlen(url)) != NULL) {
         buf_printf(why, "a URL of a store has no user and no password: credentials belong into a "
@@ -159,8 +203,14 @@ int s3_place_parse(const char *url, const char *region, struct s3_place *out, st
     p.url = copy(where);
     struct slice root = slice_skip(where, sizeof("s3://") - 1), bucket = cut(&root, '/');
     p.bucket = copy(bucket);
-    p.region = given.region.len > 0 ? copy(given.region)
-                                    : mem_strdup(region == NULL ? "us-east-1" : region);
+    p.region = copy(or_default(or_default(given.region, defaults->region), "us-east-1"));
+    given.style = or_default(given.style, given.endpoint.len == 0 ? defaults->style : NULL);
+    given.endpoint = or_default(given.endpoint, defaults->endpoint);
+    if (!encryption_fill(&p, &given)) {
+        return refuse(
+            &p, why,
+            "sse is AES256, aws:kms or aws:kms:dsse; sse-kms-key-id needs one of the last two");
+    }
     if (bucket.len < 3 || bucket.len > BUCKET_BYTES_MAX || !has_only(bucket, "-._") ||
         bucket.data[0] == '.') {
         return refuse(&p, why, "that is no name of a bucket; it is s3://bucket/prefix");
@@ -180,14 +230,15 @@ int s3_place_parse(const char *url, const char *region, struct s3_place *out, st
     } else if (!endpoint_fill(&p, &given)) {
         return refuse(&p, why, "an endpoint is https://host:port, without a path");
     }
+    location_fill(&p, &given);
     *out = p;
     return 0;
 }
 
 void s3_place_deinit(struct s3_place *p)
 {
-    char **const texts[] = {&p->url,  &p->bucket, &p->root, &p->region,
-                            &p->host, &p->addr,   &p->path};
+    char **const texts[] = {&p->url,  &p->bucket, &p->root, &p->region,     &p->host,
+                            &p->addr, &p->path,   &p->sse,  &p->sse_key_id, &p->location};
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         mem_free(*texts[i]);
         *texts[i] = NULL;

@@ -26,6 +26,11 @@ static const struct refusal refusals[] = {
     {0, "XMinioStorageFull", ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
     {507, NULL, ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
     {412, NULL, ERR_EXISTS, "it was left as it is"},
+    {413, NULL, ERR_IO,
+     "a proxy or the server limits the request body size; allow 64 MiB (nginx: "
+     "client_max_body_size)"},
+    {407, NULL, ERR_ACCESS, "the proxy wants credentials: put them into HTTP_PROXY"},
+    {501, NULL, ERR_IO, "the server does not support this request; check sse= in the URL"},
     {409, NULL, ERR_NET, "something else happens to the same name; it will be tried again"},
     {404, NULL, ERR_NET, "there is no S3 at this address: look at the endpoint"},
     {401, NULL, ERR_ACCESS, "renew the credentials"},
@@ -40,7 +45,7 @@ static const struct refusal refusals[] = {
 };
 
 static const char *const rights[] = {
-    [S3_PUT] = "the policy must allow s3:PutObject",
+    [S3_PUT] = "the policy must allow s3:PutObject; if it requires encryption, add sse= to the URL",
     [S3_GET] = "the policy must allow s3:GetObject, and s3:ListBucket to say that one is missing",
     [S3_LIST] = "the policy must allow s3:ListBucket",
     [S3_REMOVE] =
@@ -55,7 +60,7 @@ static const char *what(const struct s3_call *k)
 
 void s3_unreachable(struct s3_call *k, int err)
 {
-    const struct s3_store *s = k->store;
+    struct s3_store *s = k->store;
     if (err == ERR_TOO_LARGE) {
         (void)object_answer_fail(&k->answer, ERR_TOO_LARGE,
                                  "%s: %s is larger than anything that we have put there",
@@ -65,7 +70,7 @@ void s3_unreachable(struct s3_call *k, int err)
     (void)object_answer_fail(&k->answer, ERR_NET,
                              "%s: cannot reach %s: %s; look at the way there (everything but "
                              "backups goes on)",
-                             s->base.url, s->place.addr,
+                             s->base.url, buf_cstr(&s->route),
                              k->ask.why[0] != '\0'  ? k->ask.why
                              : err == ERR_NOT_FOUND ? "no such host"
                                                     : err_text(err));

@@ -39,17 +39,24 @@ static void header_add(struct s3_call *k, const char *name, struct slice value)
 static void headers_fill(struct s3_call *k)
 {
     struct s3_request *r = &k->request;
-    bool has_more = k->verb == S3_PUT && !k->store->is_plain;
+    bool is_put = k->verb == S3_PUT && !k->is_checking;
     k->ask.count = 0;
     header_add(k, "host", slice_cstr(k->store->place.host));
-    if (has_more) {
-        base64_put(&r->checksum, slice_make(k->body_hash, sizeof(k->body_hash)), BASE64_STD);
+    if (is_put && k->form != S3_FORM_NO_CONDITION) {
         header_add(k, "if-none-match", SLICE_LIT("*"));
+    }
+    if (is_put && k->form == S3_FORM_FULL) {
+        base64_put(&r->checksum, slice_make(k->body_hash, sizeof(k->body_hash)), BASE64_STD);
         header_add(k, "x-amz-checksum-sha256", buf_slice(&r->checksum));
     }
     header_add(k, "x-amz-content-sha256", slice_cstr(r->body_hash));
     header_add(k, "x-amz-date", slice_cstr(r->time));
     header_add(k, "x-amz-security-token", buf_slice(&k->secret.token));
+    if (is_put) {
+        header_add(k, "x-amz-server-side-encryption", slice_cstr(k->store->place.sse));
+        header_add(k, "x-amz-server-side-encryption-aws-kms-key-id",
+                   slice_cstr(k->store->place.sse_key_id));
+    }
 }
 
 void s3_request_make(struct s3_call *k, int64_t now_s)
@@ -57,9 +64,12 @@ void s3_request_make(struct s3_call *k, int64_t now_s)
     static const char *const methods[] = {"PUT", "GET", "GET", "DELETE"};
     struct s3_request *r = &k->request;
     const struct s3_place *p = &k->store->place;
+    const char *method = methods[k->is_checking ? S3_GET : k->verb];
+    uint8_t empty_hash[SHA256_BYTES];
     s3_request_deinit(r);
+    sha256_of(SLICE_NULL, empty_hash);
     sigv4_time(now_s, r->time);
-    sha256_hex(k->body_hash, r->body_hash);
+    sha256_hex(k->is_checking ? empty_hash : k->body_hash, r->body_hash);
     buf_printf(&r->path, "%s", p->path);
     if (k->verb == S3_LIST) {
         r->path.len -= r->path.len > 1 ? 1 : 0; /* "/bucket", as everybody asks */
@@ -71,7 +81,7 @@ void s3_request_make(struct s3_call *k, int64_t now_s)
     struct sigv4_key key = {buf_cstr(&k->secret.access), buf_cstr(&k->secret.secret), p->region,
                             "s3"};
     struct sigv4_request to_sign = {
-        .method = methods[k->verb],
+        .method = method,
         .path = buf_cstr(&r->path),
         .query = buf_cstr(&r->query),
         .headers = r->headers,
@@ -83,10 +93,10 @@ void s3_request_make(struct s3_call *k, int64_t now_s)
     r->headers[0] = (struct h1_header){SLICE_LIT("authorization"), buf_slice(&r->authorization)};
     buf_printf(&r->target, "%s%s%s", buf_cstr(&r->path), r->query.len == 0 ? "" : "?",
                buf_cstr(&r->query));
-    k->ask.method = methods[k->verb];
+    k->ask.method = method;
     k->ask.target = buf_cstr(&r->target);
     k->ask.headers = r->headers;
-    k->ask.body = k->body == NULL ? SLICE_NULL : rcbuf_slice(k->body);
+    k->ask.body = k->body == NULL || k->is_checking ? SLICE_NULL : rcbuf_slice(k->body);
 }
 
 void s3_request_deinit(struct s3_request *r)

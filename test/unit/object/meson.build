@@ -1,5 +1,7 @@
 test('object_file', executable('object_file_test', 'file_test.c', 'bed.c',
   include_directories: inc, dependencies: [object_dep, sim_dep, cmocka_dep]), suite: 'unit')
+test('object_s3_config', executable('object_s3_config_test', 's3_config_test.c', 'bed.c',
+  include_directories: inc, dependencies: [object_dep, sim_dep, cmocka_dep]), suite: 'unit')
 test('object_bucket', executable('object_bucket_test', 'bucket_test.c', 'bed.c',
   include_directories: inc, dependencies: [bucket_dep, cmocka_dep]), suite: 'unit')
 foreach name : ['s3_answer', 's3_place', 'sigv4']

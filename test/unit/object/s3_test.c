@@ -94,8 +94,16 @@ static void a_store_without_conditions_is_asked_plainly(void **state)
     (void)state;
     fake->is_old = true;
     assert_int_equal(bed_put(bed, "a", "x"), 0);
+    assert_true(bed->store->lacks_conditions);
+    fake->requests = 0;
     assert_int_equal(bed_put(bed, "b", "x"), 0);
-    assert_int_equal(fake->requests, 3);
+    assert_int_equal(fake->requests, 2); /* GET, PUT */
+    assert_int_equal(bed_put(bed, "b", "y"), ERR_EXISTS);
+    assert_int_equal(fake->requests, 3); /* no PUT */
+    fake->is_old = false;
+    sim_advance_ms(sim_of(bed->env), UINT64_C(3600) * 1000);
+    assert_int_equal(bed_put(bed, "c", "x"), 0);
+    assert_false(bed->store->lacks_conditions);
 }
 
 static void lists_go_on_past_what_others_have_there(void **state)
