@@ -81,7 +81,8 @@ int mvcc_past_walk(const struct mvcc_past *p, struct slice prefix, int64_t rev,
         if (!slice_has_prefix(key, prefix)) {
             break; /* they stand together */
         }
-        err = each(arg, key);
+        /* --bump-revision leaves a record with an empty key, which no client can see or write. */
+        err = key.len == 0 ? 0 : each(arg, key);
     }
     buf_deinit(&name);
     return err;
