@@ -53,7 +53,7 @@ def test_only_the_key_reads_it(t):
         file = t.dir / f'{key.name}.db'
         utl(t, 'get', file, url, '--key', key)
         t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(file)])
-    for args, want in (((), 'it is encrypted: give the private key with --key'),
+    for args, want in (((), 'it is encrypted: give the private key with --backup-key'),
                        (('--key', other_key), f'it is encrypted, and not to the key in {other_key}'),
                        (('--key', t.dir / 'missing'), 'No such file')):
         _, err, rc = utl(t, 'get', t.dir / 'none.db', url, *args, ok=False)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """`cairnutl backup mount`: an old state is served, every client can read it and nobody change it, and nothing is left."""
+import http.client
 import pathlib
 import re
 import signal
@@ -124,6 +125,39 @@ def test_users_of_that_time(t):
     m = Mount(t, url, '--without-auth')
     assert m.value('a') == '2'
     m.end()
+
+
+def test_closed_by_default(t):
+    s, _ = store_of(t)
+    s.ctl('put', 'a', 'secret')
+    s.ctl('backup', 'wait')
+    with open(t.dir / 'mount.log', 'wb') as log:
+        p = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, 'backup', 'mount'], stdout=log, stderr=log, cwd=t.dir)
+    t.processes.append(p)
+    endpoint = until('serving', lambda: re.search(r'ETCDCTL_ENDPOINTS=(unix://(\S+))', (t.dir / 'mount.log').read_text()))
+    assert t.run([str(t.bin('cairnctl')), '--endpoints', endpoint[1], 'get', 'a'])[0] == 'a\nsecret\n'
+    assert (t.dir / endpoint[2]).parent.stat().st_mode & 0o077 == 0
+    sockets = {str(fd.readlink()) for fd in pathlib.Path(f'/proc/{p.pid}/fd').iterdir()}
+    tcp = [line.split() for name in ('tcp', 'tcp6') if (f := pathlib.Path('/proc/net') / name).exists()
+           for line in f.read_text().splitlines()[1:]]
+    assert not [row for row in tcp if row[3] == '0A' and f'socket:[{row[9]}]' in sockets]
+    p.terminate()
+    assert p.wait(HANG_S) == 0 and not (t.dir / 'backup-mount.tmp').exists()
+
+
+def test_other_web_pages_cannot_read_it(t):
+    s, url = store_of(t)
+    s.stop()
+    m = Mount(t, url)
+
+    def post(**headers):
+        c = http.client.HTTPConnection('127.0.0.1', m.port, timeout=HANG_S)
+        c.request('POST', '/v3/kv/range', '{"key":"YQ=="}', headers)
+        r = c.getresponse()
+        return r.status, r.getheader('Access-Control-Allow-Origin')
+    assert post(Origin='http://evil.example') == (200, None)
+    assert post(Host='evil.example')[0] == 421
+    assert 'can read the decrypted backup' in m.said()
 
 
 def test_bad_input(t):

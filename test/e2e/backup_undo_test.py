@@ -158,7 +158,6 @@ def test_bad_input(t):
                        (undelete + [url, '--to', '2', '--before-delete', 'a', '--prefix', 'a'], 'say as of when'),
                        (undelete + [url, '--to', '2'], 'say which keys'),
                        (undelete + [url, '--to', '2', '--prefix', 'a', '--match', 'b'], 'say which keys'),
-                       (undelete + ['--to', '2', '--prefix', 'a'], 'say where the backup is'),
                        (undelete + [url, '--to', 'noon', '--prefix', 'a'], 'neither a revision nor a time'),
                        (undelete + [url, '--before-delete', 'a'], 'was never deleted'),
                        (undelete + [url, 'x', '--to', '2', '--prefix', 'a'], 'one argument'),

@@ -170,7 +170,7 @@ def test_tools_at_a_terminal(t):
     assert 'one of simple, table' in says('get', 'a', '-w', 'tabel', rc=4) and 'user add root' in says('auth', 'enable', rc=1)
     assert 'cairnctl get --help' in says('get', rc=128) and '--help' not in says('get', tool='etcdctl', rc=128)
     assert 'endpoint hashkv' in says('compaction', '999', rc=1)
-    assert 'unknown command "ls" for "cairnctl backup"' in says('backup', 'ls', rc=1)
+    assert 'unknown command "lst" for "cairnctl backup"' in says('backup', 'lst', rc=1)
     assert 'unknown' not in says('member', 'ls', tool='etcdctl')
     assert s.ctl('move-leader', 'default')[0] == 'default leads already\n'
     # A flag counts more than the variable; etcdctl takes neither.

@@ -45,6 +45,7 @@ static void own_report(const struct assembly_backup *b, struct backup_report *r)
                                 .interval_ms = b->interval_ms,
                                 .access_age_ms = backup_survey_age_ms(&b->survey),
                                 .base_s = st.image_s};
+    r->location = b->store->location != NULL ? slice_cstr(b->store->location) : r->url;
     assembly_turn_word(&b->turn, &r->word);
     if (st.is_shipping) {
         add_uploader_problems(b, &st, r);
@@ -55,6 +56,9 @@ static void own_report(const struct assembly_backup *b, struct backup_report *r)
     }
     if (b->survey.is_failing) {
         backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS, slice_cstr(b->survey.error));
+    }
+    if (b->store->lacks_conditions || b->survey.probes_stored > 1) {
+        backup_report_add(r, BACKUP_PROBLEM_NO_CONDITIONS, SLICE_NULL);
     }
     if (b->survey.is_superseded) {
         backup_report_add(r, BACKUP_PROBLEM_SUPERSEDED, SLICE_NULL);

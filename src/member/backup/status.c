@@ -122,9 +122,14 @@ static void evaluate_uploader(struct backup_status *s, const struct backup_repor
 }
 
 /* Every member that reads the repository reports these; one finding is enough. */
+static bool is_shared(enum backup_problem_id id)
+{
+    return id == BACKUP_PROBLEM_SUPERSEDED || id == BACKUP_PROBLEM_NO_CONDITIONS;
+}
+
 static bool is_repeated(const struct backup_status *s, enum backup_problem_id id)
 {
-    for (size_t i = 0; id == BACKUP_PROBLEM_SUPERSEDED && i < s->count; i++) {
+    for (size_t i = 0; is_shared(id) && i < s->count; i++) {
         if (s->findings[i].id == id) {
             return true;
         }
@@ -144,7 +149,7 @@ void backup_status_evaluate(const struct backup_report *reports, size_t count, b
         const struct backup_report *r = &reports[i];
         for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
             if (backup_report_has(r, id) && !is_repeated(out, id)) {
-                add(out, id, id == BACKUP_PROBLEM_SUPERSEDED ? NULL : r);
+                add(out, id, is_shared(id) ? NULL : r);
             }
         }
         if (r->word.store_id != 0 && r->word.store_id != repository) {

@@ -62,6 +62,7 @@ struct backup_report {
     struct backup_word word;
     struct slice name;      /* of the member */
     struct slice url;       /* of its repository */
+    struct slice location;  /* the same with its parameters, for object_open; empty: unknown */
     uint64_t interval_ms;   /* --backup-interval; 0: unknown (0.2.0, or no report was received) */
     uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */
     int64_t base_s;         /* uploader: time of the newest base backup; 0: unknown */

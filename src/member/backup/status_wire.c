@@ -8,7 +8,16 @@
 #include "wire/kv.h"
 
 /* A report is the election state as a sub-message, under a field number that 0.2.0 never used. */
-enum report_field { R_WORD = 32, R_NAME, R_URL, R_INTERVAL, R_ACCESS_AGE, R_BASE, R_PROBLEM };
+enum report_field {
+    R_WORD = 32,
+    R_NAME,
+    R_URL,
+    R_INTERVAL,
+    R_ACCESS_AGE,
+    R_BASE,
+    R_PROBLEM,
+    R_LOCATION
+};
 enum problem_field { P_NAME = 1, P_DETAIL };
 enum finding_field { F_PROBLEM = 1, F_SEVERITY, F_TEXT, F_ADVICE };
 enum status_field {
@@ -41,6 +50,7 @@ void backup_report_encode(const struct backup_report *r, struct buf *out)
     wire_close_message(out, start, R_WORD);
     wire_append_bytes(out, R_NAME, r->name);
     wire_append_bytes(out, R_URL, r->url);
+    wire_append_bytes(out, R_LOCATION, r->location);
     wire_append_u64(out, R_INTERVAL, r->interval_ms);
     wire_append_u64(out, R_ACCESS_AGE, r->access_age_ms);
     wire_append_u64(out, R_BASE, (uint64_t)r->base_s);
@@ -93,6 +103,7 @@ int backup_report_decode(struct slice in, struct backup_report *out)
             word = s.field == R_WORD ? s.bytes : word;
             r.name = s.field == R_NAME ? s.bytes : r.name;
             r.url = s.field == R_URL ? s.bytes : r.url;
+            r.location = s.field == R_LOCATION ? s.bytes : r.location;
             err = s.field == R_PROBLEM ? problem_decode(s.bytes, &r) : 0;
         } else if (s.type == WIRE_VARINT) {
             r.interval_ms = s.field == R_INTERVAL ? s.number : r.interval_ms;

@@ -99,7 +99,9 @@ static void failed(struct backup_survey *s)
 
 static void on_probe(struct object_call *c)
 {
-    ended(c->arg, c->err != 0 && c->err != ERR_EXISTS);
+    struct backup_survey *s = c->arg;
+    s->probes_stored = c->err == ERR_EXISTS ? 0 : s->probes_stored + (c->err == 0 ? 1 : 0);
+    ended(s, c->err != 0 && c->err != ERR_EXISTS);
 }
 
 /* A repository checks permissions before it finds that the name is taken. */

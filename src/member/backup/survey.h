@@ -36,6 +36,7 @@ struct backup_survey {
     uint64_t store_id;            /* 0: not seen yet */
     bool is_failing;              /* the last look did not succeed */
     char error[OBJECT_WHY_BYTES]; /* why, in the repository's words */
+    unsigned probes_stored;       /* in a row; more than one: the repository overwrites objects */
     bool has_looked;              /* once, to the end */
     bool is_superseded;           /* this cluster was restored, and that one writes a backup */
     struct backup_birth births[SURVEY_LIVES_MAX]; /* by number */

@@ -7,11 +7,12 @@
 #include <inttypes.h>
 
 #include "base/err.h"
+#include "base/gotext.h"
 #include "base/log.h"
 #include "cmd/ctl_rc.h"
 #include "os/os.h"
 
-enum { PROGRESS_MS = 2000 };
+enum { PROGRESS_MS = 2000, DAY_HOURS = 24 };
 
 /* Silent about what is done at once. */
 static void on_progress(void *arg, size_t done, size_t count)
@@ -50,6 +51,57 @@ static const char *url_of(const struct backup_cmd *c, size_t url_at)
     return ctx->arg_count > url_at ? cli_cstr(ctx, ctx->args[url_at]) : setting("BACKUP_TO");
 }
 
+bool backup_cmd_has_url_variable(void)
+{
+    const char *own = os_getenv("CAIRN_BACKUP_TO"), *alias = os_getenv("ETCD_BACKUP_TO");
+    return (own != NULL && own[0] != '\0') || (alias != NULL && alias[0] != '\0');
+}
+
+/* Go's durations, and a number of days alone. */
+static bool seconds_parse(struct slice text, int64_t *out_s)
+{
+    uint64_t days;
+    int64_t ns;
+    if (text.len > 1 && text.data[text.len - 1] == 'd') {
+        bool is_number = gotext_parse_uint(slice_make(text.data, text.len - 1), 10, 16, &days) == 0;
+        *out_s = is_number ? (int64_t)days * DAY_HOURS * 3600 : 0;
+        return is_number;
+    }
+    bool is_duration = gotext_parse_duration(text, &ns) == 0 && ns >= 0;
+    *out_s = is_duration ? ns / 1000000000 : 0;
+    return is_duration;
+}
+
+int backup_cmd_fix_time(struct env *env, struct cli_ctx *ctx, struct buf *why)
+{
+    struct cli_value *to = cli_value_find(ctx, "to");
+    int64_t now_s = env->clock->ops->wall_ns(env->clock) / 1000000000;
+    char time[BACKUP_SAID_BYTES];
+    int64_t ago_s;
+    if (to == NULL || !slice_has_prefix(to->text, SLICE_LIT("-"))) {
+        return 0;
+    }
+    if (!seconds_parse(slice_skip(to->text, 1), &ago_s) || ago_s > now_s) {
+        buf_printf(why, "--to %s is not a relative time: write it as -90s, -10m, -1h30m or -2d",
+                   cli_cstr(ctx, to->text));
+        return ERR_INVALID;
+    }
+    backup_time_say(now_s - ago_s, time);
+    log_info("resolved a relative time by this machine's clock; use the result to select the same "
+             "point again or on other machines",
+             LOG_SLICE("to", to->text), LOG_STR("time", time));
+    to->text = slice_cstr(cli_cstr(ctx, slice_cstr(time)));
+    return 0;
+}
+
+/* cairnutl has a hidden --key, its name for --backup-key in 0.2.0.  cairnctl's is the TLS key. */
+static const char *key_file_of(struct cli_ctx *ctx)
+{
+    const struct cli_value *old = cli_value(ctx, "key");
+    bool is_old = old->flag->is_hidden && !cli_is_changed(ctx, "backup-key");
+    return cli_cstr(ctx, is_old ? old->text : cli_text(ctx, "backup-key"));
+}
+
 int backup_cmd_open(struct backup_cmd *c, size_t url_at)
 {
     const struct object_options o = {
@@ -64,8 +116,9 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_at)
                         "say where the backup is: file:///... or s3://..., or by ETCD_BACKUP_TO");
         return ERR_INVALID;
     }
-    int err = object_open(&o, &c->fetch.store, c->why);
-    const char *key = cli_cstr(c->ctx, cli_text(c->ctx, c->key_setting + strlen("--")));
+    int err = backup_cmd_fix_time(c->env, c->ctx, c->why);
+    err = err != 0 ? err : object_open(&o, &c->fetch.store, c->why);
+    const char *key = key_file_of(c->ctx);
     if (err == 0 && key[0] != '\0') {
         err = cms_key_load(c->env->disk, key, &c->key, c->why);
     }
@@ -73,7 +126,7 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_at)
         return err;
     }
     c->fetch.key = c->key;
-    c->fetch.key_setting = c->key_setting;
+    c->fetch.key_setting = "--backup-key";
     c->fetch.disk = c->env->disk;
     c->fetch.wait = os_wait(c->env);
     c->fetch.on_progress = on_progress;

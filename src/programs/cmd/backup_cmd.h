@@ -5,7 +5,7 @@
  *
  * Design      Flags --to and --life, the URL as an argument or out of ETCD_BACKUP_TO, credentials
  *             out of the variables that a member has them from.
- * Ownership   The caller's struct, with env, ctx, out, why and key_setting set; backup_cmd_close
+ * Ownership   The caller's struct, with env, ctx, out and why set; backup_cmd_close
  *             gives back the rest, also when open has failed.
  * Thread      main; runs the loop of env.
  * Failure     ERR_*, the text in why.
@@ -16,12 +16,19 @@
 #include "backup/fetch.h"
 #include "cmd/cli.h"
 
+/* The flags of every command that reads a repository, under cairnctl and cairnutl. */
+#define BACKUP_CMD_FLAGS                                                                           \
+    {                                                                                              \
+        "backup-key", 0, CLI_STRING, NULL, "private key in PEM, if the backup is encrypted"        \
+    }
+
+#define BACKUP_CMD_TO_HELP "revision, time as 2026-12-19T22:44:03Z, or relative time as -10m"
+
 struct backup_cmd {
     struct env *env;
     struct cli_ctx *ctx;
     struct buf *out;
     struct buf *why;
-    const char *key_setting; /* "--key": the flag with the private key of an encrypted backup */
     struct backup_fetch fetch;
     struct backup_end *ends;
     size_t end_count;
@@ -31,6 +38,11 @@ struct backup_cmd {
     uint64_t told_ms;
 };
 
+/* Whether CAIRN_BACKUP_TO or ETCD_BACKUP_TO names a repository. */
+bool backup_cmd_has_url_variable(void);
+/* Resolves a relative --to ("-10m", "-1h30m", "-2d") by this machine's clock, once, and logs the
+ * result.  backup_cmd_open does it too.  ERR_INVALID: it is not a duration. */
+MUST_USE int backup_cmd_fix_time(struct env *env, struct cli_ctx *ctx, struct buf *why);
 /* The URL is the argument at that place, when there is one. */
 MUST_USE int backup_cmd_open(struct backup_cmd *c, size_t url_at);
 /* Chooses the history by --life. */

@@ -143,6 +143,8 @@ static inline const struct cli_cmd *cli_cmd_of(const struct cli_ctx *ctx)
 /* "etcdctl member add" */
 void cli_path_text(const struct cli_ctx *ctx, size_t depth, struct buf *out);
 
+/* NULL if the command has no such flag. */
+struct cli_value *cli_value_find(struct cli_ctx *ctx, const char *name);
 /* The flag must be one of the command's. */
 const struct cli_value *cli_value(const struct cli_ctx *ctx, const char *name);
 bool cli_bool(const struct cli_ctx *ctx, const char *name);

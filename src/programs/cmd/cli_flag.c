@@ -401,3 +401,13 @@ int cli_values_parse(struct cli_ctx *ctx, const struct slice *args, size_t count
     }
     return 0;
 }
+
+struct cli_value *cli_value_find(struct cli_ctx *ctx, const char *name)
+{
+    for (size_t i = 0; i < ctx->value_count; i++) {
+        if (strcmp(ctx->values[i].flag->name, name) == 0) {
+            return &ctx->values[i];
+        }
+    }
+    return NULL;
+}

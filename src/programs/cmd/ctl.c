@@ -152,12 +152,19 @@ static int read_user(struct ctl *c)
                           "Password: ", &c->user, &c->password);
 }
 
+int ctl_apply_env(struct ctl *c)
+{
+    int rc = c->has_env ? 0 : apply_env(c);
+    c->has_env = rc == 0;
+    return rc;
+}
+
 int ctl_settings(struct ctl *c)
 {
     if (c->has_settings) {
         return 0;
     }
-    int rc = apply_env(c);
+    int rc = ctl_apply_env(c);
     if (rc == 0 && cli_bool(c->cli, "debug")) {
         cli_env_dump(c->cli, &c->err);
     }

@@ -61,6 +61,7 @@ struct ctl {
     const char *token;
     struct slice *endpoints; /* of the cluster: --endpoints, or found by --discovery-srv */
     size_t endpoint_count;
+    bool has_env;
     bool has_settings;
 };
 
@@ -72,6 +73,8 @@ static inline struct ctl *ctl_of(struct cli_ctx *ctx)
 /* Reads environment variables, checks the TLS flags, asks for a password, chooses the format: once.
  * Non-zero: exit status. */
 MUST_USE int ctl_settings(struct ctl *c);
+/* Applies the ETCDCTL_* variables, once: part of ctl_settings. */
+MUST_USE int ctl_apply_env(struct ctl *c);
 /* Fills endpoints: part of ctl_settings. */
 MUST_USE int ctl_discover(struct ctl *c);
 /* A client to these endpoints (settings done), logged in when a user is given. */

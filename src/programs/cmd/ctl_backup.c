@@ -28,8 +28,7 @@ static const struct backup_report *shown_report(const struct backup_status *s)
 static const char *area_state(const struct backup_status *s, enum backup_area area)
 {
     if (s->areas[area] != BACKUP_OK) {
-        return s->areas[area] == BACKUP_NOTE ? "partly unknown"
-                                             : backup_severity_name(s->areas[area]);
+        return backup_severity_name(s->areas[area]);
     }
     if (area == BACKUP_AREA_REPOSITORY) {
         return "ok";
@@ -174,14 +173,14 @@ static int status_run(struct ctl *c, struct ctl_backup *b)
 
 /* ---- wait ---- */
 
-/* Asks for an upload until the repository has everything written before the call. */
-static int await_upload(struct ctl *c, struct ctl_backup *b, int64_t revision)
+int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
 {
+    struct ctl *c = b->c;
     const struct backup_status *s = &b->status;
     uint64_t begun_ms = env_mono_ms(c->env);
     bool has_explained = false;
     ctl_pause(c, CUT_MS);
-    while (env_mono_ms(c->env) - begun_ms < WAIT_MAX_MS) {
+    while (env_mono_ms(c->env) - begun_ms < max_ms) {
         uint64_t waited_ms = env_mono_ms(c->env) - begun_ms;
         int rc = ctl_backup_poll(b, false, BACKUP_REQUEST_UPLOAD);
         if (rc != 0) {
@@ -201,16 +200,16 @@ static int await_upload(struct ctl *c, struct ctl_backup *b, int64_t revision)
         ctl_pause(c, POLL_MS);
     }
     return ctl_fail(&c->fail, CTL_RC_ERROR,
-                    "revision %" PRId64 " is not in the backup after an hour: `backup status` "
-                    "shows why",
-                    revision);
+                    "revision %" PRId64 " is not in the backup after %" PRIu64
+                    " s: `backup status` shows why",
+                    revision, max_ms / 1000);
 }
 
 static int wait_run(struct ctl *c, struct ctl_backup *b)
 {
     int rc = ctl_backup_poll(b, true, 0);
     int64_t revision = b->cluster_revision;
-    rc = rc != 0 ? rc : await_upload(c, b, revision);
+    rc = rc != 0 ? rc : ctl_backup_await(b, revision, WAIT_MAX_MS);
     if (rc == 0) {
         show_findings(&b->status, BACKUP_WARNING, &c->err);
         buf_printf(&c->out, "revision %" PRId64 " is in the backup\n", revision);

@@ -45,5 +45,22 @@ MUST_USE int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t 
 /* Has every member check its access to the repository, and polls until all results are in.  That
  * takes milliseconds, or up to 15 s if the repository hangs. */
 MUST_USE int ctl_backup_check_access(struct ctl_backup *b);
+/* Requests uploads until the repository has `revision` and everything else written before the call.
+ * Fails after max_ms. */
+MUST_USE int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms);
+
+/* ---- commands that read the repository (ctl_backup_read.c) ---- */
+
+/* Call before backup_cmd_open.  If neither argument `url_at` nor the environment names a
+ * repository, appends the cluster's to the arguments. */
+MUST_USE int ctl_backup_prepare(struct ctl *c, size_t url_at);
+
+/* The `row` of a command that ctl_run_backup_read runs. */
+struct ctl_backup_reader {
+    int (*run)(struct cli_ctx *ctx); /* of cairnutl */
+    size_t url_at;
+};
+
+int ctl_run_backup_read(struct cli_ctx *ctx);
 
 #endif

@@ -3,10 +3,13 @@
  * cmd/ctl_cmds: the tree of cairnctl's commands and flags; help, man page and completion come from
  * it.  Order is etcdctl's: suggestions for a mistyped name follow it.
  */
+#include "cmd/backup_cmd.h"
+#include "cmd/ctl_backup.h"
 #include "cmd/ctl_call.h"
 #include "cmd/ctl_kv_req.h"
 #include "cmd/ctl_watch_req.h"
 #include "cmd/utl.h"
+#include "cmd/utl_cmds.h"
 
 #define END                                                                                        \
     {                                                                                              \
@@ -352,6 +355,11 @@ static const struct cli_cmd upgrade_cmds[] = {
     "  # The same again, for real\n"                                                               \
     "  @ backup undelete " OF_PROD " --apply"
 
+static const struct cli_flag backup_flags[] = {
+    BACKUP_CMD_FLAGS,
+    FLAGS_END,
+};
+
 static const struct cli_cmd backup_cmds[] = {
     {.use = "status",
      .brief = "Show the state of the backup and its problems",
@@ -371,7 +379,7 @@ static const struct cli_cmd backup_cmds[] = {
          "what\n"
          "is missing or different. With --apply it puts that back, by ordinary transactions: what\n"
          "somebody else writes meanwhile stays, and nothing is ever deleted. Keys with leases are\n"
-         "left out. Without a URL: ETCD_BACKUP_TO.\n\n"
+         "left out.\n\n"
          "--before-delete finds the point by itself: the last one at which the key was not being\n"
          "deleted yet. A namespace of Kubernetes is emptied first, and goes last.",
      .example = UNDELETE_EXAMPLE,
@@ -388,6 +396,11 @@ static const struct cli_cmd backup_cmds[] = {
                "Without --apply it only shows what it would do.",
      .flags = ctl_rollback_flags,
      .run = ctl_run_backup_rollback},
+#define BACKUP_CMD(function, url_at, ...)                                                          \
+    {__VA_ARGS__, .run = ctl_run_backup_read,                                                      \
+     .row = &(const struct ctl_backup_reader){function, url_at}},
+#include "cmd/backup_cmds.def"
+#undef BACKUP_CMD
     END,
 };
 
@@ -457,9 +470,12 @@ static const struct cli_cmd root_cmds[] = {
      .is_own = true},
     {.use = "backup <subcommand>",
      .brief = "The backup that runs by itself, and going back to it. See `@ backup --help`",
-     .detail = "The backup that runs by itself, and going back to it. What is in a backup, and "
-               "restoring a\n"
-               "cluster that is lost, is `cairnutl backup --help`.",
+     .detail =
+         "Continuous backup and point-in-time recovery. Without a URL argument, commands use\n"
+         "CAIRN_BACKUP_TO or ETCD_BACKUP_TO, and otherwise the cluster's repository. With a URL, "
+         "only\n"
+         "undelete and rollback need a cluster. --backup-key decrypts an encrypted backup.",
+     .persistent = backup_flags,
      .group = "cluster",
      .subs = backup_cmds,
      .is_own = true},

@@ -12,6 +12,7 @@
  */
 #include <inttypes.h>
 
+#include "cmd/ctl_backup.h"
 #include "cmd/ctl_pages.h"
 #include "cmd/old_state.h"
 #include "cmd/undo.h"
@@ -20,7 +21,6 @@ enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10 };
 
 #define POINT_FLAGS                                                                                \
     {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},      \
-        {"backup-key", 0, CLI_STRING, NULL, "private key in PEM, when the backup is encrypted"},   \
         {"dir", 0, CLI_STRING, "backup-undo.tmp",                                                  \
          "folder to make for a copy of the database; removed again"},                              \
     {                                                                                              \
@@ -28,7 +28,7 @@ enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10 };
     }
 
 const struct cli_flag ctl_undelete_flags[] = {
-    {"to", 0, CLI_STRING, NULL, "as they were then: revision, or time as 2026-12-19T22:44:03Z"},
+    {"to", 0, CLI_STRING, NULL, "as they were then: " BACKUP_CMD_TO_HELP},
     {"before-delete", 0, CLI_STRING, NULL,
      "as they were before somebody began to delete this key, which comes back too"},
     {"prefix", 0, CLI_STRING, NULL, "keys that begin with this"},
@@ -38,7 +38,7 @@ const struct cli_flag ctl_undelete_flags[] = {
 };
 
 const struct cli_flag ctl_rollback_flags[] = {
-    {"to", 0, CLI_STRING, NULL, "revision, or time as 2026-12-19T22:44:03Z", .is_required = true},
+    {"to", 0, CLI_STRING, NULL, BACKUP_CMD_TO_HELP, .is_required = true},
     POINT_FLAGS,
     {.name = NULL},
 };
@@ -258,16 +258,13 @@ static int undo_with(struct undo *u)
 static int undo_run(struct undo *u)
 {
     struct ctl *c = u->c;
-    struct backup_cmd b = {.env = c->env,
-                           .ctx = c->cli,
-                           .out = &c->out,
-                           .why = &c->fail.text,
-                           .key_setting = "--backup-key"};
+    struct backup_cmd b = {.env = c->env, .ctx = c->cli, .out = &c->out, .why = &c->fail.text};
     struct client *client;
     if (c->cli->arg_count > 1) {
         return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "one argument is taken: the URL of the backup");
     }
-    int rc = ctl_connect(c, &client);
+    int rc = ctl_backup_prepare(c, 0);
+    rc = rc != 0 ? rc : ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }

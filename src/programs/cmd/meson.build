@@ -24,7 +24,7 @@ cmd_utl_dep = declare_dependency(link_with: cmd_utl_lib, include_directories: in
     backup_dep, restore_dep, mvcc_dep, core_dep, assembly_dep])
 
 cmd_ctl_lib = static_library('cairn_cmd_ctl',
-  files('bundle.c', 'ctl.c', 'ctl_auth.c', 'ctl_backup.c', 'ctl_backup_poll.c', 'ctl_call.c', 'ctl_check.c', 'ctl_check_stats.c',
+  files('bundle.c', 'ctl.c', 'ctl_auth.c', 'ctl_backup.c', 'ctl_backup_poll.c', 'ctl_backup_read.c', 'ctl_call.c', 'ctl_check.c', 'ctl_check_stats.c',
     'ctl_cmds.c', 'ctl_discovery.c', 'ctl_doctor.c', 'ctl_endpoint.c', 'ctl_kv.c', 'ctl_lease.c', 'ctl_lock.c',
     'ctl_look.c', 'ctl_maint.c', 'ctl_member.c', 'ctl_members.c', 'ctl_mirror.c', 'ctl_pages.c', 'ctl_pick.c', 'ctl_quota.c', 'ctl_replace.c', 'ctl_run.c',
     'ctl_snapshot.c', 'ctl_top.c', 'ctl_trouble.c', 'ctl_undo.c', 'ctl_upgrade.c', 'ctl_version.c', 'ctl_watch.c',

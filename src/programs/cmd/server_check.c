@@ -83,7 +83,7 @@ static void verdict_log(const struct backup_verdict *v, struct buf *why)
                  LOG_I64("revision", v->proof.revision), LOG_U64("hash", v->proof.hash));
     } else if (v->found == BACKUP_INTACT) {
         log_info("all objects of the encrypted backup are there and unchanged; whether they hold "
-                 "what the members had only `cairnutl backup check --key` can say",
+                 "what the members had only `cairnctl backup check --backup-key` can say",
                  LOG_I64("revision", v->revision));
     } else {
         log_error("the backup is damaged; a new image follows, from which points are good again",
@@ -117,7 +117,7 @@ static int run(struct child *c, struct buf *why)
     if (err != 0) {
         return err;
     }
-    c->fetch.key_setting = "--key"; /* of cairnutl backup check */
+    c->fetch.key_setting = "--backup-key";
     c->fetch.disk = c->env->disk;
     c->fetch.wait = os_wait(c->env);
     c->fetch.on_progress = on_progress;

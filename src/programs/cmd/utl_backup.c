@@ -25,13 +25,13 @@
 
 /* Of all of them. */
 const struct cli_flag utl_backup_flags[] = {
-    {"key", 0, CLI_STRING, NULL,
-     "private key in PEM, when the backup is encrypted (ls needs none: names are readable)"},
+    BACKUP_CMD_FLAGS,
+    {"key", 0, CLI_STRING, NULL, "the same as --backup-key", .is_hidden = true},
     {.name = NULL},
 };
 
 const struct cli_flag utl_backup_get_flags[] = {
-    {"to", 0, CLI_STRING, "latest", "revision, or time as 2026-12-19T22:44:03Z"},
+    {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
     {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
     {"without-auth", 0, CLI_BOOL, NULL, "switch authentication off in the file"},
     {.name = NULL},
@@ -50,7 +50,7 @@ const struct cli_flag utl_backup_check_flags[] = {
 };
 
 const struct cli_flag utl_backup_restore_flags[] = {
-    {"to", 0, CLI_STRING, "latest", "revision, or time as 2026-12-19T22:44:03Z"},
+    {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
     {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
     {"name", 0, CLI_STRING, NULL, "name of this member", .is_required = true},
     {"data-dir", 0, CLI_STRING, NULL, "data directory to make (default: <name>.etcd)"},
@@ -65,8 +65,7 @@ const struct cli_flag utl_backup_restore_flags[] = {
 static int open_for(struct backup_cmd *c, struct cli_ctx *ctx, size_t url_at)
 {
     struct utl *u = ctx->user;
-    *c = (struct backup_cmd){
-        .env = u->env, .ctx = ctx, .out = &u->out, .why = &u->fail.text, .key_setting = "--key"};
+    *c = (struct backup_cmd){.env = u->env, .ctx = ctx, .out = &u->out, .why = &u->fail.text};
     return backup_cmd_open(c, url_at);
 }
 
@@ -157,7 +156,7 @@ static int on_version(void *arg, const struct backup_version *v)
 int utl_run_backup_log(struct cli_ctx *ctx)
 {
     struct key_log l = {.left = cli_number(ctx, "limit")};
-    if (ctx->arg_count == 0 || l.left <= 0) {
+    if (ctx->arg_count == 0 || ctx->args[0].len == 0 || l.left <= 0) {
         return ctl_fail(&((struct utl *)ctx->user)->fail, CTL_RC_BAD_ARGS,
                         "backup log needs a key, and a --limit above 0");
     }
@@ -217,7 +216,7 @@ static int verdict_tell(struct backup_cmd *c, const struct backup_verdict *v)
         buf_printf(c->out,
                    "all objects up to revision %" PRId64
                    " are there and unchanged; what is in them "
-                   "is encrypted: with --key it is compared with what the members had\n",
+                   "is encrypted: with --backup-key it is compared with what the members had\n",
                    v->revision);
     } else {
         buf_append_cstr(c->why, err == 0 ? "; a member that backs up learns of it within ten "

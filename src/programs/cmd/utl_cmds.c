@@ -203,57 +203,18 @@ static const struct cli_cmd snapshot_cmds[] = {
     {.use = NULL},
 };
 
-#define MOUNT_EXAMPLE                                                                              \
-    "  # What was in the cluster at a quarter to eleven?\n"                                        \
-    "  @ backup mount file:///srv/backups/prod --to 2026-12-19T22:45:00Z\n"                        \
-    "  \n"                                                                                         \
-    "  # In another terminal\n"                                                                    \
-    "  ETCDCTL_ENDPOINTS=http://127.0.0.1:12379 cairnctl get --prefix /registry/configmaps/"
-
 static const struct cli_cmd backup_cmds[] = {
-    {.use = "ls [URL]",
-     .brief = "Show which points a backup has",
-     .detail =
-         "Lists what a server with --backup-to has written: the images, and the newest point. All\n"
-         "between the oldest image and that point can be brought back. Without a URL:\n"
-         "ETCD_BACKUP_TO. The other ETCD_BACKUP_* variables count here too.",
-     .run = utl_run_backup_ls},
-    {.use = "log <key> [URL]",
-     .brief = "Show when a key was written and deleted, newest first",
-     .detail =
-         "`mount` with `get --rev`, or `undelete` of cairnctl, brings any of these versions back.",
-     .flags = utl_backup_log_flags,
-     .run = utl_run_backup_log},
-    {.use = "get <filename> [URL]",
-     .brief = "Write any point of a backup as a snapshot file",
-     .flags = utl_backup_get_flags,
-     .run = utl_run_backup_get},
-    {.use = "check [URL]",
-     .brief = "Restore a backup on trial and compare it with what the members had",
-     .detail = "Exit status 0 when it is equal. Needs as much disk as the database, for a while.",
-     .flags = utl_backup_check_flags,
-     .run = utl_run_backup_check},
-    {.use = "restore [URL] --name {member} --data-dir {output dir}",
-     .brief = "Make a member's data directory from any point of a backup",
-     .detail = "The same command on every machine, each with its own name. The old cluster must be "
-               "gone.",
-     .flags = utl_backup_restore_flags,
-     .run = utl_run_backup_restore},
-    {.use = "mount [URL] --to {time or revision}",
-     .brief = "Serve any point of a backup, to look at it",
-     .detail =
-         "Builds a copy of that point and serves it until ctrl-C, which removes the copy. Every\n"
-         "client can read it; nothing in it can be changed. `get --rev` works for every revision\n"
-         "since the image that the point is built upon.",
-     .example = MOUNT_EXAMPLE,
-     .flags = utl_backup_mount_flags,
-     .run = utl_run_backup_mount},
+#define BACKUP_CMD(function, url_at, ...) {__VA_ARGS__, .run = function},
+#include "cmd/backup_cmds.def"
+#undef BACKUP_CMD
     {.use = NULL},
 };
 
 static const struct cli_cmd root_cmds[] = {
     {.use = "backup <subcommand>",
      .brief = "What a server with --backup-to has written",
+     .detail = "Reads a backup repository without a cluster. Without a URL: CAIRN_BACKUP_TO or\n"
+               "ETCD_BACKUP_TO. `cairnctl backup` has the same commands and more.",
      .persistent = utl_backup_flags,
      .subs = backup_cmds,
      .is_own = true},

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cmd/utl_mount: `backup mount`: a point of a backup that every client can read.
+ * cmd/utl_mount: `backup mount`: serves a recovery point read-only to ordinary clients.
  *
  * Problem     Whoever looks for what was there at noon has clients that speak to a cluster, and no
  *             machine to spare for one.
@@ -9,6 +9,9 @@
  *             revisions are those of then.  No leases: nothing may expire in the past.
  *
  *                 check the address -> DIR/copy/point.db -> DIR/copy/data -> serve -> remove
+ *
+ *             The copy is decrypted, so it is served on a Unix socket in a private directory.  With
+ *             --listen, every local user can connect, but web pages of other origins cannot read it.
  *
  * Ownership   The copy is in a folder of its own (cmd/scratch).  A signal ends the serving, or
  *             before that removes the copy and ends the program.
@@ -33,12 +36,15 @@
 #define NAME "copy"
 #define PEER_URL "http://127.0.0.1:1" /* nobody listens or asks there: the member is alone */
 enum { HEARTBEAT_MS = 100, ELECTION_MS = 1000, TIMEOUT_MS = 7000, SEGMENT_BYTES = 1 << 20 };
+enum { SOCKET_PATH_BYTES_MAX = 100 }; /* sockaddr_un has 108 */
 
 const struct cli_flag utl_backup_mount_flags[] = {
-    {"to", 0, CLI_STRING, "latest", "revision, or time as 2026-12-19T22:44:03Z"},
+    {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
     {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
-    {"listen", 0, CLI_STRING, "127.0.0.1:12379",
-     "address to serve at; whoever reaches it can read everything"},
+    {"listen", 0, CLI_STRING, NULL,
+     "serve on this TCP address instead of a private socket, as 127.0.0.1:12379; every user who "
+     "can "
+     "connect can read everything"},
     {"dir", 0, CLI_STRING, "backup-mount.tmp",
      "folder to make for the copy, with room for twice the database; removed again"},
     {"without-auth", 0, CLI_BOOL, NULL,
@@ -52,24 +58,32 @@ struct mount {
     struct assembly_config config;
     struct assembly *member;
     char *url;
+    struct strs origins; /* CORS: its own only */
+    struct strs hosts;   /* accepted in the Host header */
     char *data_dir;
     struct backup_point point;
     char text[DRIVER_TEXT_BYTES]; /* why it has failed */
 };
 
+static bool has_console(const struct mount *m)
+{
+    return url_is_local(m->url) && !url_is_unix(m->url);
+}
+
 static void tell(struct mount *m)
 {
     char time[BACKUP_SAID_BYTES];
     struct buf out = BUF_INIT;
-    bool is_local = url_is_local(m->url);
     backup_time_say(m->point.time_s, time);
     buf_printf(&out,
                "serving revision %" PRId64 " of %s at %s\n"
                "in another terminal: ETCDCTL_ENDPOINTS=%s cairnctl get --prefix KEY\n"
                "`get --rev` works from revision %" PRId64 " on; nothing can be changed\n",
                m->point.revision, time, m->url, m->url, m->point.image);
-    if (is_local) {
+    if (has_console(m)) {
         buf_printf(&out, "for a browser: %s/console\n", m->url);
+    } else if (url_is_unix(m->url)) {
+        buf_append_cstr(&out, "only you can open this socket; a browser needs --listen\n");
     }
     buf_append_cstr(&out, "ctrl-C ends it and removes the copy\n");
     (void)!os_write(OS_STDOUT, buf_slice(&out));
@@ -121,8 +135,10 @@ static void configure(struct mount *m)
         .service = {.request_timeout_ms = TIMEOUT_MS, .bcrypt_cost = AUTH_BCRYPT_COST_MIN},
         .tokens = {.spec = "simple"},
         .client_urls = {{m->url}, 1},
+        .cors = &m->origins,
+        .host_whitelist = url_is_unix(m->url) ? NULL : &m->hosts,
         .has_json_gateway = true,
-        .console = url_is_local(m->url) ? WEB_CONSOLE_READ : WEB_CONSOLE_OFF,
+        .console = has_console(m) ? WEB_CONSOLE_READ : WEB_CONSOLE_OFF,
         .events = &events,
         .arg = m,
     };
@@ -185,6 +201,45 @@ static int directory_make(struct mount *m)
     return err;
 }
 
+/* Absolute if that fits into a socket address and a URL, so that it works from any directory. */
+static int socket_choose(struct mount *m)
+{
+    char *path = scratch_path(&m->copy, "socket");
+    char *cwd = path[0] == '/' ? NULL : os_getcwd();
+    char *absolute = cwd == NULL ? mem_strdup(path) : env_path_join(cwd, path);
+    const char *const candidates[] = {absolute, path};
+    struct buf url = BUF_INIT;
+    for (size_t i = 0; i < ARRAY_LEN(candidates) && m->url == NULL; i++) {
+        if (strlen(candidates[i]) <= SOCKET_PATH_BYTES_MAX &&
+            strpbrk(candidates[i], " ,%?#") == NULL) {
+            buf_printf(&url, "unix://%s", candidates[i]);
+            m->url = mem_strdup(buf_cstr(&url));
+            strs_add(&m->origins, buf_slice(&url));
+        }
+    }
+    if (m->url == NULL) {
+        buf_printf(m->b.why, "%s cannot be the address of a socket: give a shorter, simpler --dir",
+                   path);
+    }
+    buf_deinit(&url);
+    mem_free(absolute);
+    mem_free(cwd);
+    mem_free(path);
+    return m->url == NULL ? ERR_INVALID : 0;
+}
+
+/* Other names in the Host header would be DNS rebinding. */
+static void hosts_allow(struct mount *m)
+{
+    struct slice host = url_address(m->url);
+    host.len = (size_t)((const uint8_t *)memrchr(host.data, ':', host.len) - host.data);
+    strs_add(&m->hosts, host);
+    strs_add(&m->hosts, SLICE_LIT("localhost"));
+    strs_add(&m->hosts, SLICE_LIT("127.0.0.1"));
+    strs_add(&m->hosts, SLICE_LIT("::1"));
+    strs_add(&m->origins, slice_cstr(m->url));
+}
+
 static int address_check(struct mount *m)
 {
     struct buf url = BUF_INIT;
@@ -199,14 +254,15 @@ static int address_check(struct mount *m)
         buf_append_cstr(m->b.why, ": --listen wants an address and a port, as 127.0.0.1:12379");
         return err;
     }
+    hosts_allow(m);
     configure(m);
     err = assembly_probe(&m->config, m->text);
     if (err != 0) {
         buf_printf(m->b.why, "cannot listen at %s: %s", m->url, os_last_text_go());
     }
     os_loop_run_for(m->b.env, 1); /* the probing socket closes in the loop */
-    if (err == 0 && !url_is_local(m->url)) {
-        log_warn("whoever reaches this address can read everything that was in the cluster",
+    if (err == 0) {
+        log_warn("every user who can connect to this address can read the decrypted backup",
                  LOG_STR("address", m->url));
     }
     return err;
@@ -218,9 +274,11 @@ static int run(struct mount *m)
 {
     struct cli_ctx *ctx = m->b.ctx;
     const char *dir = cli_cstr(ctx, cli_text(ctx, "dir"));
-    int err = address_check(m);
+    bool is_tcp = cli_text(ctx, "listen").len > 0;
+    int err = is_tcp ? address_check(m) : 0;
     err = err != 0 ? err : backup_cmd_open(&m->b, 0);
     err = err != 0 ? err : scratch_open(&m->copy, m->b.env, dir, m->b.why);
+    err = err != 0 || is_tcp ? err : socket_choose(m);
     if (err == 0) {
         m->data_dir = scratch_path(&m->copy, "data");
         m->b.fetch.has_history = true;
@@ -234,8 +292,7 @@ static int run(struct mount *m)
 int utl_run_backup_mount(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
-    struct mount m = {
-        .b = {.ctx = ctx, .out = &u->out, .why = &u->fail.text, .key_setting = "--key"}};
+    struct mount m = {.b = {.ctx = ctx, .out = &u->out, .why = &u->fail.text}};
     if (os_env_create(NULL, &m.b.env) != 0) { /* with the threads that a member has */
         return ctl_fail(&u->fail, CTL_RC_ERROR, "cannot start the event loop");
     }
@@ -248,5 +305,7 @@ int utl_run_backup_mount(struct cli_ctx *ctx)
     os_env_destroy(m.b.env);
     mem_free(m.data_dir);
     mem_free(m.url);
+    strs_deinit(&m.origins);
+    strs_deinit(&m.hosts);
     return rc;
 }

@@ -1,0 +1,90 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Every backup command works under `cairnctl backup`, with the same flags and the cluster's repository."""
+import pathlib
+import re
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+from backup_encrypt_test import key_pair  # noqa: E402
+from backup_mount_test import store_of  # noqa: E402
+from backup_test import cluster  # noqa: E402
+from cairn_test import main  # noqa: E402
+
+
+def test_the_clusters_repository_over_tls_and_encrypted(t):
+    """--key is the TLS key here, next to --backup-key."""
+    crt, key = key_pair(t, 'safe', ['rsa:2048'])
+    c, url = cluster(t, interval_s=1, size=1, is_tls=True)
+    c.args += ['--backup-encrypt-to', crt]
+    c.start()
+    c.ctl('backup', 'wait')
+    revision = c.json('put', 'a', '1')['header']['revision']
+    c.ctl('put', 'a', '2')
+    c.ctl('backup', 'wait')
+    with_key = ['--backup-key', str(key)]
+    assert 'newest' in c.ctl('backup', 'ls')[0]
+    assert 'version 2' in c.ctl('backup', 'log', 'a', *with_key)[0]
+    assert 'with --backup-key' in c.ctl('backup', 'get', 'no.db', ok=False)[1]
+    assert f'revision {revision} ' in c.ctl('backup', 'get', 'a.db', f'--to={revision}', *with_key)[0]
+    c.ctl('backup', 'restore', '--name', 'm1', '--data-dir', 'restored', *with_key)
+    c.ctl('backup', 'undelete', '--prefix', 'a', f'--to={revision}', '--apply', *with_key)
+    assert c.ctl('get', 'a', '--print-value-only')[0] == '1\n'
+    c.members[0].stop()
+    _, err, rc = c.ctl('backup', 'ls', '--command-timeout=1s', ok=False)
+    assert rc != 0 and 'give the repository as an argument' in err, err
+    for tool in ('cairnctl', 'cairnutl'):  # no cluster is needed with a URL
+        for flag in ('--backup-key', '--key'):
+            t.run([str(t.bin(tool)), 'backup', 'get', f'{tool}{flag}.db', url, flag, str(key)])
+
+
+def test_both_tools_have_the_same_flags(t):
+    def flags(tool, command):
+        return set(re.findall(r'^ +(?:-\w, )?(--[\w-]+)', t.run([str(t.bin(tool)), 'backup', command, '--help'])[0], re.M))
+    for command in ('ls', 'log', 'get', 'check', 'restore', 'mount'):
+        assert {'--backup-key'} <= flags('cairnutl', command) - {'--write-out', '--timeout'} <= flags('cairnctl', command), command
+
+
+def test_relative_times(t):
+    s, _ = store_of(t)
+    s.ctl('put', 'a', 'old')
+    time.sleep(3)  # time marks have a precision of a second
+    then = time.time()
+    time.sleep(5)
+    s.ctl('put', 'a', 'new')
+    _, err, _ = s.ctl('backup', 'undelete', '--prefix', 'a', '--to', f'-{round(time.time() - then)}s', '--apply')
+    assert 'resolved a relative time' in err and s.ctl('get', 'a', '--print-value-only')[0] == 'old\n'
+    for to, text in (('-10', 'not a relative time'), ('--5m', 'not a relative time'), ('-60000d', 'not a relative time'),
+                     ('-2d', 'Error')):
+        _, err, rc = s.ctl('backup', 'get', 'x.db', f'--to={to}', ok=False)
+        assert rc != 0 and text in err, (to, err)
+
+
+def test_rollback_after_a_revision_bump(t):
+    """Each bump leaves a record with an empty key in the database."""
+    s = t.server().start()
+    s.ctl('put', 'a', '1')
+    for i in range(2):
+        s.ctl('snapshot', 'save', f'{i}.db')
+        s.stop()
+        s = t.server(data_dir=t.dir / f'bumped{i}')
+        peer = f'http://127.0.0.1:{s.peer_port}'
+        t.run([str(t.bin('cairnutl')), 'snapshot', 'restore', f'{i}.db', '--data-dir', str(s.data_dir), '--bump-revision', '1000',
+               '--mark-compacted', '--initial-cluster', f'default={peer}', '--initial-advertise-peer-urls', peer])
+        (t.dir / f'store{i}').mkdir()
+        s.args = ['--backup-to', f'file://{t.dir}/store{i}', '--backup-interval', '1s']
+        s.start()
+        s.ctl('backup', 'wait')
+        revision = s.json('get', 'a')['header']['revision']
+        s.ctl('put', 'b', '2')
+        s.ctl('del', 'a')
+        s.ctl('backup', 'wait')
+        assert '1 to add, 0 to change back, 0 the same' in s.ctl('backup', 'undelete', '--match=*', f'--to={revision}')[0]
+        s.ctl('backup', 'rollback', f'--to={revision}', '--apply')
+        assert s.ctl('get', '', '--prefix')[0] == 'a\n1\n'
+
+
+if __name__ == '__main__':
+    main(globals())
