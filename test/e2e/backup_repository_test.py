@@ -41,13 +41,12 @@ def test_members_with_different_uids(t):
         os.chown(m.data_dir, uid, uid)
         m.binary, m.prefix = binary, ['setpriv', f'--reuid={uid}', f'--regid={uid}', f'--groups={GROUP}']
     c.start()
-    c.ctl('backup', 'wait')
     uploader = until('a good status', lambda: (r := c.ctl('backup', 'status', '-w', 'json', ok=False))[2] == 0 and
                      json.loads(r[0])['shipper'])
     rest = [m for m in c.members if m.name != uploader]
     next(m for m in c.members if m.name == uploader).stop()
     c.ctl('put', 'a', '1', members=rest)
-    c.ctl('backup', 'wait', members=rest)
+    rest[0].ctl('backup', 'wait', timeout=HANG_S)
     for m in rest:
         m.stop()
     files = [(f, f.stat()) for f in store.rglob('*') if not f.name.startswith('.')]

@@ -8,13 +8,14 @@ import os
 import pathlib
 import re
 import sys
+import time
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from backup_test import Writer, cluster, newest  # noqa: E402
 from cairn_test import HANG_S, Skip, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cluster import Cluster, Member  # noqa: E402
 from tiny_s3 import KEYS, TinyS3  # noqa: E402
 
 
@@ -124,11 +125,50 @@ def test_one_member_can_read_but_not_write(t):
 
 
 def test_verified_under_steady_writes(t):
-    c, _ = cluster(t, interval_s=1, size=1)
+    """An upload takes longer than the interval, so one is in flight when the quorum hash arrives."""
+    s3 = TinyS3(t)
+    s3.reject = lambda h, body: time.sleep(1.1) if h.command == 'PUT' and '/log/' in h.path else None
+    c = Cluster(t, size=1, args=['--backup-to', s3.url, '--backup-interval', '1s'])
+    c.members[0].env = KEYS
     c.start()
     Writer(c.members[0], pause_s=0.01).start()
     until('a verification', lambda: 'checked' in status(c.members[0])[1])
     assert status(c.members[0])[1]['checked']['found'] == 'equal'
+
+
+def test_verified_after_a_restart(t):
+    """The process that uploaded the base backup ends before it is verified."""
+    c, url = cluster(t, interval_s=3600, size=1)
+    c.start()
+    until('a base backup', lambda: newest(t, url))
+    c.members[0].kill()
+    c.members[0].args = ['--backup-interval', '1s']
+    c.start()
+    until('a verification', lambda: 'checked' in status(c.members[0])[1])
+
+
+class UnverifiedPeer(Member):
+    """Peer TLS without client certificates: members do not share their backup status."""
+
+    @property
+    def peer_url(self):
+        return f'https://127.0.0.1:{self.peer_port}'
+
+
+def test_members_that_do_not_share_their_status(t):
+    c, url = cluster(t, interval_s=3600)
+    c.members = [UnverifiedPeer(c, m.name, args=['--peer-auto-tls']) for m in c.members]
+    c.start()
+    until('one uploader', lambda: status(c.members[0])[0] == 0)
+    follower, other = (m for m in c.members if m is not c.leader())
+    assert re.search(r'problem="status-denied".*\} 2\n', follower.get('/metrics')[1])
+    revision = c.json('put', 'a', '1')['header']['revision']
+    follower.ctl('backup', 'wait', timeout=HANG_S)
+    assert newest(t, url)[0][0] == revision
+    other.stop()
+    other.args += ['--backup-to', f'{url}typo']
+    other.start()
+    until('it is reported', lambda: problems(follower) == {('no-access', other.name)})
 
 
 def test_wait_does_not_wait_for_the_interval(t):

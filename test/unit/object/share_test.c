@@ -110,7 +110,7 @@ static void a_share_that_never_answers_holds_up_nobody(void **state)
     struct object_call c = {.on_done = on_done};
     object_get(store, "hangs", &c);
     os_loop_run(env);
-    assert_int_equal(c.err, ERR_IO); /* a pipe in a repository is rejected */
+    assert_int_equal(c.err, ERR_IO);     /* a pipe in a repository is rejected */
     static struct env_disk_ops blocking; /* so the test must make it hang */
     real_ops = env->disk->ops;
     blocking = *real_ops;
