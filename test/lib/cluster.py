@@ -135,16 +135,23 @@ class Cluster:
     def hashes(self, members=None, ctl='cairnctl', rev=0):
         """HashKV of each member at one revision that all have reached."""
         members = members or self.members
+        wants_stored = rev == 0
         if rev == 0:
             rev = self.json('get', 'x', members=members)['header']['revision']
         out = []
         for m in members:
+            # A compaction revision is answered from a cache that a restart clears. Revision 0 never is.
+            ask = 0 if wants_stored else rev
             for _ in range(300):
-                r = self.ctl('endpoint', 'hashkv', f'--rev={rev}', '-w', 'json', ctl=ctl, members=[m], ok=False)
-                if r[2] == 0:
+                r = self.ctl('endpoint', 'hashkv', f'--rev={ask}', '-w', 'json', ctl=ctl, members=[m], ok=False)
+                at = ask or (json.loads(r[0])[0]['HashKV']['header']['revision'] if r[2] == 0 else 0)
+                if r[2] == 0 and at == rev:
                     break
-                time.sleep(0.1)
-            assert r[2] == 0, r
+                if at > rev:
+                    ask = rev
+                else:
+                    time.sleep(0.1)
+            assert r[2] == 0 and at == rev, r
             h = json.loads(r[0])[0]['HashKV']
             out.append((h['hash'], h.get('compact_revision', 0)))
         return out
