@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/tls_cert: a certificate in DER: what our reader takes is judged with itself as the
- * root, as both sides would, and its names are held against its own constraints.
+ * test/fuzz/tls_cert: a DER certificate is verified with itself as the root, from both sides, and its
+ * names are formatted for the log.
  *
  * deps: tls_dep
  */
+#include <openssl/err.h>
 #include <stdint.h>
 #include <stdlib.h>
 
 #include "tls/private.h"
 
-static void judge(const struct tls_cert *c, bool is_server)
+static void judge(X509 *cert, bool is_server)
 {
     struct buf error = BUF_INIT;
     X509_STORE *store = X509_STORE_new();
@@ -18,11 +19,11 @@ static void judge(const struct tls_cert *c, bool is_server)
                               .now_ns = INT64_C(1700000000000000000),
                               .is_server = is_server,
                               .host = is_server ? "a.example" : NULL};
-    if (store == NULL || X509_STORE_add_cert(store, c->x509) != 1) {
+    if (store == NULL || X509_STORE_add_cert(store, cert) != 1) {
         abort();
     }
     /* A refusal has a reason. */
-    if ((tls_judge(&j, c->x509, NULL, &error) == TLS_GOOD) != (error.len == 0)) {
+    if ((tls_judge(&j, cert, NULL, &error) == TLS_GOOD) != (error.len == 0)) {
         abort();
     }
     X509_STORE_free(store);
@@ -33,19 +34,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct buf error = BUF_INIT;
-    struct tls_cert *c = NULL;
-    if (tls_cert_parse(slice_make(data, size), &c, &error) == 0) {
-        struct tls_cert *const chain[] = {c, c};
-        if (!tls_constraints_hold(chain, 2, &error) && error.len == 0) {
-            abort();
-        }
-        judge(c, true);
-        judge(c, false);
-    } else if (error.len == 0) {
-        abort();
+    struct buf text = BUF_INIT;
+    X509 *cert = d2i_X509(NULL, &data, (long)size);
+    if (cert != NULL) {
+        judge(cert, true);
+        judge(cert, false);
+        (void)tls_common_name(cert, &text);
+        (void)tls_san_ips(cert, ",", "\"", &text);
+        (void)tls_san_dns(cert, ",", "\"", &text);
+        (void)tls_cert_end_s(cert);
     }
-    tls_cert_free(c);
-    buf_deinit(&error);
+    X509_free(cert);
+    ERR_clear_error();
+    buf_deinit(&text);
     return 0;
 }

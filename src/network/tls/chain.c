@@ -1,57 +1,25 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * tls/chain: looks for a way from a certificate to one of the roots, as Go does.
- *
- * Every certificate of the issuer's name (byte for byte) is tried: roots first, those with the
- * right key identifier first.  A way that ends badly never hides another one.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tls/chain.h"
+
+#include <arpa/inet.h>
 #include <openssl/err.h>
-#include <openssl/rsa.h>
 #include <openssl/x509v3.h>
-#include <string.h>
 #include <time.h>
 
-#include "base/gotext.h"
-#include "tls/cert.h"
 #include "tls/private.h"
 
+#define NS_PER_S INT64_C(1000000000)
+#define UNKNOWN_AUTHORITY "certificate signed by unknown authority"
+
 enum {
-    SIGNATURES_MAX = 100, /* Go's, for one verification */
-    STRANGERS_MAX = 16,   /* of them by keys that a client has brought itself; not Go's */
-    CHAIN_MAX = SIGNATURES_MAX + 2,
-    KEY_USAGE_SIGN = 0x04,
-    RSA_BITS_MAX = 8192,
-    RSA_BITS_MIN = 1024,
+    /* At least 80 bits: rejects MD5 and SHA-1 signatures and short RSA keys. */
+    AUTH_LEVEL = 1,
+    /* Issuers with the same name that are tried for one certificate.  Each costs a signature or two. */
+    NAMESAKES_MAX = 8,
+    IPV4_BYTES = 4,
 };
 
-struct search {
-    const struct tls_judgement *j;
-    X509_STORE_CTX *roots;
-    struct tls_cert **shown; /* behind the leaf */
-    size_t shown_count;
-    struct tls_cert *chain[CHAIN_MAX];
-    size_t len;
-    int signatures;
-    int strangers; /* of them, by certificates that were shown */
-    /* Ways that reached a root and were refused all the same. */
-    size_t wrong_use, wrong_policy, candidates;
-    struct buf refusal; /* the first reason found over a whole chain */
-};
-
-/* Why a certificate has no good chain. */
-struct reason {
-    enum tls_verdict verdict;
-    struct buf text;
-};
-
-static void reason_set(struct reason *r, enum tls_verdict verdict, const char *text)
-{
-    r->verdict = verdict;
-    buf_clear(&r->text);
-    buf_append_cstr(&r->text, text);
-}
-
-/* ---- one certificate ---- */
+/* ---- validity period ---- */
 
 static void append_time(struct buf *out, int64_t s)
 {
@@ -63,496 +31,275 @@ static void append_time(struct buf *out, int64_t s)
     }
 }
 
-int64_t tls_cert_end_s(X509 *cert)
+static int64_t seconds_of(const ASN1_TIME *t)
 {
-    struct buf why = BUF_INIT;
-    struct tls_cert *c = NULL;
-    int64_t end_s = cert != NULL && tls_cert_of(cert, &c, &why) == 0 ? c->to_s : 0;
-    tls_cert_free(c);
-    buf_deinit(&why);
-    return end_s;
+    struct tm tm;
+    return ASN1_TIME_to_tm(t, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
 }
 
-bool tls_cert_in_time(const struct tls_cert *c, int64_t now_ns, struct buf *error)
+int64_t tls_cert_end_s(const X509 *cert)
 {
-    int64_t now_s = now_ns / 1000000000;
-    bool is_early = now_s < c->from_s;
-    bool is_late = now_s > c->to_s || (now_s == c->to_s && now_ns % 1000000000 != 0);
-    if (!is_early && !is_late) {
-        return true;
-    }
+    return cert == NULL ? 0 : seconds_of(X509_get0_notAfter(cert));
+}
+
+static void append_period_error(const X509 *cert, int64_t now_s, struct buf *error)
+{
+    int64_t from_s = seconds_of(X509_get0_notBefore(cert));
     buf_append_cstr(error, "x509: certificate has expired or is not yet valid: current time ");
     append_time(error, now_s);
-    buf_append_cstr(error, is_early ? " is before " : " is after ");
-    append_time(error, is_early ? c->from_s : c->to_s);
-    return false;
+    buf_append_cstr(error, now_s < from_s ? " is before " : " is after ");
+    append_time(error, now_s < from_s ? from_s : tls_cert_end_s(cert));
 }
 
-/* Whether it may stand behind the chain so far (as an authority between, a root, or the leaf). */
-static bool is_valid(const struct search *s, const struct tls_cert *c, bool is_between,
-                     struct reason *why)
+bool tls_cert_in_time(const X509 *cert, int64_t now_ns, struct buf *error)
 {
-    buf_clear(&why->text);
-    if (c->has_unhandled) {
-        reason_set(why, TLS_BAD, "x509: unhandled critical extension");
-        return false;
+    time_t now = (time_t)(now_ns / NS_PER_S);
+    bool is_valid = X509_cmp_time(X509_get0_notBefore(cert), &now) < 0 &&
+                    X509_cmp_time(X509_get0_notAfter(cert), &now) > 0;
+    if (!is_valid) {
+        append_period_error(cert, now, error);
     }
-    if (!tls_cert_in_time(c, s->j->now_ns, &why->text)) {
-        why->verdict = TLS_EXPIRED;
-        return false;
-    }
-    if (is_between && !(c->has_basic && c->is_ca)) {
-        reason_set(why, TLS_BAD, "x509: certificate is not authorized to sign other certificates");
-        return false;
-    }
-    if (c->has_basic && c->path_len >= 0 && (int64_t)s->len - 1 > c->path_len) {
-        reason_set(why, TLS_BAD, "x509: too many intermediates for path length constraint");
-        return false;
-    }
-    why->verdict = TLS_GOOD;
-    return true;
+    return is_valid;
 }
 
-/* ---- signatures ---- */
+/* ---- host names ---- */
 
-static const char *const key_names[] = {"0", "RSA", "DSA", "ECDSA", "Ed25519"};
-static const char *const key_types[] = {"<nil>", "*rsa.PublicKey", "*dsa.PublicKey",
-                                        "*ecdsa.PublicKey", "ed25519.PublicKey"};
-
-bool tls_rsa_usable(const EVP_PKEY *key, struct buf *error)
+static bool matches_name(X509 *leaf, const char *host)
 {
-    BIGNUM *e = NULL;
-    int bits = EVP_PKEY_get_bits(key);
-    if (bits < RSA_BITS_MIN) {
-        buf_printf(error,
-                   "crypto/rsa: %d-bit keys are insecure (see "
-                   "https://go.dev/pkg/crypto/rsa#hdr-Minimum_key_size)",
-                   bits);
+    const unsigned flags = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_WILDCARDS;
+    struct slice name = slice_cstr(host);
+    name.len -= name.len > 0 && host[name.len - 1] == '.';
+    /* To OpenSSL, a leading dot means "any subdomain". */
+    if (name.len == 0 || host[0] == '.') {
         return false;
     }
-    (void)EVP_PKEY_get_bn_param(key, "e", &e);
-    const char *why = e == NULL || BN_num_bits(e) > 31 ? "too large"
-                      : BN_num_bits(e) < 2             ? "too small or negative"
-                      : !BN_is_odd(e)                  ? "is even"
-                                                       : NULL;
-    BN_free(e);
-    if (why != NULL) {
-        buf_printf(error, "crypto/rsa: public exponent %s", why);
+    if (X509_check_host(leaf, host, name.len, flags, NULL) == 1) {
+        return true;
     }
-    return why == NULL;
+    /* OpenSSL's wildcards need two labels after the star, which rejects the "*.etcd" of a Kubernetes
+     * headless service.  So the wildcard form of the host is looked up as a literal name. */
+    const uint8_t *dot = memchr(name.data, '.', name.len);
+    if (dot == NULL) {
+        return false;
+    }
+    struct buf pattern = BUF_INIT;
+    buf_append_byte(&pattern, '*');
+    buf_append_slice(&pattern, slice_skip(name, (size_t)(dot - name.data)));
+    bool is_match = X509_check_host(leaf, buf_cstr(&pattern), 0, flags, NULL) == 1;
+    buf_deinit(&pattern);
+    return is_match;
 }
 
-static bool check_signature(const struct tls_cert *c, const struct tls_cert *by, struct buf *error)
+bool tls_matches_host(X509 *leaf, const char *host)
 {
-    static const char *const failures[] = {"", "crypto/rsa: verification error", "",
-                                           "x509: ECDSA verification failure",
-                                           "x509: Ed25519 verification failure"};
-    const struct tls_algorithm *a = &c->signature;
-    if ((by->version == 3 && !by->has_basic) || (by->has_basic && !by->is_ca) ||
-        (by->key_usage != 0 && (by->key_usage & KEY_USAGE_SIGN) == 0)) {
-        buf_append_cstr(error, "x509: invalid signature: parent certificate cannot sign this kind "
-                               "of certificate");
-        return false;
-    }
-    if (a->hash == TLS_HASH_MD5 || a->hash == TLS_HASH_SHA1) {
-        buf_printf(error, "x509: cannot verify signature: insecure algorithm %s", a->name);
-        return false;
-    }
-    if (a->name == NULL || by->key == TLS_KEY_DSA) {
-        buf_append_cstr(error, "x509: cannot verify signature: algorithm unimplemented");
-        return false;
-    }
-    if (a->key != by->key) {
-        buf_printf(error,
-                   "x509: signature algorithm specifies an %s public key, but have public "
-                   "key of type %s",
-                   key_names[a->key], key_types[by->key]);
-        return false;
-    }
-    if (by->key == TLS_KEY_RSA && !tls_rsa_usable(X509_get0_pubkey(by->x509), error)) {
-        return false;
-    }
-    bool ok = X509_verify(c->x509, X509_get0_pubkey(by->x509)) == 1;
-    ERR_clear_error();
-    if (!ok) {
-        buf_append_cstr(error, failures[by->key]);
-    }
-    return ok;
-}
-
-/* ---- whole ways ---- */
-
-static bool allows_use(const struct search *s)
-{
-    unsigned wanted = s->j->is_server ? TLS_USE_SERVER : TLS_USE_CLIENT;
-    bool ok = true;
-    for (size_t i = 0; i < s->len; i++) {
-        unsigned uses = s->chain[i]->uses;
-        ok = ok && (uses == 0 || (uses & (TLS_USE_ANY | wanted)) != 0);
-    }
-    return ok;
-}
-
-static bool allows_policies(const struct search *s)
-{
-    X509_POLICY_TREE *tree = NULL;
-    STACK_OF(X509) *certs = sk_X509_new_null();
-    STACK_OF(ASN1_OBJECT) *any = sk_ASN1_OBJECT_new_null();
-    int is_explicit = 0;
-    ensure(certs != NULL && any != NULL &&
-           sk_ASN1_OBJECT_push(any, OBJ_nid2obj(NID_any_policy)) > 0);
-    for (size_t i = 0; i < s->len; i++) {
-        ensure(sk_X509_push(certs, s->chain[i]->x509) > 0);
-    }
-    bool ok = s->len == 1 || X509_policy_check(&tree, &is_explicit, certs, any, 0) == 1;
-    X509_policy_tree_free(tree);
-    sk_ASN1_OBJECT_free(any);
-    sk_X509_free(certs);
-    ERR_clear_error();
-    return ok;
-}
-
-/* The chain has reached a root: what is looked at over the whole of it. */
-static bool accept(struct search *s)
-{
-    struct buf why = BUF_INIT;
-    bool ok = false;
-    s->candidates++;
-    if (!allows_policies(s)) {
-        s->wrong_policy++;
-    } else if (!allows_use(s)) {
-        s->wrong_use++;
-    } else if (!tls_constraints_hold(s->chain, s->len, &why)) {
-        if (s->refusal.len == 0) {
-            buf_printf(&s->refusal,
-                       "x509: a root or intermediate certificate is not authorized "
-                       "to sign for this name: %s",
-                       buf_cstr(&why));
-        }
-    } else if (!tls_chain_confirm(s->chain, s->len, s->j->now_ns / 1000000000, &why)) {
-        buf_clear(&s->refusal);
-        buf_append_slice(&s->refusal, buf_slice(&why));
+    struct in6_addr ip;
+    bool is_match;
+    if (inet_pton(AF_INET, host, &ip) == 1) {
+        is_match = X509_check_ip(leaf, ip.s6_addr, IPV4_BYTES, 0) == 1;
+    } else if (inet_pton(AF_INET6, host, &ip) == 1) {
+        /* A dual-stack listener reports an IPv4 client as ::ffff:a.b.c.d. */
+        size_t skip = IN6_IS_ADDR_V4MAPPED(&ip) ? sizeof(ip) - IPV4_BYTES : 0;
+        is_match = X509_check_ip(leaf, ip.s6_addr + skip, sizeof(ip) - skip, 0) == 1;
     } else {
-        ok = true;
+        is_match = matches_name(leaf, host);
     }
-    buf_deinit(&why);
-    return ok;
+    ERR_clear_error();
+    return is_match;
 }
 
-/* ---- the search ---- */
+/* ---- chains ---- */
 
-static bool names_of(const struct tls_cert *c, struct slice *out)
+static X509_STORE_CTX *context_create(X509_STORE *roots, X509 *cert, STACK_OF(X509) * others)
 {
-    *out = c->names;
-    return c->has_names;
+    X509_STORE_CTX *ctx = X509_STORE_CTX_new();
+    ensure(ctx != NULL && X509_STORE_CTX_init(ctx, roots, cert, others) == 1);
+    X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_PARTIAL_CHAIN);
+    return ctx;
 }
 
-/* A certificate with the same names and key brings nothing new. */
-static bool is_in_chain(const struct search *s, const struct tls_cert *c)
+/* Returns the verified chain of a CA certificate, owned by the caller, or NULL. */
+static STACK_OF(X509) * chain_of_issuer(X509_STORE_CTX *parent, X509 *issuer)
 {
-    struct slice a, b;
-    for (size_t i = 0; i < s->len; i++) {
-        const struct tls_cert *other = s->chain[i];
-        if (!slice_equal(c->subject, other->subject) ||
-            !slice_equal(c->public_key, other->public_key)) {
+    X509_STORE_CTX *ctx = context_create(X509_STORE_CTX_get0_store(parent), issuer,
+                                         X509_STORE_CTX_get0_untrusted(parent));
+    X509_STORE_CTX_set_time(ctx, 0, X509_VERIFY_PARAM_get_time(X509_STORE_CTX_get0_param(parent)));
+    STACK_OF(X509) *chain = X509_verify_cert(ctx) == 1 ? X509_STORE_CTX_get1_chain(ctx) : NULL;
+    X509_STORE_CTX_free(ctx);
+    return chain;
+}
+
+/* Looks among candidates for a trusted certificate that signed the leaf of ctx, and makes the chain
+ * through it the chain of ctx. */
+static bool attach_issuer(X509_STORE_CTX *ctx, STACK_OF(X509) * candidates)
+{
+    X509 *leaf = X509_STORE_CTX_get0_cert(ctx);
+    int tried = 0;
+    for (int i = 0; i < sk_X509_num(candidates) && tried < NAMESAKES_MAX; i++) {
+        X509 *issuer = sk_X509_value(candidates, i);
+        if (issuer == leaf || X509_check_issued(issuer, leaf) != X509_V_OK) {
             continue;
         }
-        bool has_a = names_of(c, &a), has_b = names_of(other, &b);
-        if (has_a != has_b) {
-            return false;
-        }
-        if (!has_a || slice_equal(a, b)) {
+        tried++;
+        STACK_OF(X509) *chain = chain_of_issuer(ctx, issuer);
+        if (chain != NULL && X509_verify(leaf, X509_get0_pubkey(issuer)) == 1) {
+            ensure(X509_up_ref(leaf) == 1 && sk_X509_unshift(chain, leaf) > 0);
+            X509_STORE_CTX_set0_verified_chain(ctx, chain);
             return true;
         }
+        sk_X509_pop_free(chain, X509_free);
     }
     return false;
 }
 
-static void append_hint(struct buf *out, const struct tls_cert *c, const struct buf *hint)
+/* OpenSSL takes a leaf for self-signed if it has its issuer's subject and lacks key identifiers, and
+ * stops building the chain.  cfssl and `openssl x509 -req` issue such certificates when the CA and
+ * the member are given the same name.  This callback completes the chain.  OpenSSL then runs all its
+ * checks on it: signatures, CA flags, purpose, constraints and validity periods. */
+static int on_verify_error(int is_ok, X509_STORE_CTX *ctx)
 {
-    struct buf name = BUF_INIT;
-    if (!tls_common_name(c->x509, &name) || name.len == 0) {
-        X509_NAME *subject = X509_get_subject_name(c->x509);
-        int at = X509_NAME_get_index_by_NID(subject, NID_organizationName, -1);
-        ASN1_STRING *org =
-            at < 0 ? NULL : X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
-        char *serial = org != NULL ? NULL : i2s_ASN1_INTEGER(NULL, X509_get0_serialNumber(c->x509));
-        buf_clear(&name);
-        if (org != NULL) {
-            buf_append(&name, ASN1_STRING_get0_data(org), (size_t)ASN1_STRING_length(org));
-        } else {
-            buf_printf(&name, "serial:%s", serial == NULL ? "" : serial);
-        }
-        OPENSSL_free(serial);
+    if (is_ok == 1 || X509_STORE_CTX_get_error(ctx) != X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT) {
+        return is_ok;
     }
-    buf_append_cstr(out, " (possibly because of ");
-    gotext_quote(out, buf_slice(hint));
-    buf_append_cstr(out, " while trying to verify candidate authority certificate ");
-    gotext_quote(out, buf_slice(&name));
-    buf_append_byte(out, ')');
-    buf_deinit(&name);
+    const X509_NAME *name = X509_get_issuer_name(X509_STORE_CTX_get0_cert(ctx));
+    STACK_OF(X509) *anchors = X509_STORE_CTX_get1_certs(ctx, name);
+    bool is_attached =
+        attach_issuer(ctx, anchors) || attach_issuer(ctx, X509_STORE_CTX_get0_untrusted(ctx));
+    sk_X509_pop_free(anchors, X509_free);
+    if (is_attached) {
+        X509_STORE_CTX_set_error(ctx, X509_V_OK);
+    }
+    return is_attached;
 }
 
-/* Candidates of one certificate: why the first one was no good, and what the last one said. */
-struct step {
-    struct reason last;
-    struct buf hint; /* with the candidate's name */
+static const struct {
+    int code;
+    enum tls_verdict verdict;
+    const char *text; /* Go's */
+    bool has_hint;    /* OpenSSL's reason follows the text */
+} go_errors[] = {
+    {X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
+    {X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
+    {X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
+    {X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
+    {X509_V_ERR_CERT_SIGNATURE_FAILURE, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_INVALID_CA, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_KEYUSAGE_NO_CERTSIGN, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_CA_MD_TOO_WEAK, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_CA_KEY_TOO_SMALL, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_INVALID_PURPOSE, TLS_BAD, "certificate specifies an incompatible key usage", false},
+    {X509_V_ERR_UNHANDLED_CRITICAL_EXTENSION, TLS_BAD, "unhandled critical extension", false},
+    {X509_V_ERR_PATH_LENGTH_EXCEEDED, TLS_BAD, "too many intermediates for path length constraint",
+     false},
+    {X509_V_ERR_PERMITTED_VIOLATION, TLS_BAD,
+     "a root or intermediate certificate is not authorized to sign for this name", true},
+    {X509_V_ERR_EXCLUDED_VIOLATION, TLS_BAD,
+     "a root or intermediate certificate is not authorized to sign for this name", true},
 };
 
-static void keep_hint(struct step *t, const struct tls_cert *c, const struct buf *why)
+static enum tls_verdict explain(X509_STORE_CTX *ctx, int64_t now_s, struct buf *error)
 {
-    if (t->hint.len == 0) {
-        append_hint(&t->hint, c, why);
+    int code = X509_STORE_CTX_get_error(ctx);
+    const char *reason = X509_verify_cert_error_string(code);
+    if (code == X509_V_ERR_CERT_HAS_EXPIRED || code == X509_V_ERR_CERT_NOT_YET_VALID) {
+        append_period_error(X509_STORE_CTX_get_current_cert(ctx), now_s, error);
+        return TLS_EXPIRED;
     }
-}
-
-/* Whoever has no certificate at all may show a hundred large ones that signed each other, and their
- * arithmetic shares a thread with heartbeats.  Ways that lead somewhere need one or two. */
-static bool is_over(const struct search *s)
-{
-    return s->signatures > SIGNATURES_MAX || s->strangers > STRANGERS_MAX;
-}
-
-static bool climb(struct search *s, struct reason *out);
-
-static bool consider(struct search *s, struct tls_cert *c, bool is_root, struct step *t)
-{
-    struct buf why = BUF_INIT;
-    s->signatures++;
-    s->strangers += !is_root;
-    if (is_over(s)) {
-        reason_set(&t->last, TLS_BAD,
-                   "x509: signature check attempts limit reached while verifying "
-                   "certificate chain");
-        return false;
-    }
-    if (c->key == TLS_KEY_UNKNOWN || is_in_chain(s, c)) {
-        return false;
-    }
-    bool ok = check_signature(s->chain[s->len - 1], c, &why);
-    if (!ok) {
-        keep_hint(t, c, &why);
-    }
-    buf_deinit(&why);
-    if (!ok) {
-        return false;
-    }
-    if (!is_valid(s, c, !is_root, &t->last)) {
-        keep_hint(t, c, &t->last.text);
-        return false;
-    }
-    s->chain[s->len++] = c;
-    ok = is_root ? accept(s) : climb(s, &t->last);
-    s->len--;
-    return ok;
-}
-
-/* 0: the issuer's key has the identifier that the certificate names, 1: one of the two has none. */
-static int rank_of(const struct tls_cert *issuer, const struct tls_cert *c)
-{
-    return slice_equal(issuer->subject_id, c->authority_id)          ? 0
-           : issuer->subject_id.len == 0 || c->authority_id.len == 0 ? 1
-                                                                     : 2;
-}
-
-static bool consider_all(struct search *s, struct tls_cert **list, size_t count, bool is_root,
-                         struct step *t)
-{
-    const struct tls_cert *c = s->chain[s->len - 1];
-    for (int rank = 0; rank < 3; rank++) {
-        for (size_t i = 0; i < count && !is_over(s); i++) {
-            if (slice_equal(list[i]->subject, c->issuer) && rank_of(list[i], c) == rank &&
-                consider(s, list[i], is_root, t)) {
-                return true;
+    for (size_t i = 0; i < ARRAY_LEN(go_errors); i++) {
+        if (go_errors[i].code == code) {
+            buf_printf(error, "x509: %s", go_errors[i].text);
+            if (go_errors[i].has_hint) {
+                buf_printf(error, " (possibly because of \"%s\")", reason);
             }
+            return go_errors[i].verdict;
         }
     }
-    return false;
+    buf_printf(error, "x509: %s", reason);
+    return TLS_BAD;
 }
 
-static void free_certs(struct tls_cert **list, size_t count)
+static void set_parameters(X509_STORE_CTX *ctx, const struct tls_judgement *j)
 {
-    for (size_t i = 0; i < count; i++) {
-        tls_cert_free(list[i]);
-    }
-    mem_free(list);
+    X509_VERIFY_PARAM *param = X509_STORE_CTX_get0_param(ctx);
+    int purpose = j->is_server ? X509_PURPOSE_SSL_SERVER : X509_PURPOSE_SSL_CLIENT;
+    ensure(X509_STORE_CTX_set_purpose(ctx, purpose) == 1 &&
+           X509_VERIFY_PARAM_add0_policy(param, OBJ_nid2obj(NID_any_policy)) == 1);
+    X509_VERIFY_PARAM_set_auth_level(param, AUTH_LEVEL);
+    X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_POLICY_CHECK);
+    X509_STORE_CTX_set_time(ctx, 0, (time_t)(j->now_ns / NS_PER_S));
+    X509_STORE_CTX_set_verify_cb(ctx, on_verify_error);
 }
 
-/* Roots of that name, or of one that OpenSSL takes for the same. */
-static size_t find_roots(struct search *s, const X509_NAME *name, struct tls_cert ***out)
+/* OpenSSL picks one of several anchors with the issuer's name by key identifier, and does not try the
+ * others.  During a CA rotation both CAs often have one name, and older certificates have no
+ * identifiers.  So each of those anchors is tried as the only one. */
+static bool verifies_with_twin(const struct tls_judgement *j, X509_STORE_CTX *failed)
 {
-    STACK_OF(X509) *found = X509_STORE_CTX_get1_certs(s->roots, name);
-    size_t n = 0, count = (size_t)(found == NULL ? 0 : sk_X509_num(found));
-    struct buf ignored = BUF_INIT;
-    *out = mem_alloc_array(count + 1, sizeof(**out));
-    for (size_t i = 0; i < count;
-         i++) { /* of the system's, one that Go cannot read is passed over */
-        n += tls_cert_of(sk_X509_value(found, (int)i), &(*out)[n], &ignored) == 0;
-    }
-    buf_deinit(&ignored);
-    sk_X509_pop_free(found, X509_free);
-    ERR_clear_error();
-    return n;
-}
-
-/* From the last certificate of the chain upwards; false: no good way, out says why. */
-static bool climb(struct search *s, struct reason *out)
-{
-    struct step t = {.last = {TLS_GOOD, BUF_INIT}, .hint = BUF_INIT};
-    struct tls_cert **roots;
-    size_t before = s->candidates;
-    size_t count = find_roots(s, X509_get_issuer_name(s->chain[s->len - 1]->x509), &roots);
-    bool ok = consider_all(s, roots, count, true, &t) ||
-              consider_all(s, s->shown, s->shown_count, false, &t);
-    free_certs(roots, count);
-    if (!ok && s->candidates == before && t.last.verdict == TLS_GOOD) {
-        reason_set(&t.last, TLS_UNKNOWN_AUTHORITY, "x509: certificate signed by unknown authority");
-        buf_append_slice(&t.last.text, buf_slice(&t.hint));
-    }
-    if (s->candidates > before) { /* refused for what is looked at over the whole */
-        reason_set(&t.last, TLS_GOOD, "");
-    }
-    buf_deinit(&t.hint);
-    buf_deinit(&out->text);
-    *out = t.last;
-    return ok;
-}
-
-static bool is_root(struct search *s, const struct tls_cert *c)
-{
-    struct tls_cert **roots;
-    size_t count = find_roots(s, X509_get_subject_name(c->x509), &roots);
-    bool ok = false;
-    for (size_t i = 0; i < count; i++) {
-        ok = ok || slice_equal(buf_slice(&roots[i]->der), buf_slice(&c->der));
-    }
-    free_certs(roots, count);
-    return ok;
-}
-
-static void explain(struct search *s, struct reason *why)
-{
-    if (why->verdict != TLS_GOOD) {
-        return;
-    }
-    if (s->refusal.len > 0) {
-        reason_set(why, TLS_BAD, buf_cstr(&s->refusal));
-    } else if (s->wrong_policy == 0) {
-        reason_set(why, TLS_BAD, "x509: certificate specifies an incompatible key usage");
-    } else {
-        reason_set(why, TLS_BAD, "x509: no valid chains built: ");
-        if (s->wrong_use > 0) {
-            buf_printf(&why->text, "%zu candidate chains with incompatible key usage, ",
-                       s->wrong_use);
-        }
-        buf_printf(&why->text, "%zu candidate chains with invalid policies", s->wrong_policy);
-    }
-}
-
-static bool verify(struct search *s, struct tls_cert *leaf, struct reason *why)
-{
-    if (!is_valid(s, leaf, false, why)) {
+    X509 *rejected = X509_STORE_CTX_get_current_cert(failed);
+    if (X509_STORE_CTX_get_error(failed) != X509_V_ERR_CERT_SIGNATURE_FAILURE || rejected == NULL) {
         return false;
     }
-    if (s->j->host != NULL && !tls_matches_host(leaf->x509, s->j->host)) {
-        why->verdict = TLS_BAD;
-        tls_host_error(leaf->x509, s->j->host, &why->text);
-        return false;
+    STACK_OF(X509) *twins = X509_STORE_CTX_get1_certs(failed, X509_get_issuer_name(rejected));
+    int count = sk_X509_num(twins) < NAMESAKES_MAX ? sk_X509_num(twins) : NAMESAKES_MAX;
+    bool is_verified = false;
+    for (int i = 0; count > 1 && !is_verified && i < count; i++) {
+        X509_STORE *one = X509_STORE_new();
+        ensure(one != NULL && X509_STORE_add_cert(one, sk_X509_value(twins, i)) == 1);
+        X509_STORE_CTX *ctx = context_create(one, X509_STORE_CTX_get0_cert(failed),
+                                             X509_STORE_CTX_get0_untrusted(failed));
+        set_parameters(ctx, j);
+        is_verified = X509_verify_cert(ctx) == 1;
+        X509_STORE_CTX_free(ctx);
+        X509_STORE_free(one);
     }
-    s->chain[s->len++] = leaf;
-    bool ok = is_root(s, leaf) ? accept(s) : climb(s, why);
-    if (!ok) {
-        explain(s, why);
-    }
-    return ok;
-}
-
-/* ---- what crypto/tls does around it ---- */
-
-static enum tls_verdict verify_shown(const struct tls_judgement *j, struct tls_cert **shown,
-                                     size_t count, struct buf *error)
-{
-    struct search s = {.j = j, .shown = shown + 1, .shown_count = count - 1};
-    struct reason why = {TLS_GOOD, BUF_INIT};
-    s.roots = X509_STORE_CTX_new();
-    ensure(s.roots != NULL && X509_STORE_CTX_init(s.roots, j->roots, NULL, NULL) == 1);
-    if (!verify(&s, shown[0], &why)) {
-        buf_printf(error, "tls: failed to verify certificate: %s", buf_cstr(&why.text));
-    } else {
-        why.verdict = TLS_GOOD;
-    }
-    X509_STORE_CTX_free(s.roots);
-    buf_deinit(&s.refusal);
-    buf_deinit(&why.text);
-    return why.verdict;
-}
-
-static bool read_shown(const struct tls_judgement *j, X509 *x, struct tls_cert **out,
-                       struct buf *error)
-{
-    struct buf why = BUF_INIT;
-    bool ok = tls_cert_of(x, out, &why) == 0;
-    if (!ok) {
-        buf_printf(error, "tls: failed to parse %s: %s",
-                   j->is_server ? "certificate from server" : "client certificate", buf_cstr(&why));
-    } else if ((*out)->key == TLS_KEY_RSA && tls_cert_key_bits(*out) > RSA_BITS_MAX) {
-        buf_printf(error, "tls: %s sent certificate containing RSA key larger than %d bits",
-                   j->is_server ? "server" : "client", RSA_BITS_MAX);
-        tls_cert_free(*out);
-        ok = false;
-    }
-    buf_deinit(&why);
-    return ok;
-}
-
-/* Go refuses some keys when it looks at their first signature; OpenSSL would not. */
-static enum tls_verdict judge_rsa(const struct tls_judgement *j, const struct tls_cert *c,
-                                  struct buf *error)
-{
-    struct buf why = BUF_INIT;
-    bool ok = tls_rsa_usable(X509_get0_pubkey(c->x509), &why);
-    if (!ok) {
-        buf_printf(error, "tls: invalid signature by the %s certificate: %s",
-                   j->is_server ? "server" : "client", buf_cstr(&why));
-    }
-    buf_deinit(&why);
-    return ok ? TLS_GOOD : TLS_BAD;
-}
-
-static enum tls_verdict judge(const struct tls_judgement *j, struct tls_cert **shown, size_t count,
-                              struct buf *error)
-{
-    enum tls_verdict v = j->roots == NULL ? TLS_GOOD : verify_shown(j, shown, count, error);
-    enum tls_key key = shown[0]->key;
-    if (v == TLS_GOOD && key == TLS_KEY_RSA) {
-        return judge_rsa(j, shown[0], error);
-    }
-    if (v == TLS_GOOD && (key == TLS_KEY_UNKNOWN || key == TLS_KEY_DSA)) {
-        buf_printf(error,
-                   j->is_server
-                       ? "tls: server's certificate contains an unsupported type of public "
-                         "key: %s"
-                       : "tls: client certificate contains an unsupported public key of type "
-                         "%s",
-                   key_types[key]);
-        return TLS_UNSUPPORTED_KEY;
-    }
-    return v;
+    sk_X509_pop_free(twins, X509_free);
+    return is_verified;
 }
 
 enum tls_verdict tls_judge(const struct tls_judgement *j, X509 *leaf, STACK_OF(X509) * shown,
                            struct buf *error)
 {
-    /* OpenSSL's list of what was shown begins with the leaf on one side, and behind it on the
-     * other. */
-    int first = sk_X509_num(shown) > 0 && sk_X509_value(shown, 0) == leaf ? 1 : 0;
-    size_t n = 0, count = (size_t)(1 + (shown == NULL ? 0 : sk_X509_num(shown) - first));
-    struct tls_cert **certs = mem_alloc_array(count, sizeof(*certs));
-    while (n < count && read_shown(j, n == 0 ? leaf : sk_X509_value(shown, (int)n - 1 + first),
-                                   &certs[n], error)) {
-        n++;
+    static const char prefix[] = "tls: failed to verify certificate: ";
+    if (j->roots == NULL) {
+        return TLS_GOOD;
     }
-    enum tls_verdict v = n < count ? TLS_BAD : judge(j, certs, count, error);
-    free_certs(certs, n);
-    return v;
+    /* The host comes before the chain, as in Go, so that both report the same fault. */
+    if (j->host != NULL && !tls_matches_host(leaf, j->host)) {
+        buf_append_cstr(error, prefix);
+        tls_host_error(leaf, j->host, error);
+        return TLS_BAD;
+    }
+    enum tls_verdict verdict = TLS_GOOD;
+    X509_STORE_CTX *ctx = context_create(j->roots, leaf, shown);
+    set_parameters(ctx, j);
+    if (X509_verify_cert(ctx) != 1 && !verifies_with_twin(j, ctx)) {
+        buf_append_cstr(error, prefix);
+        verdict = explain(ctx, j->now_ns / NS_PER_S, error);
+    }
+    X509_STORE_CTX_free(ctx);
+    ERR_clear_error();
+    return verdict;
+}
+
+/* A CA that was reissued with the same key still verifies the certificates of the old one. */
+static bool has_anchor_with_key(X509_STORE_CTX *ctx, X509 *cert)
+{
+    STACK_OF(X509) *anchors = X509_STORE_CTX_get1_certs(ctx, X509_get_subject_name(cert));
+    const EVP_PKEY *key = X509_get0_pubkey(cert);
+    bool is_found = false;
+    for (int i = 0; key != NULL && !is_found && i < sk_X509_num(anchors); i++) {
+        const EVP_PKEY *other = X509_get0_pubkey(sk_X509_value(anchors, i));
+        is_found = other != NULL && EVP_PKEY_eq(key, other) == 1;
+    }
+    sk_X509_pop_free(anchors, X509_free);
+    return is_found;
+}
+
+bool tls_is_under(X509_STORE *roots, X509 *cert, STACK_OF(X509) * others)
+{
+    X509_STORE_CTX *ctx = context_create(roots, cert, others);
+    X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_NO_CHECK_TIME);
+    bool is_under = has_anchor_with_key(ctx, cert) || X509_verify_cert(ctx) == 1;
+    X509_STORE_CTX_free(ctx);
+    ERR_clear_error();
+    return is_under;
 }

@@ -34,6 +34,7 @@ struct tls_conn {
     bool checks_address;
     bool is_asking; /* tls_conn_asks */
     bool is_ready;
+    bool is_verified;
     bool is_failed;
 };
 
@@ -325,9 +326,6 @@ int tls_conn_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len
  */
 static int alert_code(const struct tls_conn *t, enum tls_verdict v)
 {
-    if (v == TLS_UNSUPPORTED_KEY) {
-        return X509_V_ERR_INVALID_PURPOSE;
-    }
     return !t->is_server                ? X509_V_ERR_CERT_REJECTED
            : v == TLS_UNKNOWN_AUTHORITY ? X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
            : v == TLS_EXPIRED           ? X509_V_ERR_CERT_HAS_EXPIRED
@@ -437,13 +435,10 @@ void tls_conn_answer(struct tls_conn *t, bool is_yes)
 static int check_resumed(struct tls_conn *t, X509 *leaf)
 {
     struct buf why = BUF_INIT;
-    struct tls_cert *c = NULL;
-    bool ok = !SSL_session_reused(t->ssl) ||
-              (tls_cert_of(leaf, &c, &why) == 0 && tls_cert_in_time(c, now_ns(t), &why));
+    bool ok = !SSL_session_reused(t->ssl) || tls_cert_in_time(leaf, now_ns(t), &why);
     if (!ok) {
         buf_printf(&t->error, "tls: failed to verify certificate: %s", buf_cstr(&why));
     }
-    tls_cert_free(c);
     buf_deinit(&why);
     return ok ? 0 : fail(t, ERR_ACCESS);
 }
@@ -462,6 +457,7 @@ static int check_peer(struct tls_conn *t)
         err = check_address(t, leaf);
     }
     if (err == 0) {
+        t->is_verified = true;
         (void)tls_common_name(leaf, &t->common_name);
         t->live = tls_context_peer_add(t->context, leaf, SSL_get_peer_cert_chain(t->ssl));
     }
@@ -663,7 +659,17 @@ const char *tls_conn_common_name(const struct tls_conn *t)
 
 bool tls_conn_is_verified(const struct tls_conn *t)
 {
-    return t->is_ready && t->live != NULL;
+    return t->is_ready && t->is_verified;
+}
+
+bool tls_conn_peer_is_valid_for(const struct tls_conn *t, const char *address)
+{
+    struct buf host = BUF_INIT;
+    tls_host_of(address, &host);
+    bool is_valid = tls_conn_is_verified(t) &&
+                    tls_matches_host(SSL_get0_peer_certificate(t->ssl), buf_cstr(&host));
+    buf_deinit(&host);
+    return is_valid;
 }
 
 int64_t tls_conn_peer_end_s(const struct tls_conn *t)

@@ -55,6 +55,9 @@ const char *tls_conn_alpn(const struct tls_conn *t);
 const char *tls_conn_common_name(const struct tls_conn *t);
 /* The other side has shown a certificate, and it was verified. */
 bool tls_conn_is_verified(const struct tls_conn *t);
+/* Returns whether the other side's certificate is verified and valid for the host of address, which
+ * has the form of tls_conn_options.peer.  Wildcard names match. */
+bool tls_conn_peer_is_valid_for(const struct tls_conn *t, const char *address);
 /* When the other side's certificate ends, in seconds since the epoch; 0: it has shown none. */
 int64_t tls_conn_peer_end_s(const struct tls_conn *t);
 /* Server: what the client asked for (SNI), or "". */

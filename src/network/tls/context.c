@@ -133,6 +133,46 @@ int64_t tls_context_end_s(struct tls_context *c)
     return end_s;
 }
 
+bool tls_context_verifies(struct tls_context *c)
+{
+    struct tls_state *s = tls_context_state(c);
+    bool verifies = s->verifies;
+    tls_state_unref(s);
+    return verifies;
+}
+
+/* Returns whether a CA of other is a CA of s, or was issued by one. */
+static bool has_ca_under(const struct tls_state *other, const struct tls_state *s)
+{
+    if (!other->verifies || !other->has_cas || !s->verifies || !s->has_cas) {
+        return false;
+    }
+    /* The CAs of other, then the intermediates of its own certificate, which may link them to s. */
+    STACK_OF(X509) *known = X509_STORE_get1_all_certs(tls_state_roots(other)), *own = NULL;
+    ensure(known != NULL);
+    int ca_count = sk_X509_num(known);
+    (void)SSL_CTX_get0_chain_certs(other->ssl, &own);
+    ensure(X509_add_certs(known, own, X509_ADD_FLAG_UP_REF) == 1);
+    bool is_shared = false;
+    for (int i = 0; !is_shared && i < ca_count; i++) {
+        is_shared = tls_is_under(tls_state_roots(s), sk_X509_value(known, i), known);
+    }
+    sk_X509_pop_free(known, X509_free);
+    return is_shared;
+}
+
+bool tls_context_admits(struct tls_context *c, struct tls_context *other)
+{
+    struct tls_state *s = tls_context_state(c);
+    struct tls_state *theirs = other == NULL ? NULL : tls_context_state(other);
+    bool has_names = c->conf.allowed_cns.count > 0 || c->conf.allowed_hosts.count > 0;
+    bool is_shared = theirs != NULL && (has_ca_under(theirs, s) || has_ca_under(s, theirs));
+    bool admits = !s->verifies || (!has_names && (!s->has_cas || is_shared));
+    tls_state_unref(theirs);
+    tls_state_unref(s);
+    return admits;
+}
+
 struct tls_context *tls_context_ref(struct tls_context *c)
 {
     atomic_fetch_add_explicit(&c->refs, 1, memory_order_relaxed);

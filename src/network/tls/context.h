@@ -65,6 +65,13 @@ void tls_context_unref(struct tls_context *c); /* NULL is allowed */
 void tls_context_common_name(struct tls_context *c, struct buf *out);
 /* When its own certificate ends, in seconds since the epoch; 0: there is none. */
 int64_t tls_context_end_s(struct tls_context *c);
+/* Returns whether c verifies the other side's certificate. */
+bool tls_context_verifies(struct tls_context *c);
+/* Returns whether certificates meant for `other` may pass c as well.  That is so if c does not verify
+ * certificates, or if it has no allowed names and either trusts the system's CAs or has a CA that is
+ * equal to, above or below a CA of other.  other may be NULL.  Verifies one signature per CA, so do
+ * not call it on the event loop. */
+bool tls_context_admits(struct tls_context *c, struct tls_context *other);
 /* Reads the files again.  0: *out_changed says whether they differ and are in use now.  ERR_*: the
  * old ones stay; the same bad contents are told once (then 0, unchanged) unless is_asked, but tried
  * again each time. */

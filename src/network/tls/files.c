@@ -6,7 +6,6 @@
 #include <openssl/pem.h>
 
 #include "base/limits.h"
-#include "tls/der.h"
 #include "tls/private.h"
 
 /* ---- reading ---- */
@@ -71,6 +70,36 @@ static int no_password(char *out, int size, int is_write, void *arg)
     return 0;
 }
 
+/* One PEM block; zeroed before the first block_next. */
+struct block {
+    char *name;
+    unsigned char *data;
+    long len;
+};
+
+/* Wipes the data, which may be a key. */
+static void block_clear(struct block *b)
+{
+    OPENSSL_free(b->name);
+    OPENSSL_clear_free(b->data, (size_t)b->len);
+    *b = (struct block){0};
+}
+
+/* Replaces b with the next block; false at the end.  Malformed blocks are skipped, as in Go. */
+static bool block_next(BIO *pem, struct block *b)
+{
+    bool is_read = false;
+    block_clear(b);
+    for (int left = BIO_pending(pem), before = INT_MAX; !is_read && left > 0 && left < before;
+         before = left, left = BIO_pending(pem)) {
+        char *headers = NULL;
+        is_read = PEM_read_bio(pem, &b->name, &headers, &b->data, &b->len) == 1;
+        OPENSSL_free(headers);
+    }
+    ERR_clear_error();
+    return is_read;
+}
+
 static bool is_cert_block(struct slice type)
 {
     return slice_equal_cstr(type, "CERTIFICATE");
@@ -116,25 +145,17 @@ static int no_certs(struct skipped *skipped, struct buf *error)
     return ERR_MALFORMED;
 }
 
-/* Go reads the certificate itself and every CA; what stands behind the first one in a certificate
- * file is only sent. */
-static X509 *parse_cert(struct slice der, bool is_read, struct buf *error)
+static X509 *parse_cert(const struct block *b, struct buf *error)
 {
-    struct tls_cert *c;
-    X509 *x = NULL;
-    if (!is_read) {
-        const unsigned char *p = der.data;
-        x = d2i_X509(NULL, &p, (long)der.len);
-        if (x == NULL) {
-            buf_append_cstr(error, "x509: malformed certificate");
-        }
-    } else if (tls_cert_parse(der, &c, error) == 0) {
-        x = c->x509;
-        X509_up_ref(x);
-        tls_cert_free(c);
-    }
+    const unsigned char *at = b->data;
+    X509 *x = d2i_X509(NULL, &at, b->len);
     ERR_clear_error();
-    return x;
+    if (x != NULL && at == b->data + b->len) {
+        return x;
+    }
+    buf_append_cstr(error, x == NULL ? "x509: malformed certificate" : "x509: trailing data");
+    X509_free(x);
+    return NULL;
 }
 
 /* In a certificate file blocks of other types are passed over; in a CA file Go takes every block
@@ -143,19 +164,21 @@ int tls_pem_certs(struct slice pem, bool is_ca, STACK_OF(X509) * *out, struct bu
 {
     STACK_OF(X509) *certs = sk_X509_new_null();
     struct skipped skipped = {.types = BUF_INIT};
-    struct tls_pem_block b;
+    struct block b = {0};
+    BIO *text = memory_of(pem);
     int err = 0;
     ensure(certs != NULL);
-    while (err == 0 && tls_pem_next(&pem, &b)) {
-        if (is_ca || is_cert_block(b.type)) {
-            X509 *x = parse_cert(buf_slice(&b.data), is_ca || sk_X509_num(certs) == 0, error);
+    while (err == 0 && block_next(text, &b)) {
+        if (is_ca || is_cert_block(slice_cstr(b.name))) {
+            X509 *x = parse_cert(&b, error);
             err = x == NULL ? ERR_MALFORMED : 0;
             ensure(x == NULL || sk_X509_push(certs, x) > 0);
         } else {
-            skip(&skipped, b.type);
+            skip(&skipped, slice_cstr(b.name));
         }
-        tls_pem_block_free(&b);
     }
+    block_clear(&b);
+    BIO_free(text);
     if (err == 0 && sk_X509_num(certs) == 0 && !is_ca) {
         err = no_certs(&skipped, error);
     }
@@ -190,14 +213,11 @@ static bool has_small_exponent(const EVP_PKEY *key)
     return ok;
 }
 
-/* PKCS #1, PKCS #8 or SEC 1, whatever the block's type says; none behind a password, which has no
- * number in front. */
-static int parse_key(struct slice der, EVP_PKEY **out, struct buf *error)
+/* PKCS #1, PKCS #8 or SEC 1, regardless of the block's type.  An encrypted key does not parse. */
+static int parse_key(const struct block *b, EVP_PKEY **out, struct buf *error)
 {
-    struct slice at = der, inner;
-    const unsigned char *p = der.data;
-    bool is_plain = der_read(&at, DER_SEQUENCE, &inner) && der_is(inner, DER_INTEGER);
-    EVP_PKEY *key = is_plain ? d2i_AutoPrivateKey(NULL, &p, (long)der.len) : NULL;
+    const unsigned char *at = b->data;
+    EVP_PKEY *key = d2i_AutoPrivateKey(NULL, &at, b->len);
     int kind = key == NULL ? EVP_PKEY_NONE : EVP_PKEY_get_base_id(key);
     ERR_clear_error();
     if ((kind == EVP_PKEY_RSA && has_small_exponent(key)) ||
@@ -231,18 +251,20 @@ static int no_key(struct skipped *skipped, struct buf *error)
 int tls_pem_key(struct slice pem, EVP_PKEY **out, struct buf *error)
 {
     struct skipped skipped = {.types = BUF_INIT};
-    struct tls_pem_block b;
+    struct block b = {0};
+    BIO *text = memory_of(pem);
     bool is_found = false;
     int err = 0;
-    while (!is_found && tls_pem_next(&pem, &b)) {
-        is_found = is_key_block(b.type);
+    while (!is_found && block_next(text, &b)) {
+        is_found = is_key_block(slice_cstr(b.name));
         if (is_found) {
-            err = parse_key(buf_slice(&b.data), out, error);
+            err = parse_key(&b, out, error);
         } else {
-            skip(&skipped, b.type);
+            skip(&skipped, slice_cstr(b.name));
         }
-        tls_pem_block_free(&b);
     }
+    block_clear(&b);
+    BIO_free(text);
     err = is_found ? err : no_key(&skipped, error);
     buf_deinit(&skipped.types);
     return err;

@@ -1,5 +1,5 @@
 tls_lib = static_library('cairn_tls',
-  files('cert.c', 'cert_ext.c', 'chain.c', 'cipher.c', 'confirm.c', 'conn.c', 'constraint.c', 'context.c', 'der.c', 'files.c', 'pem.c', 'selfcert.c',
+  files('chain.c', 'cipher.c', 'conn.c', 'context.c', 'der.c', 'files.c', 'selfcert.c',
     'state.c', 'text.c', 'verify.c'),
   include_directories: inc, dependencies: [base_dep, env_dep, crypto_dep, ssl_dep])
 tls_dep = declare_dependency(link_with: tls_lib, include_directories: inc,

@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 
 #include "base/list.h"
-#include "tls/cert.h"
+#include "tls/chain.h"
 #include "tls/conn.h"
 
 /* ---- files ---- */
@@ -25,15 +25,6 @@ struct tls_files {
 MUST_USE int tls_files_read(struct env_disk *d, const char *const paths[TLS_FILE_COUNT],
                             struct tls_files *out, struct buf *error);
 void tls_files_deinit(struct tls_files *f);
-
-struct tls_pem_block {
-    struct slice type; /* within the text */
-    struct buf data;
-};
-
-/* The next good block; at goes behind it.  False: there is none. */
-bool tls_pem_next(struct slice *at, struct tls_pem_block *out);
-void tls_pem_block_free(struct tls_pem_block *b); /* wipes it */
 
 /* Certificates of a PEM text in their order.  For a certificate file (Go's tls.X509KeyPair) none is
  * an error, for a CA file it is an empty set. */
@@ -92,9 +83,7 @@ int tls_conn_on_verify(X509_STORE_CTX *ctx, void *arg);
 
 /* One of the allowed names, if there are any, is the certificate's. */
 bool tls_is_allowed(const struct tls_config *conf, X509 *leaf);
-/* Go's Certificate.VerifyHostname: host is a name or the text of an address. */
-bool tls_matches_host(X509 *leaf, const char *host);
-/* Why it does not, in Go's words. */
+/* Appends why tls_matches_host failed, in Go's words. */
 void tls_host_error(X509 *leaf, const char *host, struct buf *out);
 /* The first of leaf and chain that the list revokes. */
 X509 *tls_find_revoked(X509_CRL *crl, X509 *leaf, STACK_OF(X509) * chain);
@@ -103,12 +92,6 @@ void tls_serial_hex(X509 *cert, struct buf *out);
 size_t tls_san_ips(X509 *cert, const char *separator, const char *quote, struct buf *out);
 size_t tls_san_dns(X509 *cert, const char *separator, const char *quote, struct buf *out);
 bool tls_common_name(X509 *cert, struct buf *out);
-/* What Go's RSA refuses of a key before it computes. */
-bool tls_rsa_usable(const EVP_PKEY *key, struct buf *error);
-/* In seconds since the epoch; 0 for no certificate. */
-int64_t tls_cert_end_s(X509 *cert);
-/* Or why it is not, in Go's words. */
-bool tls_cert_in_time(const struct tls_cert *c, int64_t now_ns, struct buf *error);
 
 /* ---- text ---- */
 

@@ -10,6 +10,7 @@
 
 enum {
     SECURITY_LEVEL = 1, /* of the handshake; certificates are judged by tls_judge */
+    RSA_BITS_MIN = 1024,
 };
 
 /* AES-128 first, as Go: the fastest of the three with AES instructions. */
@@ -50,8 +51,12 @@ static int check_pair(X509 *leaf, const EVP_PKEY *key, struct buf *error)
 static bool has_signatures(const EVP_PKEY *key, struct buf *error)
 {
     char curve[64] = "";
-    if (EVP_PKEY_get_base_id(key) == EVP_PKEY_RSA) {
-        return tls_rsa_usable(key, error);
+    if (EVP_PKEY_get_base_id(key) == EVP_PKEY_RSA && EVP_PKEY_get_bits(key) < RSA_BITS_MIN) {
+        buf_printf(error,
+                   "crypto/rsa: %d-bit keys are insecure (see "
+                   "https://go.dev/pkg/crypto/rsa#hdr-Minimum_key_size)",
+                   EVP_PKEY_get_bits(key));
+        return false;
     }
     (void)EVP_PKEY_get_group_name(key, curve, sizeof(curve), NULL);
     if (strcmp(curve, "secp224r1") == 0) {
@@ -159,7 +164,6 @@ static int load_trust(struct tls_state *s, const struct tls_files *f, struct buf
     if (err == 0 && f->has[TLS_FILE_CRL]) {
         err = tls_crl_parse(buf_slice(&f->text[TLS_FILE_CRL]), &s->crl, error);
     }
-    /* A client that takes any certificate still has to read it, as Go does. */
     int mode = conf->side == TLS_CLIENT ? SSL_VERIFY_PEER
                : s->verifies            ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
                                         : SSL_VERIFY_NONE;

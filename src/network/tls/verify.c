@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/verify: what is looked at in the other side's certificate besides its chain, as Go does it.
+ * tls/verify: allowed names, revocation, and a certificate's names as text for messages.
  */
 #include <arpa/inet.h>
 #include <openssl/err.h>
@@ -17,105 +17,14 @@ bool tls_is_ip(const char *host)
     return inet_pton(AF_INET, host, bytes) == 1 || inet_pton(AF_INET6, host, bytes) == 1;
 }
 
-/* Go's validHostname: labels of letters, digits, _ and, not in front, -; a star may be the first
- * label of a pattern, but not all of it. */
-static bool is_hostname(struct slice s, bool is_pattern)
-{
-    size_t label = 0;
-    if (s.len == 0 || slice_equal_cstr(s, "*")) {
-        return false;
-    }
-    for (size_t i = 0; i < s.len; i++) {
-        char c = (char)s.data[i];
-        bool is_star = is_pattern && i == 0 && c == '*' && s.data[1] == '.';
-        bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-        if (c == '.' ? label == 0
-                     : !is_star && !is_letter && c != '_' && (c != '-' || label == 0)) {
-            return false;
-        }
-        label = c == '.' ? 0 : label + 1;
-    }
-    return label > 0;
-}
-
-static bool is_same(struct slice a, struct slice b)
-{
-    return a.len == b.len && strncasecmp((const char *)a.data, (const char *)b.data, a.len) == 0;
-}
-
-static struct slice without_dot(struct slice host)
-{
-    host.len -= host.len > 0 && host.data[host.len - 1] == '.';
-    return host;
-}
-
-/* Go's matchHostnames: a star stands for the whole first label, and for nothing else.  OpenSSL
- * would want two labels behind it. */
-static bool matches_labels(struct slice pattern, struct slice host)
-{
-    if (pattern.len > 2 && pattern.data[0] == '*' && pattern.data[1] == '.') {
-        const uint8_t *dot = memchr(host.data, '.', host.len);
-        return dot != NULL &&
-               is_same(slice_skip(pattern, 1), slice_skip(host, (size_t)(dot - host.data)));
-    }
-    return is_same(pattern, host);
-}
-
-/* Where one of the two is no host name, they must be equal as they stand. */
-static bool matches_pattern(struct slice pattern, struct slice host)
-{
-    if (is_hostname(without_dot(host), false) && is_hostname(pattern, true)) {
-        return matches_labels(pattern, without_dot(host));
-    }
-    return pattern.len > 0 && !slice_equal_cstr(pattern, ".") && is_same(pattern, host);
-}
-
 static struct slice text_of(const ASN1_STRING *s)
 {
     return slice_make(ASN1_STRING_get0_data(s), (size_t)ASN1_STRING_length(s));
 }
 
-/* An address as 16 bytes: one of IPv4 may be written either way. */
-static bool to_long_address(struct slice ip, unsigned char out[16])
-{
-    static const unsigned char mapped[12] = {[10] = 0xff, [11] = 0xff};
-    memcpy(out, mapped, sizeof(mapped));
-    memcpy(out + (ip.len == 4 ? 12 : 0), ip.data, ip.len == 4 || ip.len == 16 ? ip.len : 0);
-    return ip.len == 4 || ip.len == 16;
-}
-
-static bool matches_address(struct slice ip, const char *host)
-{
-    unsigned char bytes[16], a[16], b[16];
-    size_t len = inet_pton(AF_INET, host, bytes) == 1 ? 4 : 16;
-    return (len == 4 || inet_pton(AF_INET6, host, bytes) == 1) && to_long_address(ip, a) &&
-           to_long_address(slice_make(bytes, len), b) && memcmp(a, b, sizeof(a)) == 0;
-}
-
-/* Alternative names; only a certificate of version 3 has any. */
 static GENERAL_NAMES *names_of(const X509 *cert)
 {
-    return X509_get_version(cert) != X509_VERSION_3
-               ? NULL
-               : X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
-}
-
-/* A common name is no host name any more. */
-bool tls_matches_host(X509 *leaf, const char *host)
-{
-    GENERAL_NAMES *names = names_of(leaf);
-    bool is_ip = tls_is_ip(host), ok = false;
-    for (int i = 0; !ok && i < sk_GENERAL_NAME_num(names); i++) {
-        const GENERAL_NAME *g = sk_GENERAL_NAME_value(names, i);
-        if (is_ip && g->type == GEN_IPADD) {
-            ok = matches_address(text_of(g->d.iPAddress), host);
-        } else if (!is_ip && g->type == GEN_DNS) {
-            ok = matches_pattern(text_of(g->d.dNSName), slice_cstr(host));
-        }
-    }
-    GENERAL_NAMES_free(names);
-    ERR_clear_error();
-    return ok;
+    return X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
 }
 
 bool tls_common_name(X509 *cert, struct buf *out)
@@ -312,10 +221,10 @@ static size_t join_names(X509 *leaf, int kind, struct buf *out)
 static bool relies_on_common_name(X509 *leaf, const char *host)
 {
     struct buf cn = BUF_INIT;
-    bool has_names = X509_get_version(leaf) == X509_VERSION_3 &&
-                     X509_get_ext_by_NID(leaf, NID_subject_alt_name, -1) >= 0;
-    bool ok = !has_names && tls_common_name(leaf, &cn) && cn.len > 0 &&
-              matches_labels(buf_slice(&cn), without_dot(slice_cstr(host)));
+    bool ok =
+        X509_get_ext_by_NID(leaf, NID_subject_alt_name, -1) < 0 && tls_common_name(leaf, &cn) &&
+        cn.len > 0 &&
+        (strcasecmp(buf_cstr(&cn), host) == 0 || X509_check_host(leaf, host, 0, 0, NULL) == 1);
     buf_deinit(&cn);
     return ok;
 }

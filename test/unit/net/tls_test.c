@@ -310,12 +310,11 @@ static void refused_by_the_server(void **state)
     assert_string_equal(c.why,
                         "connection error: desc = \"error reading server preface: remote error: "
                         "tls: unknown certificate authority\"");
-    assert_string_equal(buf_cstr(&log_text),
-                        "rejected connection on client endpoint remote-addr=127.0.0.1:1234 "
-                        "server-name= error=tls: failed to verify certificate: x509: certificate "
-                        "signed by unknown authority (possibly because of \"x509: ECDSA "
-                        "verification failure\" while trying to verify candidate authority "
-                        "certificate \"ca\")\n");
+    assert_string_equal(
+        buf_cstr(&log_text),
+        "rejected connection on client endpoint remote-addr=127.0.0.1:1234 "
+        "server-name= error=tls: failed to verify certificate: x509: certificate "
+        "signed by unknown authority (possibly because of \"certificate signature failure\")\n");
     net_channel_destroy(c.ch);
     bed_free(&b);
     tls_context_unref(dial);

@@ -219,9 +219,7 @@ static void renewed_ca_of_the_same_name(void **state)
         assert_int_equal(bed_shake(&b), i < 2);
         if (i == 2) {
             assert_string_equal(tls_conn_error(b.server.conn),
-                                UNKNOWN " (possibly because of \"x509: ECDSA verification "
-                                        "failure\" while trying to verify candidate authority "
-                                        "certificate \"same\")");
+                                UNKNOWN " (possibly because of \"certificate signature failure\")");
             assert_string_equal(tls_conn_error(b.client.conn),
                                 "remote error: tls: unknown certificate authority");
         }

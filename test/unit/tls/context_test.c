@@ -43,7 +43,7 @@ static const struct {
      "PEM blocks of the following types: [CERTIFICATE REQUEST]"},
     {"server.crt", "locked", NULL, NULL, "tls: failed to parse private key"},
     {"server.crt", "server.key", "badcert", NULL, "x509: malformed certificate"},
-    {"server.crt", "server.key", "server.key", NULL, "x509: malformed tbs certificate"},
+    {"server.crt", "server.key", "server.key", NULL, "x509: malformed certificate"},
     {"server.crt", "server.key", NULL, "rubbish", "x509: malformed crl"},
     {"server.crt", "server.key", NULL, "server.crt", "x509: malformed crl"},
     {"big", "server.key", NULL, NULL, "open big: too large"},

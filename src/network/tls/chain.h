@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * tls/chain: certificate chain verification.  X509_verify_cert decides; this file sets its
+ * parameters and maps its errors to the texts that etcd prints.
+ *
+ * Design      Purpose and host are always set, because OpenSSL checks neither by default.  Every
+ *             certificate in the CA file is a trust anchor, including an intermediate.
+ * Thread      any.
+ * See         README.md for the exceptions and the differences from Go;
+ *             test/unit/tls/verdict_test.c.
+ */
+#ifndef TLS_CHAIN_H
+#define TLS_CHAIN_H
+
+#include <openssl/x509.h>
+
+#include "base/buf.h"
+
+/* Selects the TLS alert. */
+enum tls_verdict {
+    TLS_GOOD,
+    TLS_UNKNOWN_AUTHORITY,
+    TLS_EXPIRED,
+    TLS_BAD, /* anything else */
+};
+
+struct tls_judgement {
+    X509_STORE *roots; /* NULL: verification is off, and every certificate passes */
+    int64_t now_ns;    /* wall clock */
+    bool is_server;    /* the certificates belong to a server; otherwise to a client */
+    const char *host;  /* DNS name or IP address that the leaf must be valid for; NULL: any */
+};
+
+/* Verifies leaf against j->roots.  shown holds the other certificates from the handshake; it may be
+ * NULL and may include leaf.  All arguments are borrowed.  Unless the result is TLS_GOOD, the reason
+ * is appended to error. */
+enum tls_verdict tls_judge(const struct tls_judgement *j, X509 *leaf, STACK_OF(X509) * shown,
+                           struct buf *error);
+
+/* Returns whether a subject alternative name of leaf matches host, a DNS name or an IP address
+ * without brackets.  The common name is never used.  A wildcard matches exactly one whole label. */
+bool tls_matches_host(X509 *leaf, const char *host);
+
+/* Returns whether now_ns (wall clock) is within the validity period of cert.  If not, the reason is
+ * appended to error. */
+bool tls_cert_in_time(const X509 *cert, int64_t now_ns, struct buf *error);
+
+/* Returns the expiry of cert in seconds since the epoch, or 0 if cert is NULL. */
+int64_t tls_cert_end_s(const X509 *cert);
+
+/* Returns whether cert, or a certificate issued by it, can chain to an anchor in roots.  Validity
+ * periods are ignored.  others may be NULL; it holds intermediates that may link the two. */
+bool tls_is_under(X509_STORE *roots, X509 *cert, STACK_OF(X509) * others);
+
+#endif
