@@ -1,7 +1,9 @@
 #!/bin/sh
 # Certificates for a cluster on this machine: tools/certs.sh DIR [MORE-NAMES], as IP:10.0.0.1,DNS:host.
-# DIR gets ca.crt, server.crt and .key (members, to clients and to each other), client.crt and .key.
-# For trying things out and for tests: the CA's key stays beside them.
+# DIR gets two CAs, so that a client's certificate cannot be used on the peer port:
+#   ca.crt       signs server.crt (members, toward clients) and client.crt
+#   peer-ca.crt  signs peer.crt (members, toward each other)
+# For trying things out and for tests: the CAs' keys stay beside them.
 set -eu
 dir=$1
 mkdir -p "$dir"
@@ -12,21 +14,29 @@ key() {
     chmod 600 "$1.key"
 }
 
-# sign NAME CN USAGE [SAN]
-sign() {
+# authority NAME
+authority() {
     key "$1"
-    { echo basicConstraints=CA:FALSE; echo "extendedKeyUsage=$3"; [ -z "${4:-}" ] || echo "subjectAltName=$4"; } >"$1.ext"
-    openssl req -new -key "$1.key" -subj "/CN=$2" -out "$1.csr"
-    openssl x509 -req -in "$1.csr" -CA ca.crt -CAkey ca.key -CAcreateserial -days 3650 \
-        -extfile "$1.ext" -out "$1.crt" 2>/dev/null
-    rm -f "$1.csr" "$1.ext"
+    openssl req -x509 -new -key "$1.key" -subj "/CN=cairn-test-$1" -days 3650 -out "$1.crt"
 }
 
-[ ! -f ca.crt ] || exit 0
-key ca
-openssl req -x509 -new -key ca.key -subj /CN=cairn-test-ca -days 3650 -out ca.new
-mv ca.new ca.pem
-cp ca.pem ca.crt
-sign server member serverAuth,clientAuth "IP:127.0.0.1,IP:::1,DNS:localhost${2:+,$2}"
-sign client root clientAuth
-rm -f ca.pem ca.srl
+# sign CA NAME CN USAGE [SAN]
+sign() {
+    key "$2"
+    { echo basicConstraints=CA:FALSE; echo "extendedKeyUsage=$4"; [ -z "${5:-}" ] || echo "subjectAltName=$5"; } >"$2.ext"
+    openssl req -new -key "$2.key" -subj "/CN=$3" -out "$2.csr"
+    openssl x509 -req -in "$2.csr" -CA "$1.crt" -CAkey "$1.key" -CAcreateserial -days 3650 \
+        -extfile "$2.ext" -out "$2.crt" 2>/dev/null
+    rm -f "$2.csr" "$2.ext" "$1.srl"
+}
+
+names="IP:127.0.0.1,IP:::1,DNS:localhost${2:+,$2}"
+if [ ! -f client.crt ]; then
+    authority ca
+    sign ca server member serverAuth,clientAuth "$names"
+    sign ca client root clientAuth
+fi
+if [ ! -f peer.crt ]; then
+    authority peer-ca
+    sign peer-ca peer member serverAuth,clientAuth "$names"
+fi

@@ -43,8 +43,8 @@ def command(binary, base, name, client, peer):
             '--initial-cluster', members, '--initial-cluster-token', 'cairn-local',
             '--cert-file', str(certs / 'server.crt'), '--key-file', str(certs / 'server.key'),
             '--client-cert-auth', '--trusted-ca-file', str(certs / 'ca.crt'),
-            '--peer-cert-file', str(certs / 'server.crt'), '--peer-key-file', str(certs / 'server.key'),
-            '--peer-client-cert-auth', '--peer-trusted-ca-file', str(certs / 'ca.crt')]
+            '--peer-cert-file', str(certs / 'peer.crt'), '--peer-key-file', str(certs / 'peer.key'),
+            '--peer-client-cert-auth', '--peer-trusted-ca-file', str(certs / 'peer-ca.crt')]
 
 
 def flags(base):

@@ -9,6 +9,7 @@
 #include "backup/rollcall.h"
 #include "net/ask.h"
 #include "net/server.h"
+#include "peer/access.h"
 
 enum { REVIVE_CHECKS = 3 };
 
@@ -64,6 +65,7 @@ struct revive {
     struct grpc_server *grpc; /* without a service: who speaks HTTP/2 reaches the checks by it */
     bool is_net_stopped;
     struct net_http_handler peer_page;
+    struct peer_access access;
     struct net_http_handler checks[REVIVE_CHECKS];
     struct buf status; /* for who asks whether we are ready */
     uint64_t told_ms;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * assembly/revive_page: what a machine says while it restores.  The page for the others has the door
- * of /cairn/backup: a verified certificate, or a plain cluster whose setting allows it.
+ * assembly/revive_page: the endpoints of a machine while it restores.  /cairn/restore is for members
+ * only (peer/access.h).
  */
 #include <string.h>
 
 #include "assembly/revive_internal.h"
 #include "grpc/status.h"
-#include "peer/pages.h"
+#include "membership/initial.h"
 
 enum { CONNECTIONS_MAX = 256 };
 
@@ -17,13 +17,37 @@ static void answer(struct net_http_req *req, int status, const char *type, struc
     net_http_respond(req, status, headers, 1, body);
 }
 
-static void on_restore(void *arg, struct net_http_req *req)
+static void add_urls(struct strs *out, const struct strs *urls)
+{
+    for (size_t i = 0; i < urls->count; i++) {
+        strs_add(out, slice_cstr(urls->items[i]));
+    }
+}
+
+/* The members of --initial-cluster and, once the backup has been read, those of the backup. */
+static void member_urls(void *arg, struct strs *out)
 {
     const struct revive *v = arg;
+    struct initial_cluster ic = {0};
+    struct buf ignored = BUF_INIT;
+    if (initial_cluster_parse(v->member->initial_cluster, &ic, &ignored) == 0) {
+        for (size_t i = 0; i < ic.count; i++) {
+            add_urls(out, &ic.items[i].urls);
+        }
+    }
+    for (size_t i = 0; i < v->other_count; i++) {
+        add_urls(out, &v->others[i].urls);
+    }
+    initial_cluster_deinit(&ic);
+    buf_deinit(&ignored);
+}
+
+static void on_restore(void *arg, struct net_http_req *req)
+{
+    struct revive *v = arg;
     struct buf out = BUF_INIT;
     struct rollcall_page page = {.name = slice_cstr(v->member->name)};
-    if (!peer_is_member_asking(req, v->o.config->has_plain_pages)) {
-        answer(req, 403, "text/plain; charset=utf-8", SLICE_LIT(PEER_MEMBERS_ONLY "\n"));
+    if (!peer_access_check(&v->access, req)) {
         return;
     }
     if (v->is_made) {
@@ -80,6 +104,7 @@ int revive_open(struct revive *v)
         {.prefix = "/health", .is_whole = true, .on_request = on_health, .arg = v}};
     v->peer_page = (struct net_http_handler){
         .prefix = "/cairn/restore", .is_whole = true, .on_request = on_restore, .arg = v};
+    peer_access_init(&v->access, v->env, v->o.config->has_plain_pages, member_urls, v);
     memcpy(v->checks, checks, sizeof(checks));
     v->net = net_server_create(&o);
     int err =

@@ -17,6 +17,7 @@
 
 #include "base/limits.h"
 #include "http/h1.h"
+#include "peer/access.h"
 #include "peer/frame.h"
 #include "peer/message.h"
 #include "peer/pages.h"
@@ -249,7 +250,7 @@ struct peer_transport {
     const struct net_tls_factory *tls;
     const struct peer_events *events;
     const struct peer_pages *pages;
-    bool has_plain_pages;
+    struct peer_access access;
     void *arg;
 
     bool is_repairing;

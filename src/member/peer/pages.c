@@ -418,35 +418,14 @@ static bool method_check(struct peer_transport *t, struct net_http_req *req,
     return false;
 }
 
-static bool is_from_here(const char *peer)
-{
-    return strncmp(peer, "127.", 4) == 0 || strncmp(peer, "[::1]", 5) == 0;
-}
-
-bool peer_is_member_asking(const struct net_http_req *req, bool has_plain_pages)
-{
-    bool is_open = !net_http_is_tls(req) && (has_plain_pages || is_from_here(net_http_peer(req)));
-    return is_open || net_http_is_verified(req);
-}
-
-/* Cairn's own pages are for members of this cluster.  (etcd's are as open as etcd has them.) */
-static bool own_page_check(struct peer_transport *t, struct net_http_req *req)
-{
-    if (!peer_is_member_asking(req, t->has_plain_pages)) {
-        peer_answer_text(t, req, 403, PEER_MEMBERS_ONLY, false);
-        return false;
-    }
-    if (!slice_equal_cstr(net_http_header(req, "X-Etcd-Cluster-Id"), t->cluster_hex)) {
-        peer_answer_text(t, req, 412, "cluster ID mismatch", false);
-        return false;
-    }
-    return true;
-}
-
 void peer_page_request(void *arg, struct net_http_req *req)
 {
     struct peer_transport *t = arg;
     const struct page_row *page = page_find(net_http_path(req));
+    bool is_own = page != NULL && slice_has_prefix(page->path, SLICE_LIT("/cairn/"));
+    if (is_own && !peer_access_check(&t->access, req)) {
+        return;
+    }
     if (page != NULL &&
         (t->is_stopped || t->is_repairing)) { /* 404 would say that a lease is gone */
         peer_answer_text(t, req, 503, t->is_stopped ? "it stops" : "its own database is damaged",
@@ -457,16 +436,18 @@ void peer_page_request(void *arg, struct net_http_req *req)
         peer_answer_text(t, req, 404, "404 page not found", false);
         return;
     }
-    bool is_own = slice_has_prefix(page->path, SLICE_LIT("/cairn/"));
-    if (!method_check(t, req, page) || (is_own && !own_page_check(t, req))) {
+    if (!method_check(t, req, page)) {
         return;
     }
     struct slice cluster = net_http_header(req, "X-Etcd-Cluster-Id");
     bool needs_cluster =
-        page->kind == PAGE_DIGEST || (page->kind == PAGE_HASH_KV && cluster.len > 0);
+        is_own || page->kind == PAGE_DIGEST || (page->kind == PAGE_HASH_KV && cluster.len > 0);
     if (needs_cluster && !slice_equal_cstr(cluster, t->cluster_hex)) {
         peer_answer_text(t, req, 412, "cluster ID mismatch", false);
         return;
+    }
+    if (page->kind == PAGE_RECORDS || page->kind == PAGE_DATABASE) {
+        peer_access_log_transfer(req);
     }
     struct peer_request *r = mem_zalloc(sizeof(*r));
     r->transport = t;

@@ -3,8 +3,7 @@
  * peer/pages: the peer port's endpoints that need the member behind it: /members, /version, /leases
  * and the like (peer-protocol 2.13).
  *
- *             /cairn/backup, /cairn/records and /cairn/database are our own, and for members only: over TLS with a verified certificate,
- *             or in plain clusters from this machine, or from all when peer_config says so.
+ *             /cairn/backup, /cairn/records and /cairn/database are our own, and for members only (peer/access.h).
  * Design      The transport checks method, cluster id and body and calls one function a page, which
  *             answers through the request, at once or later.  Statuses and texts of errors are
  *             made here.
@@ -17,12 +16,7 @@
 
 #include "base/buf.h"
 
-struct net_http_req;
 struct peer_request;
-
-/* The door of our own pages, also while there is no member yet; closed: 403 with that text. */
-#define PEER_MEMBERS_ONLY "only for members: over TLS, with a certificate"
-bool peer_is_member_asking(const struct net_http_req *req, bool has_plain_pages);
 
 /* Open to the same callers as etcd's /members/hashkv, so that divergence is detected without peer TLS too.
  * Both return only hashes. */

@@ -281,8 +281,12 @@ static struct slice head_feed(struct snap_in *in, struct slice bytes)
 void peer_snap_in_request(void *arg, struct net_http_req *req)
 {
     struct peer_transport *t = arg;
-    if (!peer_request_check(t, req, "POST")) {
+    if ((t->is_repairing && !peer_access_check(&t->access, req)) ||
+        !peer_request_check(t, req, "POST")) {
         return;
+    }
+    if (t->is_repairing) {
+        peer_access_log_transfer(req);
     }
     peer_remote_from_headers(t, req);
     if (t->is_stopped || t->snaps_in_count == LIMIT_PEER_SNAPSHOTS) {

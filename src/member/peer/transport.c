@@ -167,6 +167,22 @@ static void lists_init(struct peer_transport *t)
     list_init(&t->snaps_out);
 }
 
+/* Remotes are learned from request headers, which a caller chooses, so they do not count.  The
+ * exception is a member that waits for a new database: it has no member list to read. */
+static void member_urls(void *arg, struct strs *out)
+{
+    struct peer_transport *t = arg;
+    if (t->urls_text.len > 0) {
+        strs_split(out, buf_cstr(&t->urls_text), ',');
+    }
+    LIST_FOREACH (&t->peers, n) {
+        const struct peer *p = container_of(n, struct peer, node);
+        for (size_t i = 0; (!p->is_remote || t->is_repairing) && i < p->urls.count; i++) {
+            strs_add(out, slice_cstr(p->urls.items[i]));
+        }
+    }
+}
+
 struct peer_transport *peer_transport_create(const struct peer_config *config)
 {
     struct peer_transport *t = mem_zalloc(sizeof(*t));
@@ -184,7 +200,7 @@ struct peer_transport *peer_transport_create(const struct peer_config *config)
     t->tls = config->tls;
     t->events = config->events;
     t->pages = config->pages;
-    t->has_plain_pages = config->has_plain_pages;
+    peer_access_init(&t->access, config->env, config->has_plain_pages, member_urls, t);
     t->is_repairing = config->is_repairing;
     t->arg = config->arg;
     t->env->rand->ops->fill(t->env->rand, &t->tmp_counter, sizeof(t->tmp_counter));

@@ -69,6 +69,12 @@ const char *net_http_peer_common_name(const struct net_http_req *req);
 bool net_http_is_tls(const struct net_http_req *req);
 /* Over TLS, with a certificate of the other end that was verified. */
 bool net_http_is_verified(const struct net_http_req *req);
+/* Returns whether a client's certificate would pass this listener too, so that verification alone does
+ * not identify a member.  Only if net_http_is_verified. */
+bool net_http_peer_may_be_client(const struct net_http_req *req);
+/* Returns whether the caller's certificate is valid for the host of address ("host:port" or
+ * "unix:/path").  Only if net_http_is_verified. */
+bool net_http_peer_is_valid_for(const struct net_http_req *req, const char *address);
 /* A place for the handler's own state. */
 void net_http_set_user(struct net_http_req *req, void *user);
 void *net_http_user(const struct net_http_req *req);

@@ -264,6 +264,20 @@ bool net_http_is_verified(const struct net_http_req *req)
     return tls != NULL && tls->ops->is_verified != NULL && tls->ops->is_verified(tls);
 }
 
+bool net_http_peer_may_be_client(const struct net_http_req *req)
+{
+    const struct net_tls *tls = req->conn->link.tls;
+    ensure(net_http_is_verified(req));
+    return tls->ops->may_be_client(tls);
+}
+
+bool net_http_peer_is_valid_for(const struct net_http_req *req, const char *address)
+{
+    const struct net_tls *tls = req->conn->link.tls;
+    ensure(net_http_is_verified(req));
+    return tls->ops->is_valid_for(tls, address);
+}
+
 void net_http_set_user(struct net_http_req *req, void *user)
 {
     req->user = user;

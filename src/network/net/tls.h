@@ -32,6 +32,9 @@ struct net_tls_ops {
     const char *(*peer_common_name)(const struct net_tls *t);
     /* The other side has shown a certificate, and it was verified.  NULL: never. */
     bool (*is_verified)(const struct net_tls *t);
+    /* See net_http_peer_may_be_client and net_http_peer_is_valid_for.  Required with is_verified. */
+    bool (*may_be_client)(const struct net_tls *t);
+    bool (*is_valid_for)(const struct net_tls *t, const char *address);
     /* When the certificate ends that the other side has shown, in seconds since the epoch; 0: none.
      * NULL: never. */
     int64_t (*peer_end_s)(const struct net_tls *t);

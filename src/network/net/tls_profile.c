@@ -10,6 +10,7 @@ struct secured {
     struct tls_conn *conn;
     char *peer;
     bool is_rejected;
+    bool admitted_clients; /* source->admits_clients when the connection was accepted */
 };
 
 static struct secured *of(const struct net_tls *t)
@@ -81,6 +82,17 @@ static bool is_verified(const struct net_tls *t)
     return tls_conn_is_verified(of(t)->conn);
 }
 
+/* A connection outlives the CAs that verified it, so the earlier value counts as well. */
+static bool may_be_client(const struct net_tls *t)
+{
+    return of(t)->admitted_clients || of(t)->source->admits_clients;
+}
+
+static bool is_valid_for(const struct net_tls *t, const char *address)
+{
+    return tls_conn_peer_is_valid_for(of(t)->conn, address);
+}
+
 static int64_t peer_end_s(const struct net_tls *t)
 {
     return tls_conn_peer_end_s(of(t)->conn);
@@ -120,6 +132,8 @@ static const struct net_tls_ops ops = {
     .alpn = alpn,
     .peer_common_name = common_name,
     .is_verified = is_verified,
+    .may_be_client = may_be_client,
+    .is_valid_for = is_valid_for,
     .peer_end_s = peer_end_s,
     .error_text = error_text,
     .reject = reject,
@@ -136,6 +150,7 @@ static struct net_tls *create(void *arg, const char *peer)
         .peer = peer, .alpn = source->alpn, .checks_address = source->checks_address};
     s->base.ops = &ops;
     s->source = source;
+    s->admitted_clients = source->admits_clients;
     s->peer = mem_strdup(peer);
     s->conn = tls_conn_create(source->context, &o);
     return &s->base;

@@ -13,6 +13,8 @@
 #ifndef NET_TLS_PROFILE_H
 #define NET_TLS_PROFILE_H
 
+#include <stdatomic.h>
+
 #include "net/tls.h"
 #include "tls/conn.h"
 
@@ -22,6 +24,8 @@ struct net_tls_profile {
     const char *alpn;    /* "h2", "http/1.1" or NULL */
     bool is_peer;        /* accepted connections: "peer endpoint" in the log */
     bool checks_address; /* accepted: etcd's check of the certificate's addresses */
+    /* Peer listener: client certificates pass its context.  A reload changes it, on any thread. */
+    atomic_bool admits_clients;
 };
 
 /* Sets factory; everything else is the caller's to fill. */

@@ -383,6 +383,32 @@ enum server_tls_end server_tls_name_peers(struct server_tls *t, struct env *env,
     return err == 0 ? SERVER_TLS_OK : SERVER_TLS_BOOTSTRAP_FAILED;
 }
 
+/* ---- separation of clients and peers ---- */
+
+static bool has_open_url(const struct strs *urls)
+{
+    for (size_t i = 0; i < urls->count; i++) {
+        if (!url_is_secure(urls->items[i]) && !url_is_local(urls->items[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Runs at the start and after each change of the TLS files, off the event loop. */
+static void check_separation(struct server_tls *t)
+{
+    struct tls_context *client = t->contexts[CONTEXT_CLIENT], *peer = t->contexts[CONTEXT_PEER];
+    bool admits = peer != NULL && tls_context_admits(peer, client);
+    bool pass = client != NULL && tls_context_verifies(client) && (admits || t->has_open_peer_url);
+    t->peer_source.admits_clients = admits;
+    if (!atomic_exchange(&t->clients_pass_as_peers, pass) && pass) {
+        log_warn("client certificates pass as peer certificates, so any client can take over the "
+                 "cluster. Use https peer URLs with a separate CA (--peer-trusted-ca-file), or set "
+                 "--peer-cert-allowed-cn");
+    }
+}
+
 /* ---- clients ---- */
 
 static int check_client_urls(const struct server_tls *t, const struct config *c, struct buf *error)
@@ -485,6 +511,8 @@ enum server_tls_end server_tls_open_client(struct server_tls *t, struct env *env
     if (is_used) {
         make_client_sources(t, c);
     }
+    t->has_open_peer_url = has_open_url(&c->listen_peer);
+    check_separation(t);
     return SERVER_TLS_OK;
 }
 
@@ -534,6 +562,7 @@ void server_tls_reload(struct server_tls *t, bool is_asked)
             log_error("TLS files were not reloaded; the ones in use stay",
                       LOG_STR("endpoint", name), LOG_STR("error", buf_cstr(&error)));
         } else if (is_changed) {
+            check_separation(t);
             log_info("reloaded TLS files; new connections use them", LOG_STR("endpoint", name));
         } else if (is_asked) {
             log_info("TLS files have not changed", LOG_STR("endpoint", name));

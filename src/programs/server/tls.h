@@ -46,6 +46,10 @@ struct server_tls {
     struct net_tls_profile metrics_source;
     struct net_tls_profile peer_source;
     struct net_tls_profile dial_source;
+    bool has_open_peer_url; /* a peer listener without TLS can be reached from other machines */
+    /* Clients need a certificate, but the peer port accepts theirs too, or requires none.  A reload
+     * changes it on a work thread. */
+    atomic_bool clients_pass_as_peers;
 };
 
 /* Peers first, as etcd.  Fills the factories of c->server that are wanted. */

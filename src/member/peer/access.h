@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * peer/access: decides which callers may use Cairn's own endpoints on the peer port (below /cairn/).
+ * etcd's endpoints are not affected.
+ *
+ * Design      Over TLS the caller needs a certificate that passed the peer CA and the allowed names.
+ *             If clients share that CA and no names are configured, the certificate must also be
+ *             valid for the host of a member's peer URL.  Without TLS the caller must be on this
+ *             machine, unless --backup-plain-peers is set.
+ * Ownership   struct peer_access is the caller's and needs no deinit.
+ * Thread      main loop.
+ * See         SECURITY.md; test/e2e/peer_access_test.py
+ */
+#ifndef PEER_ACCESS_H
+#define PEER_ACCESS_H
+
+#include "base/log_limit.h"
+#include "base/strs.h"
+#include "net/http.h"
+
+struct env;
+
+struct peer_access {
+    struct env *env;
+    bool has_plain_pages; /* --backup-plain-peers */
+    /* Appends the peer URLs of all members, including this one. */
+    void (*member_urls)(void *arg, struct strs *out);
+    void *arg;
+    struct log_limit rejections;
+};
+
+void peer_access_init(struct peer_access *a, struct env *env, bool has_plain_pages,
+                      void (*member_urls)(void *arg, struct strs *out), void *arg);
+
+/* Returns true if the caller of req is a member.  Otherwise responds with 403, logs the rejection
+ * (rate-limited per client) and returns false; req must not be used after that. */
+bool peer_access_check(struct peer_access *a, struct net_http_req *req);
+
+/* Logs that req transfers keys or values to or from its caller. */
+void peer_access_log_transfer(const struct net_http_req *req);
+
+#endif
