@@ -126,7 +126,7 @@ CASES = {
     'push_promise': conn_error(h2.PROTOCOL, opened=True,
                                data=lambda s: F(h2.PUSH, 4, s, struct.pack('>I', 2) + h2.request())),
     # A lower id may be one that we have forgotten: its frames are dropped, others go on.
-    'lower_stream_id': survives(F(h2.HEADERS, 4, 7, h2.request()) + F(h2.HEADERS, 4, 3, h2.request())),
+    'lower_stream_id': conn_error(h2.PROTOCOL, data=F(h2.HEADERS, 4, 7, h2.request()) + F(h2.HEADERS, 4, 3, h2.request())),
     'headers_after_end': conn_error(h2.STREAM_CLOSED, h2.PROTOCOL,
                                     data=F(h2.HEADERS, 5, 1, h2.request()) * 2),
     'data_padding_too_long': conn_error(h2.PROTOCOL, opened=True,

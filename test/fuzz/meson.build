@@ -8,6 +8,7 @@ if get_option('fuzz')
     'ctl_txn': [cmd_pure_dep], 'ctl_watch': [cmd_pure_dep],
     'election_req': [service_dep, proto_dep], 'web_json': [web_json_dep],
     'gotext': [base_dep], 'kube': [cmd_pure_dep], 'grpc_frame': [grpc_dep], 'hpack': [http_dep], 'http1': [http_dep],
+    'hpack_diff': [http_dep, nghttp2_dep], 'http2_diff': [http_dep, nghttp2_dep],
     'http2_client': [http_dep], 'http2_server': [grpc_dep], 'member_json': [membership_dep, schema_dep, backend_dep],
     'metrics_read': [metrics_dep], 'peer_body': [membership_dep, schema_dep, backend_dep, wire_dep], 'peer_message': [peer_dep],
     'peer_message_stream': [peer_dep], 'peer_msgapp_stream': [peer_dep],

@@ -131,16 +131,13 @@ static struct h2_options h2_options_of(const struct grpc_conn *c)
         .conn_window = GRPC_CONN_WINDOW,
         .header_list_max = LIMIT_HEADER_LIST_BYTES,
         .share = c->share,
-        .streams_max = c->server->opts.max_concurrent_streams > H2_STREAMS_MAX
-                           ? c->server->opts.max_concurrent_streams
-                           : 0,
+        .streams_max = c->server->opts.max_concurrent_streams,
     };
     if (c->is_mixed) {
         if (o.max_concurrent_streams == 0) {
             o.max_concurrent_streams = UINT32_MAX;
         }
         o.stream_window = 1048576;
-        o.max_frame_size = 1048576;
         o.max_header_list = 1048896;
     }
     return o;

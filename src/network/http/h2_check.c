@@ -5,6 +5,7 @@
 #include "http/h2_check.h"
 
 #include <string.h>
+#include <strings.h>
 
 enum h2_pseudo {
     H2_PSEUDO_METHOD = 1,
@@ -71,6 +72,20 @@ static bool path_is_good(struct h2_check *c, struct slice value, bool is_known)
            (is_known || is_all(value, IN_PATH));
 }
 
+/* RFC 3986 3.1 */
+static bool is_scheme(struct slice value)
+{
+    for (size_t i = 0; i < value.len; i++) {
+        uint8_t c = value.data[i];
+        bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+        bool is_other = (c >= '0' && c <= '9') || c == '+' || c == '-' || c == '.';
+        if (!is_letter && (i == 0 || !is_other)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool pseudo_is_good(struct h2_check *c, struct slice name, struct slice value, bool is_known)
 {
     uint8_t bit = 0;
@@ -83,7 +98,7 @@ static bool pseudo_is_good(struct h2_check *c, struct slice name, struct slice v
         is_good = method_is_good(c, value, is_known);
     } else if (slice_equal(name, SLICE_LIT(":scheme"))) {
         bit = H2_PSEUDO_SCHEME;
-        is_good = value.len > 0 && (is_known || is_all(value, IN_PATH));
+        is_good = value.len > 0 && (is_known || is_scheme(value));
     } else if (slice_equal(name, SLICE_LIT(":authority"))) {
         bit = H2_PSEUDO_AUTHORITY;
         is_good = is_known || is_all(value, IN_VALUE);
@@ -112,11 +127,17 @@ static bool length_is_good(struct h2_check *c, struct slice value)
     return true;
 }
 
+static bool is_trailers(struct slice value)
+{
+    return value.len == strlen("trailers") &&
+           strncasecmp((const char *)value.data, "trailers", value.len) == 0;
+}
+
 /* Fields of one connection of HTTP/1 (RFC 9113 8.2.2) and those with a meaning here. */
 static bool regular_is_good(struct h2_check *c, struct slice name, struct slice value)
 {
     switch (name.len) {
-    case 2: return !slice_equal(name, SLICE_LIT("te")) || slice_equal(value, SLICE_LIT("trailers"));
+    case 2: return !slice_equal(name, SLICE_LIT("te")) || is_trailers(value);
     case 4:
         if (slice_equal(name, SLICE_LIT("host"))) {
             bool is_first = !c->has_host;
@@ -143,8 +164,17 @@ bool h2_check_text(struct slice name, struct slice value)
     return bare.len > 0 && is_all(bare, IN_NAME) && is_all(value, IN_VALUE);
 }
 
+static bool is_blank(uint8_t c)
+{
+    return c == ' ' || c == '\t';
+}
+
 bool h2_check_field(struct h2_check *c, struct slice name, struct slice value, bool is_known)
 {
+    if (!is_known && value.len > 0 &&
+        (is_blank(value.data[0]) || is_blank(value.data[value.len - 1]))) {
+        return false; /* RFC 9113 8.2.1 */
+    }
     if (name.len > 0 && name.data[0] == ':') {
         return pseudo_is_good(c, name, value, is_known);
     }

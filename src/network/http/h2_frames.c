@@ -25,6 +25,12 @@ void h2_put_u32(struct h2_session *s, unsigned type, int32_t id, uint32_t value)
     store_be32(h2_put_frame(s, 4, type, 0, id), value);
 }
 
+void h2_put_reset(struct h2_session *s, int32_t id, uint32_t code)
+{
+    s->reset_id = id > s->reset_id ? id : s->reset_id;
+    h2_put_u32(s, H2_RST_STREAM, id, code);
+}
+
 /* What is too long for one frame gets the heads of others put between: rare, and a copy each. */
 static void split(struct buf *out, size_t at, int32_t id, unsigned flags)
 {

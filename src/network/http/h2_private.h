@@ -144,6 +144,8 @@ struct h2_session {
     uint32_t slot_gone;     /* between those that are there */
     struct h2_stream *last; /* found last */
     int32_t last_id;        /* server: the highest that has come; client: that was given */
+    int32_t reset_id;       /* the highest stream that we have reset */
+    int32_t peer_reset_id;  /* the last stream that the peer has reset */
     uint32_t opened;        /* client: with an id */
     uint32_t streams_max;
     uint64_t reset_credit; /* in thousandths of a stream */
@@ -213,6 +215,8 @@ void h2_put_head(uint8_t out[H2_HEAD_BYTES], size_t len, unsigned type, unsigned
 /* A frame of n bytes, which the caller fills in at once. */
 uint8_t *h2_put_frame(struct h2_session *s, size_t n, unsigned type, unsigned flags, int32_t id);
 void h2_put_u32(struct h2_session *s, unsigned type, int32_t id, uint32_t value);
+/* RST_STREAM.  Frames that the peer sends on the stream before it sees this are ignored. */
+void h2_put_reset(struct h2_session *s, int32_t id, uint32_t code);
 /* HEADERS, and CONTINUATIONs if they are long. */
 void h2_put_headers(struct h2_session *s, int32_t id, const struct h2_header *headers, size_t count,
                     bool is_end);

@@ -114,7 +114,16 @@ static void refuse(struct h2_stream *st, uint32_t code)
  * nobody looks at them, and it has done nothing wrong (RFC 9113 6.8). */
 static bool is_unopened(const struct h2_session *s, int32_t id)
 {
-    return id > s->last_id && !s->is_going;
+    return id % 2 == 0 || (id > s->last_id && !s->is_going);
+}
+
+/* For a stream that is not open.  Returns whether the client knew that when it sent this frame.  If we
+ * reset the stream, frames may have been in flight and must be ignored (RFC 9113 5.1).  Closed streams
+ * are not remembered, so any stream up to the highest one that we reset gets that benefit. */
+static bool is_known_closed(const struct h2_session *s, int32_t id)
+{
+    return s->is_server && !s->is_going && id <= s->last_id &&
+           (id > s->reset_id || id == s->peer_reset_id);
 }
 
 static struct h2_stream *server_begin(struct h2_session *s, int32_t id)
@@ -123,13 +132,17 @@ static struct h2_stream *server_begin(struct h2_session *s, int32_t id)
         fail(s, H2_PROTOCOL_ERROR);
         return NULL;
     }
+    if (is_known_closed(s, id)) {
+        fail(s, id == s->last_id ? H2_STREAM_CLOSED : H2_PROTOCOL_ERROR);
+        return NULL;
+    }
     if (id <= s->last_id || s->is_going) {
         return NULL; /* closed here, and the peer did not know it */
     }
     if (!has_room(s)) {
         s->last_id = id;
         s->answers++;
-        h2_put_u32(s, H2_RST_STREAM, id, H2_REFUSED_STREAM);
+        h2_put_reset(s, id, H2_REFUSED_STREAM);
         return NULL;
     }
     struct h2_stream *st = h2_stream_create(s, id);
@@ -274,11 +287,10 @@ static void block_take(struct h2_session *s, struct slice block)
 
 /* ---- frames ---- */
 
-/* Nothing here has a priority. */
+/* Priorities are ignored, but a stream must not depend on itself (RFC 7540 5.3.1). */
 static void on_priority(struct h2_session *s, struct slice p)
 {
-    (void)p;
-    if (s->frame.id == 0) {
+    if (s->frame.id == 0 || (int32_t)(load_be32(p.data) & H2_ID_MAX) == s->frame.id) {
         fail(s, H2_PROTOCOL_ERROR);
     }
 }
@@ -301,6 +313,12 @@ static void on_headers(struct h2_session *s, struct slice p)
     size_t priority = (s->frame.flags & H2_FLAG_PRIORITY) != 0 ? 5 : 0;
     if (s->frame.id == 0 || !strip_padding(s, &p) || p.len < priority) {
         fail(s, H2_PROTOCOL_ERROR);
+        return;
+    }
+    if (priority > 0) {
+        on_priority(s, p);
+    }
+    if (s->is_terminated) {
         return;
     }
     p = slice_skip(p, priority);
@@ -349,6 +367,7 @@ static void on_rst_stream(struct h2_session *s, struct slice p)
     if (s->is_server && !reset_credit_take(s)) {
         fail(s, H2_ENHANCE_YOUR_CALM);
     }
+    s->peer_reset_id = s->frame.id;
     if (st != NULL) {
         h2_stream_close(st, load_be32(p.data));
     }
@@ -548,6 +567,10 @@ static void data_begin(struct h2_session *s)
         fail(s, H2_PROTOCOL_ERROR);
     } else if (s->recv_window < 0) {
         fail(s, H2_FLOW_CONTROL_ERROR);
+    } else if (st == NULL && is_known_closed(s, f->id)) {
+        s->peer_reset_id = 0; /* one reset for all of its frames */
+        s->answers++;
+        h2_put_reset(s, f->id, H2_STREAM_CLOSED);
     } else if (st != NULL && !st->is_resetting) {
         st->recv_more -= f->len;
         if (st->is_ended || s->stream_window + st->recv_more < 0) {

@@ -202,7 +202,7 @@ static void close_one(struct h2_stream *st)
         h2_stream_close(st, H2_NO_ERROR);
     } else if (s->is_server) {
         if (!s->is_terminated) {
-            h2_put_u32(s, H2_RST_STREAM, st->id, H2_NO_ERROR);
+            h2_put_reset(s, st->id, H2_NO_ERROR);
         }
         h2_stream_close(st, H2_NO_ERROR);
     }

@@ -228,7 +228,7 @@ void h2_stream_reset(struct h2_stream *st, uint32_t code)
     st->is_resetting = true;
     st->close_code = code;
     if (st->id != 0 && !s->is_terminated) {
-        h2_put_u32(s, H2_RST_STREAM, st->id, code);
+        h2_put_reset(s, st->id, code);
     }
     list_remove(&st->queue_node);
     list_push_back(&s->closing, &st->queue_node);

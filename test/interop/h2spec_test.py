@@ -1,0 +1,53 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""h2spec, the HTTP/2 and HPACK conformance suite, against the client port with and without TLS."""
+import pathlib
+import re
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / 'lib'))
+sys.path.insert(0, str(HERE))
+import reference  # noqa: E402
+from cairn_test import ROOT, Skip, main  # noqa: E402
+
+
+def h2spec(t):
+    program = t.build / 'interop' / 'h2spec'
+    if not program.exists():
+        try:
+            reference.go_build(HERE / 'h2spec', program, 'github.com/summerwind/h2spec/cmd/h2spec')
+        except reference.Missing as e:
+            raise Skip(str(e))
+    return str(program)
+
+
+def run(t, server, *args):
+    """Returns (passed, failed, what h2spec received in each failed case, the report of the failures)."""
+    out, _, _ = t.run([h2spec(t), '--strict', '--port', str(server.client_port), '--path', '/version', '--timeout', '5', *args],
+                      ok=False)
+    print(out.strip().splitlines()[-1])
+    passed, failed = re.search(r'(\d+) passed, \d+ skipped, (\d+) failed', out).groups()
+    report = out.partition('Failures:')[2]
+    return int(passed), int(failed), re.findall(r'Actual: (.*)', report), report
+
+
+def test_plain(t):
+    """Without TLS, HTTP/2 carries only gRPC, as in etcd. Each h2spec request gets a 415 response without a body at once, which
+    RFC 9113 8.1 allows. Cases that need a response body or an open stream see that response instead, and test_tls covers them."""
+    passed, failed, received, report = run(t, t.server(args=['--max-concurrent-streams=100']).start())
+    early = [x for x in received if re.match(r'HEADERS Frame .*flags:0x05|RST_STREAM', x)]
+    assert passed >= 130 and failed == len(early), report
+
+
+def test_tls(t):
+    t.run([str(ROOT / 'tools' / 'certs.sh'), 'certs'])
+    s = t.server()
+    s.args = ['--listen-client-urls', f'{s.url},https://{s.endpoint}', '--max-concurrent-streams=100',
+              '--cert-file', 'certs/server.crt', '--key-file', 'certs/server.key']
+    passed, _, _, report = run(t, s.start(), '--tls', '--insecure')
+    assert passed == 146, report
+
+
+if __name__ == '__main__':
+    main(globals())
