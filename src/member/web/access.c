@@ -152,33 +152,63 @@ static bool is_served_at_slash(const struct web *g, struct slice path)
     return g->calls != NULL && slice_equal_cstr(path, "/v3");
 }
 
+/* Percent-encodes what could end the URL or change its host.  Browsers read a backslash as a slash and
+ * drop tabs, so "/\host" would otherwise be a redirect to that host.  Existing escapes are kept. */
+static void append_url_part(struct buf *out, struct slice part)
+{
+    for (size_t i = 0; i < part.len; i++) {
+        uint8_t c = part.data[i];
+        if (c <= ' ' || c >= 0x7f || strchr("\\\"<>^`{|}#", c) != NULL) {
+            buf_printf(out, "%%%02X", c);
+        } else {
+            buf_append_byte(out, c);
+        }
+    }
+}
+
+/* url has passed append_url_part, which leaves only two characters to escape in HTML. */
+static void append_link(struct buf *out, struct slice url)
+{
+    buf_append_cstr(out, "<a href=\"");
+    for (size_t i = 0; i < url.len; i++) {
+        if (url.data[i] == '&' || url.data[i] == '\'') {
+            buf_append_cstr(out, url.data[i] == '&' ? "&amp;" : "&#39;");
+        } else {
+            buf_append_byte(out, url.data[i]);
+        }
+    }
+    buf_append_cstr(out, "\">Temporary Redirect</a>.\n\n");
+}
+
 /* 307 to the canonical path, as ServeMux; false: it is canonical. */
 static bool redirect(const struct web *g, struct net_http_req *req)
 {
     struct slice path = net_http_path(req), query = net_http_query(req);
-    struct buf clean = BUF_INIT, body = BUF_INIT;
+    struct buf clean = BUF_INIT, url = BUF_INIT, body = BUF_INIT;
     path_clean(path, &clean);
     if (is_served_at_slash(g, buf_slice(&clean))) {
         buf_append_byte(&clean, '/');
     }
     bool is_other = !slice_equal(path, buf_slice(&clean));
     if (is_other) {
+        append_url_part(&url, buf_slice(&clean));
         if (query.len > 0) {
-            buf_append_byte(&clean, '?');
-            buf_append_slice(&clean, query);
+            buf_append_byte(&url, '?');
+            append_url_part(&url, query);
         }
         bool shows = slice_equal_cstr(net_http_method(req), "GET") ||
                      slice_equal_cstr(net_http_method(req), "HEAD");
         struct net_http_header headers[] = {
-            {"Location", buf_slice(&clean)},
+            {"Location", buf_slice(&url)},
             {"Content-Type", SLICE_LIT("text/html; charset=utf-8")},
         };
         if (shows) {
-            buf_printf(&body, "<a href=\"%s\">Temporary Redirect</a>.\n\n", buf_cstr(&clean));
+            append_link(&body, buf_slice(&url));
         }
         net_http_respond(req, 307, headers, shows ? 2 : 1, buf_slice(&body));
     }
     buf_deinit(&clean);
+    buf_deinit(&url);
     buf_deinit(&body);
     return is_other;
 }
