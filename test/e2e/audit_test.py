@@ -2,18 +2,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """--audit-log: one line for each change and refusal, with who, from where, which key, result and revision; nothing that is
 secret; a file that only its owner reads."""
+import base64
+import gzip
 import json
 import os
 import pathlib
+import signal
 import stat
+import subprocess
 import sys
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+import h2raw  # noqa: E402
 from auth_test import ALICE, ARGS, ROOT, populate  # noqa: E402
 from cairn_test import HANG_S, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
+from conditions import expect_cleared, expect_condition  # noqa: E402
 
 
 def audited(t, *args, name='default'):
@@ -25,7 +31,7 @@ def audited(t, *args, name='default'):
 
 def lines(s, **want):
     """Those that have these fields; all there is once the member has ended."""
-    got = [json.loads(x) for x in s.audit.read_text().splitlines()]
+    got = [json.loads(x) for x in s.audit.read_text().split('\n')[:-1]]
     return [x for x in got if all(x.get(k) == v for k, v in want.items())]
 
 
@@ -108,6 +114,150 @@ def test_files(t):
     s.stop()
     files = sorted(s.audit.parent.glob('small-audit*'))
     assert all(f.stat().st_size <= 1 << 20 and stat.S_IMODE(f.stat().st_mode) == 0o600 for f in files), files
+
+
+def field(number, data):
+    return bytes([number << 3 | 2]) + h2raw.number_varint(len(data)) + data
+
+
+def put_request(key):
+    return field(1, key) + field(2, b'v')
+
+
+def txn_request(ops):
+    """A TxnRequest with these RequestOps in its success branch."""
+    return b''.join(field(2, op) for op in ops)
+
+
+def metric(s, name):
+    return float(next(x for x in s.get('/metrics')[1].splitlines() if x.startswith(name + '{')).split()[-1])
+
+
+def test_every_operation_of_a_txn_is_recorded(t):
+    s = audited(t, '--max-txn-ops=5000')
+    keys = [f'/{"k" * 200}{i}' for i in range(2000)]
+    puts = [field(2, put_request(k.encode())) for k in keys]
+    h2raw.Peer(('127.0.0.1', s.client_port)).ask('/etcdserverpb.KV/Txn',
+                                                 txn_request([*puts[:1000], field(4, txn_request(puts[1000:]))]))
+    s.stop()
+    txn, = lines(s, op='KV/Txn', result='OK', revision=2, branch='then')
+    assert [op['put'] for op in txn['then'][:-1] + txn['then'][-1]['then']] == keys
+
+
+def test_abandoned_writes_are_recorded_with_their_revision(t):
+    """The leader accepts writes while it has no quorum, and applies them after their clients have given up."""
+    c = Cluster(t, args=['--election-timeout=3000'])
+    for m in c.members:
+        m.audit = t.dir / f'{m.name}.log'
+        m.args += ['--audit-log', str(m.audit)]
+    leader = c.start().leader()
+    followers = [m for m in c.members if m is not leader]
+    for m in followers:
+        m.process.send_signal(signal.SIGSTOP)
+    resets, closes = (h2raw.Peer(('127.0.0.1', leader.client_port)) for _ in range(2))
+    stream = resets.call(put_request(b'reset'), '/etcdserverpb.KV/Put')
+    closes.call(txn_request([field(2, put_request(b'closed'))]), '/etcdserverpb.KV/Txn')
+    until('both are proposed', lambda: 'etcd_server_proposals_pending 2' in leader.get('/metrics')[1])
+    resets.send(h2raw.frame(h2raw.RST, 0, stream, h2raw.CANCEL.to_bytes(4, 'big')))
+    closes.s.close()
+    until('two lines without a result', lambda: len(lines(leader, result='Unknown')) == 2)
+    for m in followers:
+        m.process.send_signal(signal.SIGCONT)
+    until('two results', lambda: len(lines(leader, result='OK', client_result='Canceled')) == 2)
+    for key, want in (('reset', {'key': 'reset'}), ('closed', {'then': [{'put': 'closed'}]})):
+        unknown, applied = lines(leader, **want)
+        assert applied['revision'] == c.json('get', key)['kvs'][0]['mod_revision'], applied
+        assert applied['request_id'] == unknown['request_id'], (unknown, applied)
+    assert lines(leader, op='KV/Txn', branch='then'), lines(leader)
+
+
+def test_reset_writes_are_logged_as_applied_exactly_if_they_were(t):
+    s = audited(t)
+    peer = h2raw.Peer(('127.0.0.1', s.client_port))
+    for i in range(100):
+        stream = peer.call(put_request(b'/k%d' % i), '/etcdserverpb.KV/Put')
+        if i % 2:
+            s.get('/version')  # lets the write reach Raft first
+        peer.send(h2raw.frame(h2raw.RST, 0, stream, h2raw.CANCEL.to_bytes(4, 'big')))
+    peer.ask('/etcdserverpb.KV/Put', put_request(b'last'))
+    stored = {base64.b64decode(kv['key']).decode(): kv['mod_revision'] for kv in s.json('get', '/k', '--prefix')['kvs']}
+    s.stop()
+    assert {x['key']: x['revision'] for x in lines(s, op='KV/Put', result='OK') if x['key'] != 'last'} == stored
+
+
+def test_abandoned_lock_is_not_logged_as_acquired(t):
+    s = audited(t)
+    holder, waiter = (h2raw.Peer(('127.0.0.1', s.client_port)) for _ in range(2))
+    holder.ask('/v3lockpb.Lock/Lock', field(1, b'lock'))
+    waiter.call(field(1, b'lock'), '/v3lockpb.Lock/Lock')
+    until('the second client waits', lambda: s.json('get', 'lock', '--prefix')['count'] == 2)
+    waiter.s.close()
+    until('its line', lambda: len(lines(s, op='Lock/Lock')) == 2)
+    assert [(x['result'], x['revision']) for x in lines(s, op='Lock/Lock')] == [('OK', 2), ('Canceled', 3)], lines(s)
+
+
+def test_rejected_requests_cannot_rotate_the_log_away(t):
+    s = audited(t, '--audit-log-size=1', '--audit-log-files=1', '--audit-log-reads')
+    populate(s.ctl)
+    s.ctl('put', 'a', 'v', *ALICE)
+    body = gzip.compress(txn_request([field(2, put_request(b'\xff' * 255 + bytes([i]))) for i in range(32)]))
+    peer = h2raw.Peer(('127.0.0.1', s.client_port))
+    for _ in range(300):
+        stream = peer.open(headers=h2raw.request('/etcdserverpb.KV/Txn', ('grpc-encoding', 'gzip')))
+        peer.send(h2raw.frame(h2raw.DATA, h2raw.END_STREAM, stream, h2raw.message(body, compressed=1)))
+        peer.answer(stream)
+        peer.answer(peer.call(b'', '/grpc.health.v1.Health/Check'))
+    s.ctl('put', 'z', 'v', *ALICE, ok=False)
+    s.ctl('put', 'a', 'w', *ALICE)
+    suppressed = metric(s, 'cairn_audit_suppressed_lines_total')
+    s.stop()
+    assert len(lines(s, op='KV/Put', user='alice', key='a', result='OK')) == 2
+    assert lines(s, op='KV/Put', user='alice', key='z', result='PermissionDenied'), 'another client has its own limit'
+    assert suppressed == sum(x['suppressed'] for x in lines(s, client='127.0.0.1')) >= 300
+    assert len(lines(s, op='KV/Txn')) + len(lines(s, op='Health/Check')) + suppressed == 600
+
+
+def test_external_rotation(t):
+    s = audited(t)
+    for i, rotate in enumerate((lambda: s.audit.rename(t.dir / 'renamed'), s.audit.unlink, lambda: os.truncate(s.audit, 0))):
+        rotate()
+        s.ctl('put', f'k{i}', 'v')
+        until(f'k{i} is in the file', lambda: s.audit.exists() and lines(s, key=f'k{i}'))
+    s.audit.unlink()
+    s.process.send_signal(signal.SIGHUP)
+    until('a new file', s.audit.exists)
+    assert metric(s, 'cairn_audit_lost_lines_total') == 0
+
+
+def test_unwritable_file_drops_counts_and_reports(t):
+    s = audited(t)
+    (t.dir / 'link').symlink_to(t.dir / 'elsewhere')
+    (t.dir / 'link').rename(s.audit)
+    for i in range(3):
+        s.ctl('put', f'k{i}', 'v')
+    until('the lines are counted', lambda: metric(s, 'cairn_audit_lost_lines_total') == 3)
+    assert 'cannot write the audit log' in s.log() and not (t.dir / 'elsewhere').exists(), s.log()
+    expect_condition(s, 'audit_log_failing')
+    s.audit.unlink()
+    until('the file records the loss', lambda: s.audit.exists() and lines(s, lost=3))
+    expect_cleared(s, 'audit_log_failing')
+
+
+def test_standard_output(t):
+    """A reader that stalls costs lines, not requests."""
+    s = t.server(args=['--audit-log=-'])
+    with open(s.log_path, 'wb') as log:
+        s.process = subprocess.Popen(s.command(), stdout=subprocess.PIPE, stderr=log, cwd=t.dir)
+    t.processes.append(s.process)
+    s.wait_ready().ctl('put', '/a', 'v')
+    assert not (t.dir / '-').exists()
+    assert json.loads(s.process.stdout.readline())['key'] == '/a'
+    peer = h2raw.Peer(('127.0.0.1', s.client_port))
+    large = txn_request([field(2, put_request(b'\xff' * 255 + bytes([i]))) for i in range(128)])
+    for _ in range(120):  # 160 KiB a line
+        peer.ask('/etcdserverpb.KV/Txn', large)
+    until('dropped lines are counted', lambda: metric(s, 'cairn_audit_lost_lines_total') > 0)
+    assert s.stop() in (0, -signal.SIGTERM)
 
 
 if __name__ == '__main__':

@@ -115,7 +115,7 @@ def doctor(c, *args, members=None):
 
 
 def test_a_cluster_that_is_well(t):
-    c = Cluster(t, is_tls=True).start()
+    c = Cluster(t, is_tls=True, args=['--peer-cert-allowed-cn=member']).start()
     c.ctl('put', 'secret-key', 'secret-value')
     rc, found, said = doctor(c, members=c.members[:1])
     assert (rc, found, said['members']) == (0, {}, 3), said

@@ -2,6 +2,7 @@
 #include "os/late_file.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <time.h>
 
 #include "os/impl.h"
@@ -10,7 +11,7 @@
 #define NS_PER_MS INT64_C(1000000)
 
 struct os_late_file {
-    struct os_log_file *file; /* the thread's */
+    struct os_log_file *file; /* the thread's; NULL: standard output */
     struct buf writing;       /* the same */
     size_t queue_bytes_max;
     void (*put_lost)(struct buf *out, uint64_t lines);
@@ -20,7 +21,9 @@ struct os_late_file {
     pthread_cond_t told;   /* whoever opens or closes */
     struct buf queue;
     uint64_t lost; /* lines that no line tells of yet */
+    uint64_t lost_total;
     int open_errno;
+    bool is_check_wanted;
     bool is_opened; /* it was tried */
     bool is_idle;   /* the thread waits for a line */
     bool is_stopping;
@@ -62,13 +65,13 @@ static uint64_t lines_in(struct slice s)
 }
 
 /* As many whole lines as a piece may have, one at least. */
-static struct slice piece_of(struct slice lines)
+static struct slice piece_of(struct slice lines, size_t bytes_max)
 {
-    if (lines.len <= LATE_PIECE_BYTES) {
+    if (lines.len <= bytes_max) {
         return lines;
     }
     ensure(lines.data != NULL);
-    const uint8_t *end = memrchr(lines.data, '\n', LATE_PIECE_BYTES);
+    const uint8_t *end = memrchr(lines.data, '\n', bytes_max);
     end = end != NULL ? end : memchr(lines.data, '\n', lines.len);
     return slice_make(lines.data, end == NULL ? lines.len : (size_t)(end + 1 - lines.data));
 }
@@ -78,12 +81,26 @@ static uint64_t write_lines(struct os_log_file *file, struct slice lines)
 {
     uint64_t lost = 0;
     while (lines.len > 0) {
-        struct slice piece = piece_of(lines);
-        size_t left = os_log_file_append(file, piece);
+        /* Other writers may share a pipe, where only PIPE_BUF bytes are written atomically. */
+        struct slice piece = piece_of(lines, file != NULL ? LATE_PIECE_BYTES : PIPE_BUF);
+        size_t left =
+            file != NULL ? os_log_file_append(file, piece) : os_log_write(OS_STDOUT, piece);
         lost += lines_in(slice_skip(piece, piece.len - left));
         lines = slice_skip(lines, piece.len);
     }
     return lost;
+}
+
+static int file_ready(struct os_late_file *f)
+{
+    return f->file != NULL ? os_log_file_ready(f->file) : 0;
+}
+
+static void file_close(struct os_late_file *f)
+{
+    if (f->file != NULL) {
+        os_log_file_close(f->file);
+    }
 }
 
 /* With the lock, which it lets go meanwhile. */
@@ -92,18 +109,22 @@ static void write_queue(struct os_late_file *f)
     struct buf now = f->queue, notice = BUF_INIT;
     uint64_t lost = f->lost;
     f->queue = f->writing;
-    f->lost = 0;
+    f->is_check_wanted = false;
     pthread_mutex_unlock(&f->mutex);
-    lost += write_lines(f->file, buf_slice(&now));
+    int open_errno = file_ready(f);
+    uint64_t unwritten = write_lines(f->file, buf_slice(&now)), recorded = 0;
+    lost += unwritten;
     if (lost > 0) {
         f->put_lost(&notice, lost);
-        lost = write_lines(f->file, buf_slice(&notice)) == 0 ? 0 : lost;
+        recorded = write_lines(f->file, buf_slice(&notice)) == 0 ? lost : 0;
         buf_deinit(&notice);
     }
     buf_clear(&now);
     f->writing = now;
     pthread_mutex_lock(&f->mutex);
-    f->lost += lost;
+    f->lost = f->lost + unwritten - recorded;
+    f->lost_total += unwritten;
+    f->open_errno = open_errno;
 }
 
 static void destroy(struct os_late_file *f)
@@ -119,13 +140,13 @@ static void destroy(struct os_late_file *f)
 static void *late_main(void *arg)
 {
     struct os_late_file *f = arg;
-    int open_errno = os_log_file_ready(f->file);
+    int open_errno = file_ready(f);
     pthread_mutex_lock(&f->mutex);
     f->open_errno = open_errno;
     f->is_opened = true;
     pthread_cond_signal(&f->told);
     while (f->queue.len > 0 || !f->is_stopping) {
-        if (f->queue.len == 0) {
+        if (f->queue.len == 0 && !f->is_check_wanted) {
             f->is_idle = true;
             pthread_cond_wait(&f->wake, &f->mutex);
             f->is_idle = false;
@@ -133,8 +154,11 @@ static void *late_main(void *arg)
             write_queue(f);
         }
     }
+    if (f->lost > 0) {
+        write_queue(f); /* the last chance to record them */
+    }
     pthread_mutex_unlock(&f->mutex);
-    os_log_file_close(f->file);
+    file_close(f);
     pthread_mutex_lock(&f->mutex);
     f->is_done = true;
     pthread_cond_signal(&f->told);
@@ -152,7 +176,7 @@ static void *late_main(void *arg)
 static const char *refusal(int error)
 {
     switch (error) {
-    case ELOOP: return "it is a link; name the file itself";
+    case ELOOP: return "it is a link; name the file itself, or - for standard output";
     case EMLINK: return "it has another name, too; remove one of them";
     case EISDIR: return "it is a directory; name a file in it";
     case ENOTSUP:
@@ -169,7 +193,7 @@ int os_late_file_open(const struct os_late_options *o, struct os_late_file **out
     const struct os_log_rotation rotation = {
         .bytes_max = o->file_bytes_max, .files_max = o->files_max, .is_private = true};
     struct os_late_file *f = mem_zalloc(sizeof(*f));
-    f->file = os_log_file_open(o->path, &rotation);
+    f->file = strcmp(o->path, "-") == 0 ? NULL : os_log_file_open(o->path, &rotation);
     f->queue_bytes_max = o->queue_bytes_max;
     f->put_lost = o->put_lost;
     pthread_mutex_init(&f->mutex, NULL);
@@ -178,7 +202,7 @@ int os_late_file_open(const struct os_late_options *o, struct os_late_file **out
     int err = os_pthread_create(&f->thread, "cairn-audit", late_main, f);
     if (err != 0) {
         buf_printf(text, "no thread for %s: %s", o->path, os_last_text_go());
-        os_log_file_close(f->file);
+        file_close(f);
         destroy(f);
         return err;
     }
@@ -206,8 +230,9 @@ void os_late_file_put(struct os_late_file *f, struct slice line)
 {
     pthread_mutex_lock(&f->mutex);
     bool must_wake = f->is_idle;
-    if (f->queue.len + line.len > f->queue_bytes_max) {
+    if (f->queue.len >= f->queue_bytes_max) { /* a line longer than the bound must fit, too */
         f->lost++;
+        f->lost_total++;
     } else {
         buf_append_slice(&f->queue, line);
         f->is_idle = false; /* one call wakes it */
@@ -216,6 +241,32 @@ void os_late_file_put(struct os_late_file *f, struct slice line)
     if (must_wake) {
         pthread_cond_signal(&f->wake);
     }
+}
+
+void os_late_file_check(struct os_late_file *f)
+{
+    pthread_mutex_lock(&f->mutex);
+    bool must_wake = f->is_idle;
+    f->is_check_wanted = true;
+    f->is_idle = false;
+    pthread_mutex_unlock(&f->mutex);
+    if (must_wake) {
+        pthread_cond_signal(&f->wake);
+    }
+}
+
+void os_late_file_status(struct os_late_file *f, struct os_late_status *out)
+{
+    pthread_mutex_lock(&f->mutex);
+    const char *reason = refusal(f->open_errno);
+    *out = (struct os_late_status){
+        .lost_lines = f->lost_total,
+        .is_failing = f->open_errno != 0 || f->lost > 0,
+        .reason = reason != NULL       ? reason
+                  : f->open_errno != 0 ? "it cannot be opened"
+                                       : "writes fail or are too slow",
+    };
+    pthread_mutex_unlock(&f->mutex);
 }
 
 void os_late_file_close(struct os_late_file *f)

@@ -6,10 +6,11 @@
  *             its disk is slow, full or gone; and whoever reads it must learn what is missing.
  * Design      Lines go into memory up to a bound, a thread of its own writes them some moments
  *             later, many at once. What found no room there or on the disk is counted, and a line
- *             says so behind the next ones that are written.
+ *             says so behind the next ones that are written.  Before each write the thread reopens
+ *             the path if the file was renamed or removed, as logrotate does.
  * Invariants  L1 os_late_file_put takes no lock that is held during a system call.
  * Ownership   open .. close.   Thread  put: any.
- * Limits      os_late_options.queue_bytes_max, twice; LATE_STOP_MS to open and to close.
+ * Limits      os_late_options.queue_bytes_max and one line, twice; LATE_STOP_MS to open and to close.
  * Failure     Only what is wrong with the path itself ends open: a link, a directory, somebody
  *             else's file. A thread that hangs at the end is left behind with what it holds.
  * See         os/log_file.h, which rotates; test/unit/os/late_file_test.c
@@ -26,7 +27,7 @@ enum {
 };
 
 struct os_late_options {
-    const char *path; /* mode 0600; no link is followed */
+    const char *path; /* mode 0600; no link is followed.  "-": standard output, without rotation */
     uint64_t file_bytes_max;
     uint32_t files_max; /* old ones that are kept */
     size_t queue_bytes_max;
@@ -41,6 +42,19 @@ MUST_USE int os_late_file_open(const struct os_late_options *o, struct os_late_f
                                struct buf *text);
 /* A whole line with its end. */
 void os_late_file_put(struct os_late_file *f, struct slice line);
+/* Makes the thread reopen the path if necessary and record lost lines, even if nothing is queued.
+ * Never blocks. */
+void os_late_file_check(struct os_late_file *f);
+
+struct os_late_status {
+    uint64_t lost_lines; /* since the file was opened */
+    bool is_failing;     /* the file cannot be opened, or lost lines are not recorded in it yet */
+    const char *reason;  /* of the last failure; a constant */
+};
+
+/* Never blocks.  Thread: any. */
+void os_late_file_status(struct os_late_file *f, struct os_late_status *out);
+
 void os_late_file_close(struct os_late_file *f);
 
 #endif

@@ -230,9 +230,27 @@ size_t os_log_file_append(struct os_log_file *f, struct slice lines)
     return left;
 }
 
+/* With the lock.  Follows an external rotation: closes a file that was renamed or removed, and takes
+ * the size of one that was truncated. */
+static void follow_path(struct os_log_file *f)
+{
+    struct stat open_file, at_path;
+    if (fstat(f->fd, &open_file) == 0 && stat(f->path, &at_path) == 0 &&
+        open_file.st_dev == at_path.st_dev && open_file.st_ino == at_path.st_ino) {
+        f->size = (uint64_t)open_file.st_size;
+        return;
+    }
+    (void)close(f->fd);
+    f->fd = -1;
+    f->is_torn = false;
+}
+
 int os_log_file_ready(struct os_log_file *f)
 {
     pthread_mutex_lock(&f->mutex);
+    if (f->fd >= 0) {
+        follow_path(f);
+    }
     if (f->fd < 0) {
         open_first(f);
     }

@@ -38,7 +38,7 @@ struct os_log_file *os_log_file_open(const char *path, const struct os_log_rotat
 void os_log_file_write(struct os_log_file *f, struct slice line);
 /* The same for whole lines, without stderr: how many bytes at their end could not be written. */
 size_t os_log_file_append(struct os_log_file *f, struct slice lines);
-/* Opens it if that can be done now: 0 or an errno.  Beside the system's, of private files: EMLINK:
+/* Opens the file, or reopens it if its path now names another file or none.  0 or an errno.  Beside the system's, of private files: EMLINK:
  * it has a second name, ENOTSUP: no regular file, EPERM: another user's. */
 int os_log_file_ready(struct os_log_file *f);
 /* Waits for the thread, which leaves what it has not finished to the next start. */

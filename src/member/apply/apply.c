@@ -241,6 +241,8 @@ int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_now *no
                          now->used_bytes + cost >= (uint64_t)now->quota_bytes;
     out->lease_granted = err == 0 && a->req.which == WIRE_INTERNAL_LEASE_GRANT;
     out->lease_removed = err == 0 && a->req.which == WIRE_INTERNAL_LEASE_REVOKE;
+    out->has_txn_succeeded =
+        a->req.which == WIRE_INTERNAL_TXN && mvcc_txn_has_succeeded(a->o.store);
     out->err = err;
     return 0;
 }

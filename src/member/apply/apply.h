@@ -76,6 +76,7 @@ struct apply_result {
     bool published;         /* attributes of this member were set */
     bool lease_granted;
     bool lease_removed;
+    bool has_txn_succeeded; /* an applied txn took its success branch */
 };
 
 /* The first key that the entry names, without a look at the rest: a guess. */

@@ -58,6 +58,19 @@ void core_applied_forget(struct core *c)
     c->applying.kind_count = 0;
 }
 
+void core_observe_applied(struct core *c, core_applied_fn fn, void *arg)
+{
+    c->applying.observer = fn;
+    c->applying.observer_arg = arg;
+}
+
+void core_report_applied(struct core *c, uint64_t id, const struct apply_result *result)
+{
+    if (c->applying.observer != NULL) {
+        c->applying.observer(c->applying.observer_arg, id, result);
+    }
+}
+
 static int apply_normal(struct core *c, const struct raft_entry *e)
 {
     uint64_t id;
@@ -80,6 +93,7 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
         return ERR_UNSUPPORTED;
     }
     count_kind(c, &res);
+    core_report_applied(c, id, &res);
     core_applied_result(c, r, &res);
     if (r != NULL) {
         (void)core_waiter_take(c, id);

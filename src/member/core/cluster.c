@@ -200,6 +200,8 @@ void core_conf_change(struct core *c, const struct raft_entry *e)
         core_fail(c, ERR_CORRUPT, "applying a membership change");
         return;
     }
+    const struct apply_result result = {.err = refused, .rev = machine_rev(c->machine)};
+    core_report_applied(c, v1.id, &result);
     struct core_request *r = core_waiter_take(c, v1.id);
     if (r != NULL) {
         log_info("applied a configuration change through raft",

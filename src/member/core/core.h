@@ -309,4 +309,10 @@ bool core_is_crowded(const struct core *c);
 uint64_t core_new_id(struct core *c);
 void core_check(const struct core *c);
 
+/* Calls fn after each applied request or membership change, whether or not a client waits for it.  id
+ * is core_request.id on the member that proposed it.  result is borrowed; for a membership change only
+ * err and rev are set.  fn runs on the main loop inside the core, and must not call the core. */
+typedef void (*core_applied_fn)(void *arg, uint64_t id, const struct apply_result *result);
+void core_observe_applied(struct core *c, core_applied_fn fn, void *arg);
+
 #endif

@@ -74,7 +74,12 @@ struct core_desk {
 struct core_applying {
     struct core_applied kinds[CORE_KINDS_MAX]; /* of this take */
     size_t kind_count;
+    core_applied_fn observer; /* NULL: none */
+    void *observer_arg;
 };
+
+/* apply.c: calls the observer, if there is one. */
+void core_report_applied(struct core *c, uint64_t id, const struct apply_result *result);
 
 struct core_line; /* queue.c */
 

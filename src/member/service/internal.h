@@ -140,6 +140,9 @@ void service_job_over(struct service *s);
 void service_on_cancel(struct grpc_call *call, int err);
 /* Of a call of such a method, which the core has seen; else NULL. */
 const struct service_call *service_call_of(struct grpc_call *call);
+/* service_options.on_proposal, if r is a proposal that driver_submit has just accepted.  call may be
+ * NULL. */
+void service_proposed(struct grpc_call *call, const struct core_request *r);
 /* service_options.on_range */
 void service_ranged(struct grpc_call *call, struct slice key, struct slice end,
                     const char *refusal);

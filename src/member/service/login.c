@@ -295,6 +295,7 @@ static void propose_password(struct login *l)
     l->proposal.username = who.user;
     l->proposal.auth_revision = who.revision;
     driver_submit(l->service->driver, &l->req); /* copies body and name */
+    service_proposed(l->call, &l->req);
     buf_deinit(&body);
     buf_deinit(&text);
 }

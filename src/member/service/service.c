@@ -218,6 +218,21 @@ void service_end(struct service *s, void (*on_ended)(void *arg), void *arg)
     ended_maybe(s);
 }
 
+static void report_proposal(struct grpc_call *call, const struct core_request *r, uint64_t id)
+{
+    const struct service_options *o = &((const struct service *)grpc_call_service(call))->o;
+    if (o->on_proposal != NULL && (r->kind == CORE_PROPOSE || r->kind == CORE_CONF_CHANGE)) {
+        o->on_proposal(o->on_range_arg, call, id);
+    }
+}
+
+void service_proposed(struct grpc_call *call, const struct core_request *r)
+{
+    if (call != NULL && r->id != 0 && r->err == 0) {
+        report_proposal(call, r, r->id);
+    }
+}
+
 void service_call_submit(struct service_call *sc)
 {
     const struct http_share *share = sc->call != NULL ? grpc_call_share(sc->call) : NULL;
@@ -226,6 +241,7 @@ void service_call_submit(struct service_call *sc)
         sc->req.has_most = http_share_has_most(share, HTTP_SHARE_STREAMS, CORE_CROWD);
     }
     driver_submit(sc->service->driver, &sc->req);
+    service_proposed(sc->call, &sc->req);
 }
 
 void service_on_cancel(struct grpc_call *call, int err)
@@ -234,6 +250,9 @@ void service_on_cancel(struct grpc_call *call, int err)
     struct service_call *sc = *(struct service_call **)grpc_call_user(call);
     service_token_wait_end(call);
     if (sc != NULL) {
+        if (sc->req.given_term == 0) {
+            report_proposal(call, &sc->req, 0);
+        }
         sc->call = NULL;
         driver_cancel(sc->service->driver, &sc->req);
     }

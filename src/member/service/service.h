@@ -80,7 +80,10 @@ struct service_options {
     /* A stream asks for keys: a watch (refusal: why there is none) or a RangeStream; may be NULL. */
     void (*on_range)(void *arg, struct grpc_call *call, struct slice key, struct slice end,
                      const char *refusal);
-    void *on_range_arg;
+    /* A call has submitted the proposal with this request ID (core_observe_applied).  ID 0: its last
+     * proposal was canceled before it reached Raft, and will never be applied.  May be NULL. */
+    void (*on_proposal)(void *arg, struct grpc_call *call, uint64_t id);
+    void *on_range_arg; /* of both */
     /* Raises the member's active conditions in an empty set; may be NULL. */
     void (*conditions)(void *arg, struct condition_set *set);
     void *conditions_arg;

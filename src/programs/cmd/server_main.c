@@ -23,6 +23,7 @@
 #include "os/os.h"
 #include "server/config.h"
 #include "server/failpoint.h"
+#include "server/redact.h"
 #include "server/run.h"
 
 enum { RC_GO_ON = SERVER_RUN_GO_ON, RC_ERROR = 1, RC_USAGE = 2, RC_PANIC = 2 };
@@ -254,11 +255,17 @@ static int report_values(struct program *p, int rc, int argc, char **argv, bool 
     if (rc != RC_GO_ON && p->error.len == 0) {
         return rc; /* a panic or fatal line has said it */
     }
-    log_info("Running: ", LOG_STRS("args", argv, (size_t)argc));
+    struct strs args = {0};
+    redact_arguments(argv, (size_t)argc, &args);
+    log_info("Running: ", LOG_STRS("args", args.items, args.count));
+    strs_deinit(&args);
     if (rc == RC_GO_ON && p->error.len == 0) {
         return rc;
     }
-    struct buf next = BUF_INIT;
+    struct buf next = BUF_INIT, raw = p->error;
+    p->error = BUF_INIT;
+    redact_urls(buf_cstr(&raw), &p->error);
+    buf_deinit(&raw);
     if (!p->is_etcd) {
         server_advise(buf_cstr(&p->error), &next);
     }
@@ -315,10 +322,10 @@ static void on_hangup(void *arg, int signo)
     }
     if (server_tls_is_used(&p->run.tls)) {
         log_info("received signal; reloading TLS files", LOG_STR("signal", "hangup"));
-        server_reload(p->run.server);
     } else if (p->config_file == NULL) {
         log_info("received signal; there are no TLS files to reload", LOG_STR("signal", "hangup"));
     }
+    server_reload(p->run.server);
     if (p->config_file != NULL) {
         reload_quota(p);
     }

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/strs.h"
 #include "os/os.h"
+#include "server/redact.h"
 
 enum { CONFIG_FILE_BYTES_MAX = 1 << 20, RC_GO_ON = -1, RC_ERROR = 1, RC_PANIC = 2 };
 
@@ -52,10 +53,20 @@ static void log_unknown(const char *name, const char *value)
         return;
     }
     struct buf entry = BUF_INIT;
-    buf_printf(&entry, "%s=%s", name, value);
+    buf_printf(&entry, "%s=", name);
+    redact_setting(name, value, &entry);
     log_warn("unrecognized environment variable",
              LOG_STR("environment-variable", buf_cstr(&entry)));
     buf_deinit(&entry);
+}
+
+static void log_used(const char *name, const char *value)
+{
+    struct buf shown = BUF_INIT;
+    redact_setting(name, value, &shown);
+    log_info("recognized and used environment variable", LOG_STR("variable-name", name),
+             LOG_STR("variable-value", buf_cstr(&shown)));
+    buf_deinit(&shown);
 }
 
 static bool is_extension_variable(const char *name, enum flag_id *out_id)
@@ -115,8 +126,7 @@ static void take_variable(struct walk *w, const char *name)
     }
     int err = flags_env(w->flags, name, value, &error);
     if (err == 0) {
-        log_info("recognized and used environment variable", LOG_STR("variable-name", name),
-                 LOG_STR("variable-value", value));
+        log_used(name, value);
     } else if (err == ERR_INVALID) {
         buf_clear(w->error);
         buf_append_slice(w->error, buf_slice(&error));

@@ -1,16 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * server/audit: --audit-log: one line of JSON for each operation that changes something or was
- * refused, and with --audit-log-reads for every other, too.
- *
- *     {"ts":"2026-12-20T14:03:05.123456Z","member":"m1","op":"KV/Put","user":"alice",
- *      "certificate":"","from":"10.0.0.7:41234","key":"/a","result":"OK","revision":17}
- *
- * Design      What a request is about is taken when it comes, while its bytes are there; the line
- *             is made when it is answered, by the member that took it. os/late_file writes it: a
- *             disk that is slow or full costs lines, which it counts, and never a write.
- * Thread      main loop.   Limits  QUEUE_BYTES of lines that wait for the disk.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/audit.h"
+
+#include <inttypes.h>
 #include <time.h>
 
 #include "base/log.h"
@@ -19,15 +10,48 @@
 #include "server/audit_what.h"
 #include "server/internal.h"
 
-enum { QUEUE_BYTES = 8 << 20, NOTE_USER_BYTES = 256 };
-
-/* Of a call under way: grpc_call_note. */
-struct note {
-    bool is_change;
-    size_t user_len;
-    uint8_t user[NOTE_USER_BYTES]; /* who it was when it came: he may delete himself */
-    struct buf what;
+enum {
+    QUEUE_BYTES = 8 << 20,     /* of lines that wait for the disk */
+    DETACHED_BYTES = 16 << 20, /* above, the oldest detached record stays "Unknown" */
+    USER_BYTES = 256,
+    TICK_MS = 1000,
+    SUMMARY_TICKS = 5,
+    WARNING_INTERVAL_MS = 60000,
+    /* Rate limit per minute.  A line costs one unit for each started REJECTION_UNIT_BYTES. */
+    REJECTION_UNITS_PER_CLIENT = 200,
+    REJECTION_UNITS = 1000,
+    REJECTION_UNIT_BYTES = 1024,
+    REJECTION_DETAIL_BYTES = 16 << 10, /* a longer list of operations is left out */
 };
+
+enum record_state {
+    RECORD_NEW,       /* nothing was proposed */
+    RECORD_PROPOSED,  /* in server_audit.proposed */
+    RECORD_WITHDRAWN, /* canceled before it reached Raft */
+    RECORD_APPLIED,   /* err and outcome are set */
+};
+
+/* One request.  It belongs to the call (grpc_call_note) until it is detached. */
+struct record {
+    struct list_node node; /* of server_audit.detached */
+    enum record_state state;
+    bool is_change;
+    bool has_written; /* one of its entries was applied without error */
+    uint64_t id;      /* of the proposal */
+    int err;
+    struct service_outcome outcome;
+    struct buf user; /* as of the request's arrival, because a user may delete itself */
+    struct buf what; /* JSON fields: keys and names */
+
+    /* Set when the call ends. */
+    struct buf caller;  /* JSON fields: method and caller */
+    struct buf address; /* of the client */
+    enum grpc_code code;
+    uint64_t ended_ms;
+    bool is_unknown_written;
+};
+
+/* ---- lines ---- */
 
 static void put_lost(struct buf *out, uint64_t lines)
 {
@@ -35,12 +59,390 @@ static void put_lost(struct buf *out, uint64_t lines)
     struct timespec now;
     ensure(clock_gettime(CLOCK_REALTIME, &now) == 0);
     server_time_text((int64_t)now.tv_sec * 1000000000 + now.tv_nsec, when);
-    buf_printf(out, "{\"ts\":\"%s\",\"lost\":%llu}\n", when, (unsigned long long)lines);
+    buf_printf(out, "{\"ts\":\"%s\",\"lost\":%" PRIu64 "}\n", when, lines);
+}
+
+static void line_begin(const struct server *s, struct buf *line)
+{
+    struct env_clock *clock = s->config.member.env->clock;
+    char when[SERVER_TIME_BYTES];
+    server_time_text(clock->ops->wall_ns(clock), when);
+    buf_printf(line, "{\"ts\":\"%s\"", when);
+    audit_put(line, "member", slice_cstr(s->config.member.driver.name));
+}
+
+static void line_end(const struct server *s, struct buf *line)
+{
+    buf_append_cstr(line, "}\n");
+    os_late_file_put(s->audit.file, buf_slice(line));
+    buf_deinit(line);
+}
+
+static void write_suppressed(void *arg, const char *client, uint64_t lines)
+{
+    struct buf line = BUF_INIT;
+    line_begin(arg, &line);
+    audit_put(&line, "client", slice_cstr(client));
+    buf_printf(&line, ",\"suppressed\":%" PRIu64, lines);
+    line_end(arg, &line);
+}
+
+static void put_outcome(struct buf *line, const struct service_outcome *o)
+{
+    if (o->revision != 0) {
+        buf_printf(line, ",\"revision\":%" PRId64, o->revision);
+    }
+    if (o->has_branch) {
+        buf_append_cstr(line, o->is_success ? ",\"branch\":\"then\"" : ",\"branch\":\"else\"");
+    }
+}
+
+/* result is what happened to the request.  The status of the call is added if it differs. */
+static void put_result(struct buf *line, const struct record *r, const char *result)
+{
+    buf_printf(line, ",\"result\":\"%s\"", result);
+    if (strcmp(result, metrics_grpc_code(r->code)) != 0) {
+        buf_printf(line, ",\"client_result\":\"%s\"", metrics_grpc_code(r->code));
+    }
+    if (r->is_unknown_written) {
+        buf_printf(line, ",\"request_id\":\"%" PRIx64 "\"", r->id);
+    }
+}
+
+/* Bypasses the rate limit (A1). */
+static void write_always(const struct server *s, const struct record *r, const char *result)
+{
+    struct buf line = BUF_INIT;
+    line_begin(s, &line);
+    buf_append_slice(&line, buf_slice(&r->caller));
+    buf_append_slice(&line, buf_slice(&r->what));
+    put_result(&line, r, result);
+    put_outcome(&line, &r->outcome);
+    line_end(s, &line);
+}
+
+/* For a request that changed nothing, or whose caller needed no permission. */
+static void write_limited(struct server *s, struct record *r, const char *result,
+                          struct slice error)
+{
+    struct server_audit *a = &s->audit;
+    bool has_details = r->what.len <= REJECTION_DETAIL_BYTES;
+    size_t bytes = r->caller.len + (has_details ? r->what.len : 0) + error.len;
+    if (!log_limit_admit(&a->rejections, buf_cstr(&r->address), buf_slice(&r->user),
+                         (uint32_t)(1 + bytes / REJECTION_UNIT_BYTES),
+                         env_mono_ms(s->config.member.env))) {
+        a->suppressed_lines++;
+        return;
+    }
+    struct buf line = BUF_INIT;
+    line_begin(s, &line);
+    buf_append_slice(&line, buf_slice(&r->caller));
+    if (has_details) {
+        buf_append_slice(&line, buf_slice(&r->what));
+    } else {
+        buf_printf(&line, ",\"omitted_bytes\":%zu", r->what.len);
+    }
+    put_result(&line, r, result);
+    put_outcome(&line, &r->outcome);
+    if (error.len > 0) {
+        audit_put(&line, "error", error);
+    }
+    line_end(s, &line);
+}
+
+/* ---- records ---- */
+
+static void record_deinit(struct record *r)
+{
+    buf_deinit(&r->user);
+    buf_deinit(&r->what);
+    buf_deinit(&r->caller);
+    buf_deinit(&r->address);
+}
+
+static void record_free(struct record *r)
+{
+    record_deinit(r);
+    mem_free(r);
+}
+
+static size_t record_bytes(const struct record *r)
+{
+    return sizeof(*r) + r->user.cap + r->what.cap + r->caller.cap + r->address.cap;
+}
+
+static void user_keep(struct record *r, struct grpc_call *call)
+{
+    if (r->user.len == 0) {
+        struct slice user = service_user(call);
+        buf_append(&r->user, user.data, user.len < USER_BYTES ? user.len : USER_BYTES);
+    }
+}
+
+/* Copies what a line needs from the call, so that the record can outlive it. */
+static void caller_keep(struct record *r, struct grpc_call *call, enum grpc_code code)
+{
+    const struct grpc_method *m = grpc_call_method(call);
+    const char *certificate = grpc_call_peer_common_name(call), *dot = strrchr(m->service, '.');
+    user_keep(r, call);
+    r->code = code;
+    buf_append_cstr(&r->address, grpc_call_peer(call));
+    (void)buf_cstr(&r->address); /* its capacity must not change later: see record_bytes */
+    buf_printf(&r->caller, ",\"op\":\"%s/%s\"", dot == NULL ? m->service : dot + 1, m->name);
+    audit_put(&r->caller, "user", buf_slice(&r->user));
+    audit_put(&r->caller, "certificate", slice_cstr(certificate == NULL ? "" : certificate));
+    audit_put(&r->caller, "from", buf_slice(&r->address));
+}
+
+static void forget_proposal(struct server_audit *a, struct record *r)
+{
+    if (r->state == RECORD_PROPOSED) {
+        ensure(map_remove(&a->proposed, r->id) == r);
+    }
+}
+
+/* ---- detached records ---- */
+
+static void write_unknown(const struct server *s, struct record *r)
+{
+    if (!r->is_unknown_written) {
+        r->is_unknown_written = true;
+        write_always(s, r, "Unknown");
+    }
+}
+
+static void detached_free(struct server_audit *a, struct record *r)
+{
+    ensure(a->detached_bytes >= record_bytes(r));
+    a->detached_bytes -= record_bytes(r);
+    forget_proposal(a, r);
+    list_remove(&r->node);
+    record_free(r);
+}
+
+static void detached_trim(struct server *s, size_t bytes_max)
+{
+    while (s->audit.detached_bytes > bytes_max) {
+        struct record *r = LIST_ENTRY(list_first(&s->audit.detached), struct record, node);
+        write_unknown(s, r);
+        detached_free(&s->audit, r);
+    }
+}
+
+static void detach(struct server *s, struct record *r)
+{
+    r->ended_ms = env_mono_ms(s->config.member.env);
+    list_push_back(&s->audit.detached, &r->node);
+    s->audit.detached_bytes += record_bytes(r);
+    detached_trim(s, DETACHED_BYTES);
+}
+
+static void on_applied(void *arg, uint64_t id, const struct apply_result *result)
+{
+    struct server *s = arg;
+    struct record *r = map_remove(&s->audit.proposed, id);
+    if (r == NULL) {
+        return;
+    }
+    r->state = RECORD_APPLIED;
+    /* This error means that the write succeeded and only its response was dropped. */
+    r->err = result->err == ERR_RPC_RESPONSE_TOO_LARGE ? 0 : result->err;
+    if (r->err == 0) {
+        r->has_written = true;
+        r->outcome = (struct service_outcome){.revision = result->rev,
+                                              .has_branch = result->which == WIRE_INTERNAL_TXN,
+                                              .is_success = result->has_txn_succeeded};
+    }
+    if (!list_node_is_linked(&r->node)) {
+        return; /* the end of its call writes the line */
+    }
+    if (r->err == 0) {
+        write_always(s, r, "OK");
+    } else {
+        write_limited(s, r, metrics_grpc_code(err_grpc_code(r->err)), slice_cstr(err_text(r->err)));
+    }
+    detached_free(&s->audit, r);
+}
+
+/* ---- calls ---- */
+
+/* A watch stream gets a line for each watch instead. */
+static bool is_watch(const struct grpc_method *m)
+{
+    return strcmp(m->service, "etcdserverpb.Watch") == 0;
+}
+
+/* For these, an applied write does not mean that the lock or the leadership was acquired. */
+static bool waits_after_writing(const struct grpc_method *m)
+{
+    return strcmp(m->name, "Lock") == 0 || strcmp(m->name, "Campaign") == 0;
+}
+
+void server_audit_begin(struct server_audit *a, struct grpc_call *call, struct slice msg)
+{
+    const struct grpc_method *m = grpc_call_method(call);
+    if (a->file == NULL || is_watch(m)) {
+        return;
+    }
+    struct record *r = mem_zalloc(sizeof(*r));
+    list_node_init(&r->node);
+    /* Streams only read.  The keys in their messages come through server_audit_range. */
+    r->is_change = m->kind == GRPC_KIND_UNARY && audit_what(&r->what, m->service, m->name, msg);
+    user_keep(r, call);
+    *grpc_call_note(call) = r;
+}
+
+void server_audit_proposal(void *arg, struct grpc_call *call, uint64_t id)
+{
+    struct server_audit *a = &((struct server *)arg)->audit;
+    struct record *r = *grpc_call_note(call);
+    if (r == NULL || !r->is_change) {
+        return;
+    }
+    forget_proposal(a, r); /* Lock and Campaign propose several entries */
+    r->state = id == 0 ? RECORD_WITHDRAWN : RECORD_PROPOSED;
+    r->id = id;
+    if (id != 0) {
+        ensure(map_put(&a->proposed, id, r) == NULL);
+    }
+}
+
+/* Anyone can call Status or MemberList without credentials, as often as it likes. */
+static bool is_anonymous(const struct server *s, const struct record *r, struct grpc_call *call)
+{
+    return r->user.len == 0 && service_auth_enabled(s->parts->service) &&
+           strcmp(grpc_call_method(call)->name, "Authenticate") != 0;
+}
+
+static void write_success(struct server *s, struct record *r, struct grpc_call *call)
+{
+    if (r->state != RECORD_APPLIED && r->code == GRPC_OK) {
+        (void)service_outcome(call, &r->outcome);
+    }
+    if (!r->is_change && is_anonymous(s, r, call)) {
+        write_limited(s, r, "OK", SLICE_NULL);
+    } else {
+        write_always(s, r, "OK");
+    }
+}
+
+static void write_failure(struct server *s, struct record *r, struct grpc_call *call)
+{
+    bool is_abandoned = r->code == GRPC_CANCELLED || r->code == GRPC_DEADLINE_EXCEEDED;
+    if (is_abandoned && r->state == RECORD_APPLIED) {
+        write_limited(s, r, metrics_grpc_code(err_grpc_code(r->err)), slice_cstr(err_text(r->err)));
+        return;
+    }
+    /* Defragment, MoveLeader and a forwarded MemberPromote continue without their client. */
+    bool is_unknown = is_abandoned && r->is_change && r->state == RECORD_NEW;
+    write_limited(s, r, is_unknown ? "Unknown" : metrics_grpc_code(r->code),
+                  grpc_call_message(call));
+}
+
+void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code code)
+{
+    struct record *r = *grpc_call_note(call);
+    if (r == NULL) {
+        return;
+    }
+    *grpc_call_note(call) = NULL;
+    if (code == GRPC_OK && !r->is_change && !s->audit.has_reads) {
+        record_free(r);
+        return;
+    }
+    caller_keep(r, call, code);
+    if (code != GRPC_OK && r->state == RECORD_PROPOSED && !r->has_written) {
+        detach(s, r);
+        return;
+    }
+    if (code != GRPC_OK && r->has_written && waits_after_writing(grpc_call_method(call))) {
+        write_always(s, r, metrics_grpc_code(code));
+    } else if (code == GRPC_OK || (r->state == RECORD_APPLIED && r->err == 0)) {
+        write_success(s, r, call);
+    } else {
+        write_failure(s, r, call);
+    }
+    forget_proposal(&s->audit, r);
+    record_free(r);
+}
+
+static void put_range(struct buf *line, struct slice key, struct slice end)
+{
+    audit_put(line, "key", key);
+    if (end.len > 0) {
+        audit_put(line, "end", end);
+    }
+}
+
+void server_audit_range(void *arg, struct grpc_call *call, struct slice key, struct slice end,
+                        const char *refusal)
+{
+    struct server *s = arg;
+    struct record *of_call = *grpc_call_note(call);
+    if (of_call != NULL) {
+        put_range(&of_call->what, key, end);
+    } else if (s->audit.file != NULL && is_watch(grpc_call_method(call)) &&
+               (refusal != NULL || s->audit.has_reads)) {
+        struct record r = {0};
+        caller_keep(&r, call, refusal == NULL ? GRPC_OK : GRPC_CANCELLED);
+        put_range(&r.what, key, end);
+        if (refusal == NULL) {
+            write_always(s, &r, "OK");
+        } else {
+            write_limited(s, &r, "Canceled", slice_cstr(refusal));
+        }
+        record_deinit(&r);
+    }
+}
+
+/* ---- lifecycle ---- */
+
+static void check_file(struct server *s, uint64_t now_ms)
+{
+    struct server_audit *a = &s->audit;
+    struct os_late_status status;
+    os_late_file_status(a->file, &status);
+    bool is_failing = status.is_failing || status.lost_lines > a->lost_lines;
+    if (is_failing && now_ms >= a->next_warning_ms) {
+        a->next_warning_ms = now_ms + WARNING_INTERVAL_MS;
+        log_error("cannot write the audit log; lines are dropped. Check the file's permissions and "
+                  "the free space and speed of its disk",
+                  LOG_STR("path", s->config.audit_log), LOG_STR("error", status.reason),
+                  LOG_U64("lost-lines", status.lost_lines));
+    }
+    a->is_failing = is_failing;
+    a->lost_lines = status.lost_lines;
+}
+
+static void on_tick(struct env_timer *t)
+{
+    struct server *s = container_of(t, struct server, audit.timer);
+    struct server_audit *a = &s->audit;
+    struct env *env = s->config.member.env;
+    uint64_t now_ms = env_mono_ms(env);
+    LIST_FOREACH (&a->detached, n) {
+        struct record *r = container_of(n, struct record, node);
+        if (now_ms - r->ended_ms >= TICK_MS) {
+            write_unknown(s, r);
+        }
+    }
+    if (++a->ticks % SUMMARY_TICKS == 0) {
+        log_limit_report(&a->rejections, write_suppressed, s);
+    }
+    check_file(s, now_ms);
+    server_audit_reopen(a);
+    env->exec->ops->timer_start(env->exec, &a->timer, TICK_MS);
 }
 
 int server_audit_open(struct server_audit *a, const struct server_config *config, struct buf *text)
 {
-    *a = (struct server_audit){.has_reads = config->audit_reads};
+    *a = (struct server_audit){
+        .has_reads = config->audit_reads,
+        .rejections = {.client_max = REJECTION_UNITS_PER_CLIENT, .total_max = REJECTION_UNITS},
+        .timer.fire = on_tick,
+    };
+    map_init(&a->proposed);
+    list_init(&a->detached);
     if (config->audit_log[0] == 0) {
         return 0;
     }
@@ -57,125 +459,34 @@ int server_audit_open(struct server_audit *a, const struct server_config *config
     return err;
 }
 
-void server_audit_close(struct server_audit *a)
+void server_audit_start(struct server *s)
+{
+    struct env_exec *exec = s->config.member.env->exec;
+    if (s->audit.file != NULL) {
+        core_observe_applied(driver_core(s->parts->driver), on_applied, s);
+        exec->ops->timer_start(exec, &s->audit.timer, TICK_MS);
+    }
+}
+
+void server_audit_reopen(struct server_audit *a)
 {
     if (a->file != NULL) {
+        os_late_file_check(a->file);
+    }
+}
+
+void server_audit_close(struct server *s)
+{
+    struct server_audit *a = &s->audit;
+    struct env_exec *exec = s->config.member.env->exec;
+    if (a->timer.is_active) {
+        exec->ops->timer_stop(exec, &a->timer);
+    }
+    if (a->file != NULL) {
+        detached_trim(s, 0);
+        log_limit_report(&a->rejections, write_suppressed, s);
         os_late_file_close(a->file);
         a->file = NULL;
     }
-}
-
-static void user_keep(struct note *n, struct grpc_call *call)
-{
-    struct slice user = service_user(call);
-    if (n->user_len == 0 && user.len > 0) {
-        n->user_len = user.len < NOTE_USER_BYTES ? user.len : NOTE_USER_BYTES;
-        memcpy(n->user, user.data, n->user_len);
-    }
-}
-
-/* Its watches are told one by one. */
-static bool is_watch(const struct grpc_method *m)
-{
-    return strcmp(m->service, "etcdserverpb.Watch") == 0;
-}
-
-void server_audit_begin(const struct server_audit *a, struct grpc_call *call, struct slice msg)
-{
-    const struct grpc_method *m = grpc_call_method(call);
-    if (a->file == NULL || is_watch(m)) {
-        return;
-    }
-    struct note *n = mem_alloc(sizeof(*n));
-    n->user_len = 0;
-    n->what = BUF_INIT;
-    /* Streams only read; what their messages ask for comes by server_audit_range. */
-    n->is_change = m->kind == GRPC_KIND_UNARY && audit_what(&n->what, m->service, m->name, msg);
-    user_keep(n, call);
-    *grpc_call_note(call) = n;
-}
-
-static void line_begin(const struct server *s, struct buf *line, struct grpc_call *call,
-                       struct slice user)
-{
-    const struct grpc_method *m = grpc_call_method(call);
-    struct env_clock *clock = s->config.member.env->clock;
-    const char *certificate = grpc_call_peer_common_name(call), *dot = strrchr(m->service, '.');
-    char when[SERVER_TIME_BYTES];
-    server_time_text(clock->ops->wall_ns(clock), when);
-    buf_printf(line, "{\"ts\":\"%s\"", when);
-    audit_put(line, "member", slice_cstr(s->config.member.driver.name));
-    buf_printf(line, ",\"op\":\"%s/%s\"", dot == NULL ? m->service : dot + 1, m->name);
-    audit_put(line, "user", user);
-    audit_put(line, "certificate", slice_cstr(certificate == NULL ? "" : certificate));
-    audit_put(line, "from", slice_cstr(grpc_call_peer(call)));
-}
-
-static void line_end(const struct server *s, struct buf *line)
-{
-    buf_append_cstr(line, "}\n");
-    os_late_file_put(s->audit.file, buf_slice(line));
-    buf_deinit(line);
-}
-
-static void put_outcome(struct buf *line, struct grpc_call *call, enum grpc_code code)
-{
-    struct service_outcome o;
-    buf_printf(line, ",\"result\":\"%s\"", metrics_grpc_code(code));
-    if (code != GRPC_OK) {
-        audit_put(line, "error", grpc_call_message(call));
-    } else if (service_outcome(call, &o)) {
-        buf_printf(line, ",\"revision\":%lld", (long long)o.revision);
-        buf_append_cstr(line, !o.has_branch  ? ""
-                              : o.is_success ? ",\"branch\":\"then\""
-                                             : ",\"branch\":\"else\"");
-    }
-}
-
-void server_audit_end(const struct server *s, struct grpc_call *call, enum grpc_code code)
-{
-    void **at = grpc_call_note(call);
-    struct note *n = *at;
-    if (n == NULL) {
-        return;
-    }
-    if (n->is_change || s->audit.has_reads || code != GRPC_OK) {
-        struct buf line = BUF_INIT;
-        user_keep(n, call);
-        line_begin(s, &line, call, slice_make(n->user, n->user_len));
-        buf_append_slice(&line, buf_slice(&n->what));
-        put_outcome(&line, call, code);
-        line_end(s, &line);
-    }
-    buf_deinit(&n->what);
-    mem_free(n);
-    *at = NULL;
-}
-
-static void put_range(struct buf *line, struct slice key, struct slice end)
-{
-    audit_put(line, "key", key);
-    if (end.len > 0) {
-        audit_put(line, "end", end);
-    }
-}
-
-void server_audit_range(void *arg, struct grpc_call *call, struct slice key, struct slice end,
-                        const char *refusal)
-{
-    const struct server *s = arg;
-    struct note *n = *grpc_call_note(call);
-    if (n != NULL) {
-        put_range(&n->what, key, end);
-    } else if (s->audit.file != NULL && is_watch(grpc_call_method(call)) &&
-               (refusal != NULL || s->audit.has_reads)) {
-        struct buf line = BUF_INIT;
-        line_begin(s, &line, call, service_user(call));
-        put_range(&line, key, end);
-        buf_printf(&line, ",\"result\":\"%s\"", refusal == NULL ? "OK" : "Canceled");
-        if (refusal != NULL) {
-            audit_put(&line, "error", slice_cstr(refusal));
-        }
-        line_end(s, &line);
-    }
+    map_deinit(&a->proposed);
 }

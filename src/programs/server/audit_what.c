@@ -76,12 +76,6 @@ static bool put_kv(struct buf *out, const char *method, struct slice msg)
 
 /* ---- transactions ---- */
 
-struct ops {
-    struct buf *out;
-    size_t told;
-    size_t left; /* that are not told any more */
-};
-
 static bool changes(const struct wire_op *ops, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -95,56 +89,49 @@ static bool changes(const struct wire_op *ops, size_t count)
     return false;
 }
 
-static void put_ops(struct ops *o, const char *name, const struct wire_op *ops, size_t count);
+static void put_ops(struct buf *out, const char *name, const struct wire_op *ops, size_t count);
 
-static void put_op(struct ops *o, const struct wire_op *op)
+static void put_op(struct buf *out, const struct wire_op *op)
 {
-    buf_append_byte(o->out, '{');
+    buf_append_byte(out, '{');
     switch (op->kind) {
-    case WIRE_OP_RANGE: put_range(o->out, "range", op->range.key, op->range.range_end); break;
-    case WIRE_OP_PUT: put_text(o->out, "put", op->put.key); break;
-    case WIRE_OP_DELETE: put_range(o->out, "delete", op->del.key, op->del.range_end); break;
+    case WIRE_OP_RANGE: put_range(out, "range", op->range.key, op->range.range_end); break;
+    case WIRE_OP_PUT: put_text(out, "put", op->put.key); break;
+    case WIRE_OP_DELETE: put_range(out, "delete", op->del.key, op->del.range_end); break;
     case WIRE_OP_TXN:
-        buf_append_cstr(o->out, "\"txn\":true");
-        put_ops(o, "then", op->txn->success, op->txn->success_count);
-        put_ops(o, "else", op->txn->failure, op->txn->failure_count);
+        buf_append_cstr(out, "\"txn\":true");
+        put_ops(out, "then", op->txn->success, op->txn->success_count);
+        put_ops(out, "else", op->txn->failure, op->txn->failure_count);
         break;
     case WIRE_OP_NONE: break;
     }
-    buf_append_byte(o->out, '}');
+    buf_append_byte(out, '}');
 }
 
-static void put_ops(struct ops *o, const char *name, const struct wire_op *ops, size_t count)
+static void put_ops(struct buf *out, const char *name, const struct wire_op *ops, size_t count)
 {
-    size_t room = AUDIT_OPS_MAX - o->told, told = count < room ? count : room;
-    o->told += told;
-    o->left += count - told;
-    if (told == 0) {
+    if (count == 0) {
         return;
     }
-    buf_printf(o->out, ",\"%s\":[", name);
-    for (size_t i = 0; i < told; i++) {
-        buf_append_cstr(o->out, i > 0 ? "," : "");
-        put_op(o, &ops[i]);
+    buf_printf(out, ",\"%s\":[", name);
+    for (size_t i = 0; i < count; i++) {
+        buf_append_cstr(out, i > 0 ? "," : "");
+        put_op(out, &ops[i]);
     }
-    buf_append_byte(o->out, ']');
+    buf_append_byte(out, ']');
 }
 
 static bool put_txn(struct buf *out, struct slice msg)
 {
     struct arena a;
     struct wire_txn_req txn;
-    struct ops o = {.out = out};
     bool is_change = true; /* what cannot be read is refused, and told as such */
     arena_init(&a, 0);
     if (wire_txn_req_decode(msg, &a, &txn) == 0) {
         is_change =
             changes(txn.success, txn.success_count) || changes(txn.failure, txn.failure_count);
-        put_ops(&o, "then", txn.success, txn.success_count);
-        put_ops(&o, "else", txn.failure, txn.failure_count);
-        if (o.left > 0) {
-            buf_printf(out, ",\"more\":%zu", o.left);
-        }
+        put_ops(out, "then", txn.success, txn.success_count);
+        put_ops(out, "else", txn.failure, txn.failure_count);
     }
     arena_deinit(&a);
     return is_change;

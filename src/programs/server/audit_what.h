@@ -6,7 +6,7 @@
  *             row of it. Requests of KV are read by the decoders that the services use, and of a
  *             field that comes twice the last counts, as there: nobody can show one key here and
  *             change another.
- * Thread      any.   Limits  AUDIT_TEXT_BYTES a key or name, AUDIT_OPS_MAX operations.
+ * Thread      any.   Limits  AUDIT_TEXT_BYTES a key or name.  The output is linear in the request.
  * See         test/unit/server/audit_test.c, test/fuzz/audit_what_fuzz.c
  */
 #ifndef SERVER_AUDIT_WHAT_H
@@ -16,7 +16,7 @@
 
 #include "base/buf.h"
 
-enum { AUDIT_TEXT_BYTES = 256, AUDIT_OPS_MAX = 32 };
+enum { AUDIT_TEXT_BYTES = 256 };
 
 /* Appends `,"key":"/a"` and so on; true: the request is there to change something.  What no row
  * knows counts as a change.  service: "etcdserverpb.KV". */

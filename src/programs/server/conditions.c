@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * server/conditions: collects the active conditions (health/conditions.def) that only the process knows:
- * TLS files and memory. Runs on the main loop for every probe, so it only reads state.
+ * TLS files, memory and the audit log. Runs on the main loop for every probe, so it only reads state.
  */
 #include "server/internal.h"
 
@@ -31,5 +31,8 @@ void server_conditions(void *arg, struct condition_set *set)
 {
     const struct server *s = arg;
     collect_tls(s, set);
+    condition_raise_if(set, CONDITION_CLIENTS_PASS_AS_PEERS,
+                       s->config.tls != NULL && s->config.tls->clients_pass_as_peers);
+    condition_raise_if(set, CONDITION_AUDIT_LOG_FAILING, s->audit.is_failing);
     condition_raise_if(set, CONDITION_MEMORY_LIMIT_EXCEEDED, s->memory.is_pressed);
 }

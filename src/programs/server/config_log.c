@@ -10,6 +10,7 @@
 #include "base/version.h"
 #include "os/os.h"
 #include "server/config.h"
+#include "server/redact.h"
 
 #define QUOTA_NAME "v3-applier"
 #define QUOTA_BYTES_ADVISED 8589934592 /* above: a warning */
@@ -44,6 +45,14 @@ static void append_bool(struct buf *out, const char *key, bool b)
     buf_printf(out, ",\"%s\":%s", key, b ? "true" : "false");
 }
 
+static void append_setting(struct buf *out, const struct flags *f, const char *key, enum flag_id id)
+{
+    struct buf shown = BUF_INIT;
+    redact_setting(flag_spec(id)->name, flag_text(f, id), &shown);
+    append_text(out, key, buf_cstr(&shown));
+    buf_deinit(&shown);
+}
+
 static void append_flag(struct buf *out, const struct flags *f, const char *key, enum flag_id id)
 {
     switch (flag_spec(id)->type) {
@@ -60,7 +69,7 @@ static void append_flag(struct buf *out, const struct flags *f, const char *key,
     case FLAG_STRINGS:
     case FLAG_UNIQUE:
     case FLAG_URLS:
-    case FLAG_GATES: append_text(out, key, flag_text(f, id)); break;
+    case FLAG_GATES: append_setting(out, f, key, id); break;
     }
 }
 

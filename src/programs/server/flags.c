@@ -8,6 +8,7 @@
 #include "base/url.h"
 
 #define WORKS FLAG_WORKS
+#define SECRET FLAG_SECRET
 #define IGNORED FLAG_IGNORED
 #define REFUSED FLAG_REFUSED
 static const struct flag_spec specs[] = {
@@ -16,6 +17,7 @@ static const struct flag_spec specs[] = {
 #undef FLAG
 };
 #undef WORKS
+#undef SECRET
 #undef IGNORED
 #undef REFUSED
 

@@ -47,7 +47,7 @@ enum flag_group {
     FLAG_GROUP_COUNT,
 };
 
-enum flag_support { FLAG_WORKS, FLAG_IGNORED, FLAG_REFUSED };
+enum flag_support { FLAG_WORKS, FLAG_SECRET, FLAG_IGNORED, FLAG_REFUSED };
 
 enum flag_id {
 #define FLAG(group, name, id, type, def, key, choices, support, help) FLAG_ID_##id,

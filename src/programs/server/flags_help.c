@@ -148,7 +148,7 @@ static void man_flag(struct buf *out, const struct flag_spec *s)
         man_text(out, s->def);
         buf_append_byte(out, '.');
     }
-    if (s->support != FLAG_WORKS) {
+    if (s->support == FLAG_IGNORED || s->support == FLAG_REFUSED) {
         buf_append_cstr(out, s->support == FLAG_REFUSED
                                  ? " Not in this release: only the default is accepted."
                                  : " No effect in this release.");

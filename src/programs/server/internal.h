@@ -9,6 +9,7 @@
 #include "backup/name.h"
 #include "base/url.h"
 #include "metrics/grpc.h"
+#include "server/audit.h"
 #include "server/memory.h"
 #include "server/server.h"
 #include "server/tell.h"
@@ -53,12 +54,6 @@ struct server_check {
     char life[BACKUP_NAME_BYTES];
 };
 
-/* audit.c */
-struct server_audit {
-    struct os_late_file *file; /* NULL: there is none */
-    bool has_reads;
-};
-
 struct server {
     struct server_config config;
     struct server_audit audit;
@@ -100,14 +95,6 @@ void server_conditions(void *arg, struct condition_set *set);
 void server_resolver_init(struct server_resolver *r, struct env *env);
 /* metrics.c */
 void server_metrics_init(struct server *s);
-/* audit.c: text: why not; a call comes, and is answered; service_options.on_range. */
-MUST_USE int server_audit_open(struct server_audit *a, const struct server_config *config,
-                               struct buf *text);
-void server_audit_close(struct server_audit *a);
-void server_audit_begin(const struct server_audit *a, struct grpc_call *call, struct slice msg);
-void server_audit_end(const struct server *s, struct grpc_call *call, enum grpc_code code);
-void server_audit_range(void *arg, struct grpc_call *call, struct slice key, struct slice end,
-                        const char *refusal);
 /* metrics_calls.c: for assembly_events. */
 void server_call_begun(void *arg, struct grpc_call *call, struct slice msg);
 /* "2026-12-20T14:03:05.123456Z" */

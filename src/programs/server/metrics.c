@@ -371,6 +371,17 @@ static void collect_conditions(struct server *s, struct metrics *m)
     }
 }
 
+static void collect_audit(const struct server *s, struct metrics *m)
+{
+    const char *labels[] = {s->config.audit_log};
+    if (s->audit.file != NULL) {
+        metric_set(metrics_with(m, METRIC_AUDIT_LOST_LINES_TOTAL, labels),
+                   (double)s->audit.lost_lines);
+        metric_set(metrics_with(m, METRIC_AUDIT_SUPPRESSED_LINES_TOTAL, labels),
+                   (double)s->audit.suppressed_lines);
+    }
+}
+
 static void collect(void *arg, struct metrics *m)
 {
     struct server *s = arg;
@@ -385,6 +396,7 @@ static void collect(void *arg, struct metrics *m)
     collect_cluster_version(s, m);
     collect_process(s, m);
     collect_grpc(s, m);
+    collect_audit(s, m);
 }
 
 void server_metrics_init(struct server *s)

@@ -14,6 +14,7 @@
 #include "client/watch.h"
 #include "membership/initial.h"
 #include "os/os.h"
+#include "server/redact.h"
 #include "wire/response.h"
 
 enum { RETRY_DOUBLINGS_MAX = 8, MS_PER_S = 1000 };
@@ -32,7 +33,7 @@ struct registry {
     struct client_runner runner;
     struct client_error error; /* of the last question */
     const char *token;
-    const char *endpoints; /* with commas */
+    const char *endpoints; /* with commas; for messages */
     struct buf size_key;
     struct buf members_key;     /* the prefix of all */
     struct buf own_key;         /* of this member */
@@ -473,11 +474,13 @@ static int join_and_tell(struct registry *r, struct buf *error)
 
 int server_register(struct env *env, struct config *config, struct buf *error)
 {
+    struct buf endpoints = BUF_INIT;
+    redact_urls(flag_text(config->flags, FLAG_ID_DISCOVERY_ENDPOINTS), &endpoints);
     struct registry r = {.env = env,
                          .config = config,
                          .runner = {loop_run, loop_stop, env},
                          .token = flag_text(config->flags, FLAG_ID_DISCOVERY_TOKEN),
-                         .endpoints = flag_text(config->flags, FLAG_ID_DISCOVERY_ENDPOINTS)};
+                         .endpoints = buf_cstr(&endpoints)};
     struct buf why = BUF_INIT;
     uint64_t id = 0;
     log_info("Bootstrapping cluster using v3 discovery.");
@@ -494,6 +497,7 @@ int server_register(struct env *env, struct config *config, struct buf *error)
         buf_printf(error, "failed to join discovery cluster (%s)", buf_cstr(&why));
     }
     registry_deinit(&r);
+    buf_deinit(&endpoints);
     buf_deinit(&why);
     return err;
 }

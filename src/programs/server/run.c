@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "os/os.h"
 #include "server/ending.h"
+#include "server/redact.h"
 #include "server/join.h"
 #include "server/registry.h"
 
@@ -17,6 +18,9 @@ enum { FD_LIMIT_MIN = 150 };
 int server_run_failed(const struct server_run *r, const char *etcds_words, const char *text)
 {
     const struct config *c = &r->config;
+    struct buf shown = BUF_INIT;
+    redact_urls(text, &shown);
+    text = buf_cstr(&shown);
     const struct ending_facts facts = {
         .error = text,
         .name = flag_text(r->flags, FLAG_ID_NAME),
@@ -38,6 +42,7 @@ int server_run_failed(const struct server_run *r, const char *etcds_words, const
     }
     buf_deinit(&what);
     buf_deinit(&next);
+    buf_deinit(&shown);
     return SERVER_RUN_ERROR;
 }
 

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "os/os.h"
 #include "server/internal.h"
+#include "server/redact.h"
 #include "server/tls.h"
 
 enum {
@@ -75,7 +76,7 @@ static void process_memory(uint64_t *out_resident, uint64_t *out_virtual)
 }
 
 const struct assembly_machine server_machine = {
-    .process = {.command_line = os_command_line,
+    .process = {.command_line = redact_command_line,
                 .fd_limit = os_fd_limit_get,
                 .memory = process_memory},
     .error_text = os_last_text_go,
@@ -123,6 +124,7 @@ static int open_member(struct server *s, char *text)
     mc.events = &events;
     mc.arg = s;
     mc.service.on_range = server_audit_range;
+    mc.service.on_proposal = server_audit_proposal;
     mc.service.on_range_arg = s;
     return assembly_open(&mc, &s->member, text);
 }
@@ -138,12 +140,13 @@ int server_create(const struct server_config *config, void (*on_end)(void *arg, 
     int err = open_audit(s, text);
     err = err != 0 ? err : open_member(s, text);
     if (err != 0) {
-        server_audit_close(&s->audit);
+        server_audit_close(s);
         mem_free(s);
         return err;
     }
     s->parts = assembly_parts(s->member);
     server_metrics_init(s);
+    server_audit_start(s);
     err = assembly_listen(s->member, text);
     if (err != 0) {
         server_destroy(s);
@@ -166,6 +169,7 @@ void server_stop(struct server *s)
 
 void server_reload(struct server *s)
 {
+    server_audit_reopen(&s->audit);
     if (s->tls_watch.tls != NULL) {
         server_tls_watch_ask(&s->tls_watch);
     }
@@ -205,6 +209,6 @@ uint64_t server_member_id(const struct server *s)
 void server_destroy(struct server *s)
 {
     assembly_destroy(s->member);
-    server_audit_close(&s->audit);
+    server_audit_close(s);
     mem_free(s);
 }

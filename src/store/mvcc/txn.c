@@ -595,3 +595,8 @@ int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct 
     *out_rev = s->current_rev;
     return err == 0 && r.is_too_large ? ERR_RPC_RESPONSE_TOO_LARGE : err;
 }
+
+bool mvcc_txn_has_succeeded(const struct mvcc_store *s)
+{
+    return s->path.len > 0 && s->path.data[0] != 0;
+}

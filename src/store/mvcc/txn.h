@@ -35,6 +35,8 @@ MUST_USE int mvcc_prefetch_txn(struct mvcc_store *s, const struct wire_txn_req *
  * ERR_RPC_COMPACTED.  A read-only txn changes nothing and may be given here too. */
 MUST_USE int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req,
                             struct mvcc_values *v, struct buf *body, int64_t *out_rev);
+/* Returns whether the compares of the last mvcc_apply_txn held.  Valid until the next txn begins. */
+bool mvcc_txn_has_succeeded(const struct mvcc_store *s);
 /* As mvcc_delete_answer_bytes. */
 uint64_t mvcc_txn_answer_bytes(struct mvcc_store *s, const struct wire_txn_req *req);
 

@@ -83,13 +83,13 @@ static void test_transactions(void **state)
           ",\"then\":[{\"put\":\"/a\"},{\"delete\":\"/b\"}],\"else\":[{\"range\":\"/a\"}]");
     op_append(&msg, 2, 1, "/a");
     check(kv, "Txn", false, ",\"then\":[{\"range\":\"/a\"}]");
-    for (int i = 0; i < AUDIT_OPS_MAX + 5; i++) {
+    for (int i = 0; i < 200; i++) {
         op_append(&msg, 2, 1, "/a");
     }
     op_append(&msg, 3, 2, "/b");
     struct buf out = BUF_INIT;
     assert_true(audit_what(&out, kv, "Txn", buf_slice(&msg)));
-    assert_non_null(strstr(buf_cstr(&out), ",\"more\":6"));
+    assert_non_null(strstr(buf_cstr(&out), ",\"else\":[{\"put\":\"/b\"}]"));
     buf_deinit(&out);
     buf_clear(&msg);
 }

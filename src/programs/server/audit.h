@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * server/audit: --audit-log writes one JSON line for each write and each rejected request, and with
+ * --audit-log-reads for each read as well.
+ *
+ *     {"ts":"2026-12-20T14:03:05.123456Z","member":"m1","op":"KV/Put","user":"alice",
+ *      "certificate":"","from":"10.0.0.7:41234","key":"/a","result":"OK","revision":17}
+ *
+ * Design      A record is created when the request arrives, while its bytes are available.  The
+ *             result of a write comes from the state machine, not from the response: a client that
+ *             resets its stream or times out does not stop its write from being applied.  A record
+ *             whose call has ended before its entry is applied is "detached".  It is written when
+ *             the entry is applied.  If that takes more than a second, a line with the result
+ *             "Unknown" is written first.
+ * Invariants  A1 Lines about writes that were applied, or may still be, are never rate-limited.
+ *             A2 Every other missing line is counted: as "suppressed" by the rate limit, or as
+ *                "lost" by os/late_file.  No request waits for the file.
+ * Ownership   struct server_audit is part of struct server.  With the log off, all functions are no-ops.
+ * Thread      main loop.
+ * See         docs/operations.md, "The audit log"; test/e2e/audit_test.py
+ */
+#ifndef SERVER_AUDIT_H
+#define SERVER_AUDIT_H
+
+#include "base/list.h"
+#include "base/log_limit.h"
+#include "base/map.h"
+#include "env/env.h"
+#include "grpc/grpc.h"
+
+struct server;
+struct server_config;
+
+struct server_audit {
+    struct os_late_file *file; /* NULL: the audit log is off */
+    uint64_t lost_lines;       /* since the start, as of the last check (once per second) */
+    uint64_t suppressed_lines; /* by the rate limit, since the start */
+    bool is_failing;           /* lines are being dropped, or the file cannot be opened */
+
+    /* Private. */
+    bool has_reads;
+    struct map proposed;  /* request ID -> record whose entry is not applied yet */
+    struct list detached; /* those records whose call has ended, oldest first */
+    size_t detached_bytes;
+    struct log_limit rejections;
+    struct env_timer timer;
+    uint64_t ticks;
+    uint64_t next_warning_ms;
+};
+
+/* Opens the file.  Returns ERR_INVALID, with the reason appended to text, if the path can never be
+ * written (a link, a directory, another user's file).  A full or slow disk is only logged. */
+MUST_USE int server_audit_open(struct server_audit *a, const struct server_config *config,
+                               struct buf *text);
+/* Starts to observe applied entries.  Call it once the member is open, before it serves. */
+void server_audit_start(struct server *s);
+/* Writes what is still unreported and closes the file.  Call it after the last call has ended. */
+void server_audit_close(struct server *s);
+/* Makes the writer thread reopen the file if it was renamed or removed.  Never blocks. */
+void server_audit_reopen(struct server_audit *a);
+
+/* A request has arrived.  msg is borrowed for the call.  server_audit_end must follow. */
+void server_audit_begin(struct server_audit *a, struct grpc_call *call, struct slice msg);
+/* The call has ended with this status. */
+void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code code);
+/* For service_options.on_range and on_proposal; arg is the server. */
+void server_audit_range(void *arg, struct grpc_call *call, struct slice key, struct slice end,
+                        const char *refusal);
+void server_audit_proposal(void *arg, struct grpc_call *call, uint64_t id);
+
+#endif
