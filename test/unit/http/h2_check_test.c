@@ -48,7 +48,11 @@ static void requests_as_lines(void **state)
         int want;
     } rows[] = {
         {GOOD, 0},
-        {GOOD ":authority 127.0.0.1:2379\nte trailers\nx-any \t v \n", 0},
+        {GOOD ":authority 127.0.0.1:2379\nte trailers\nx-any a\t b\n", 0},
+        {GOOD "x-any \tv\n", 4},
+        {GOOD "x-any v \n", 4},
+        {GOOD "te Trailers\n", 0},
+        {":scheme h,tp\n", 1},
         {GOOD ":authority http://127.0.0.1:2379\n", 0}, /* etcdctl 3.4 */
         {GOOD ":authority \n", 0},
         {GOOD ":authority a\x01\n", 4},
@@ -100,8 +104,8 @@ static void every_byte(void **state)
 {
     (void)state;
     for (int b = 0; b < 256; b++) {
-        uint8_t text[2] = {'a', (uint8_t)b};
-        struct slice s = slice_make(text, 2);
+        uint8_t text[] = {'a', (uint8_t)b, 'a'};
+        struct slice s = slice_make(text, sizeof(text));
         struct h2_check c = {0};
         bool is_name = (b >= 'a' && b <= 'z') || (b >= '0' && b <= '9') ||
                        (b != 0 && strchr("!#$%&'*+-.^_`|~", b) != NULL);
