@@ -268,6 +268,8 @@ def corruption(t, version, victim):
     hurt = [m for m in c.of(victim) if m is not lead][0]
     number = c.id(hurt)
     hurt.stop()
+    if hurt.is_cairn:  # a file that etcd has rewritten has no page checksums, which would find the flipped bit first
+        t.run([str(reference.programs(t.build, version)['etcdutl']), 'defrag', '--data-dir', str(hurt.data_dir)])
     flip(hurt.data_dir / 'member/snap/db', b'a-value-to-be-flipped')
     hurt.start()
     # etcd 3.5 knows no peers at this moment when there is no snapshot yet: it checks nothing.

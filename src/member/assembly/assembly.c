@@ -97,6 +97,9 @@ void assembly_start(struct assembly *a)
     if (a->mend.noted == REPAIR_NOTE_DIVERGED && !a->config.driver.force_new_cluster) {
         log_error("the stored data of this member differed from the majority when it last ran");
         on_diverged(a);
+    } else if (a->mend.noted == REPAIR_NOTE_DIVERGED) {
+        log_warn("--force-new-cluster continues with data that differed from the old cluster's "
+                 "majority");
     }
     assembly_backup_start(&a->backup);
     assembly_mend_start(&a->mend);

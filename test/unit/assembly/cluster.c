@@ -20,9 +20,16 @@ static void ignore(void *arg)
     (void)arg;
 }
 
-static const struct assembly_events events = {.on_serving = ignore, .on_ended = ignore};
+static void on_fatal(void *arg, int err, const char *text)
+{
+    (void)err;
+    (void)snprintf(((struct node *)arg)->fatal, DRIVER_TEXT_BYTES, "%s", text);
+}
 
-static struct assembly_config config_of(const struct cluster *c, const struct node *n)
+static const struct assembly_events events = {
+    .on_serving = ignore, .on_ended = ignore, .on_fatal = on_fatal};
+
+static struct assembly_config config_of(const struct cluster *c, struct node *n)
 {
     return (struct assembly_config){
         .env = sim_host_env(n->host),
@@ -48,6 +55,7 @@ static struct assembly_config config_of(const struct cluster *c, const struct no
         .client_urls = {{"http://0.0.0.0:2379"}, 1},
         .peer_urls = {{"http://0.0.0.0:2380"}, 1},
         .events = &events,
+        .arg = n,
     };
 }
 
@@ -83,6 +91,7 @@ bool node_serves(const struct node *n)
 int node_open(struct node *n)
 {
     char text[DRIVER_TEXT_BYTES];
+    n->fatal[0] = 0;
     int err = assembly_open(&n->config, &n->member, text);
     if (err == 0) {
         assert_int_equal(assembly_listen(n->member, text), 0);
@@ -202,6 +211,15 @@ void cluster_settle(struct cluster *c)
 {
     for (int ms = 0; ms < CLUSTER_WAIT_MS && !is_settled(c); ms += 100) {
         sim_advance_ms(c->sim, 100);
+    }
+    for (const struct node *n = c->nodes; n < c->nodes + c->count && !is_settled(c); n++) {
+        if (n->member != NULL) {
+            const struct bolt_damage d = backend_damage(core_backend(node_core(n)));
+            print_message(
+                "%s: stage %d, revision %lld of %lld, %u corrupt pages, %u unrepaired; %s\n",
+                n->name, (int)assembly_stage(n->member), (long long)core_rev(node_core(n)),
+                (long long)c->rev, (unsigned)d.found, (unsigned)d.lost, n->fatal);
+        }
     }
     assert_true(is_settled(c));
 }

@@ -29,6 +29,7 @@ struct node {
     char peer_url[32];
     char client_url[32];
     unsigned resyncs;
+    char fatal[DRIVER_TEXT_BYTES]; /* why it stopped by itself; for diagnosis */
 };
 
 /* The value's bytes follow from its revision; len 0 is a delete. */
