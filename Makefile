@@ -20,7 +20,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants corruption sim-asan check format bench whole instructions size drill failover swarm fuzz interop install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format bench whole instructions size drill failover swarm fuzz interop install image dist deb asan tsan cov cov-sim clean
 
 all: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -138,6 +138,11 @@ size: all whole
 drill: all
 	@tools/deps.sh build cluster
 	@python3 test/bench/drill.py --build $(BUILD) $(ARGS)
+
+## backup-model  12,000 restores from tampered repositories, judged against the full history (ARGS="WORLDS FIRST_SEED")
+backup-model: $(BUILD)/build.ninja
+	@ninja -C $(BUILD) -j $(JOBS) test/unit/backup/backup_model_test
+	@$(BUILD)/test/unit/backup/backup_model_test $(or $(ARGS),150)
 
 ## swarm    greedy clients of all kinds beside an innocent one (ARGS="--minutes 10 --seed 7 --how certificates")
 swarm: all

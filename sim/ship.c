@@ -216,18 +216,20 @@ static struct backup_end own_end(struct ship_eye *e)
     struct run *r = e->r;
     uint64_t cluster_id = core_cluster_id(slot_core(slot_any_running(r)));
     struct backup_end *ends = NULL, own = {0};
-    size_t count = 0, lives = 0;
+    size_t count = 0, own_count = 0, chosen;
     struct buf why = BUF_INIT;
     int err = backup_fetch_ends(&e->f, &ends, &count, &why);
     for (size_t i = 0; i < count; i++) {
         if (ends[i].life.cluster_id == cluster_id) {
-            own = ends[i];
-            lives++;
+            ends[own_count++] = ends[i];
         }
     }
-    if (err != 0 || lives != 1 || own.revision != model_rev(r->model)) {
-        run_fail(r, "B8: a cluster has one history in its backup, up to now: %zu, %" PRId64, lives,
-                 own.revision);
+    /* A child begins where a compaction has removed the proof that the head is this cluster's. */
+    err = err != 0 ? err : backup_end_choose(ends, own_count, 0, &chosen, &why);
+    own = err == 0 ? ends[chosen] : own;
+    if (own.revision != model_rev(r->model)) {
+        run_fail(r, "B8: `latest` is the cluster's current revision, not %" PRId64 ": %s",
+                 own.revision, buf_cstr(&why));
     }
     mem_free(ends);
     buf_deinit(&why);

@@ -265,8 +265,24 @@ MUTANTS = [
      [('src/member/backup/turn.c', '(w->is_failing ? 8U : 0)', '0U')]),
     ('backup-holds-compaction', 'a compaction waits for a store that is down', 'backed-up',
      [('src/member/backup/ship.c', 'if (s->has_pin && now - s->pin_ms > SHIP_PIN_MS) {', 'if (s->pin_ms == UINT64_MAX) {')]),
+    ('backup-inexact', 'guarantee 1: `latest` returns the point before a gap', 'backup_model',
+     [('src/member/backup/chain.c', 'return obstacle != NULL || out->revision < p->revision ? ERR_NOT_FOUND : 0;',
+       'out->revision = p->revision;\n    return 0;')]),
+    ('backup-unproven-head', 'guarantee 2: an equal cluster ID is enough to continue a timeline', 'backup_model',
+     [('src/member/backup/ship_find.c', 'return is_continuable(s) && !f->comparison.is_refuted &&',
+       'return (is_continuable(s) && f->has_head && head <= mvcc_rev(s->mvcc)) ||\n is_continuable(s) && !f->comparison.is_refuted &&')]),
+    ('backup-trusts-names', 'guarantee 2: an object is accepted under any name', 'backup_seal',
+     [('src/member/backup/seal.c', 'if (!slice_equal_cstr(sealed_name, name)) {', 'if (false) {')]),
+    ('backup-any-mark', 'guarantee 3: a mark from long before the requested time is used', 'backup_model',
+     [('src/member/backup/marks.c', 'return time_s - before->time_s <= BACKUP_TIME_PRECISION_S;', 'return true;')]),
+    ('backup-unauthenticated', 'guarantee 4: the HMAC is not checked', 'backup_model',
+     [('src/member/backup/seal.c', 'if (t->allows_unauthenticated || tag_is', 'if (true || tag_is')]),
+    ('backup-deletes-unverified', 'guarantee 5: retention trusts the names of base backups', 'backup_care',
+     [('src/member/backup/sweep.c', 'unverified_find(s, deletes_anything(s));', 'l->image_count;')]),
+    ('backup-always-green', 'guarantee 6: the status omits what the audit found', 'backup_model',
+     [('src/member/assembly/backup_status.c', 'add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->audit.damage);', '')]),
     ('backup-kept-by-own-clock', "what may go of a backup, and what time a point has, says a member's own clock",
-     'backed-up', [('src/member/backup/ship.c', 's->store_ms != 0 ?', 's->store_ms < 0 ?')]),
+     'backed-up', [('src/member/backup/ship_marks.c', 's->store_ms != 0 ?', 's->store_ms < 0 ?')]),
     ('backup-images-mix', 'two members send pieces of different files under one name', 'backed-up',
      [('src/member/backup/ship_image.c', '.random = (uint32_t)random};', '.random = (uint32_t)(random & 0)};')]),
     ('revived-within-reach', "revisions of a restored cluster are above the point's, not above those of earlier restores",
@@ -359,8 +375,8 @@ def edit(tree, edits):
     return before
 
 
-def build(tree, jobs):
-    code, text = run(['ninja', '-C', 'build', '-j', str(jobs), 'sim/simulator'], tree)
+def build(tree, jobs, target='sim/simulator'):
+    code, text = run(['ninja', '-C', 'build', '-j', str(jobs), target], tree)
     return None if code == 0 else text[-2000:]
 
 
@@ -393,15 +409,36 @@ def hunt(tree, scenario, seeds, jobs):
     return None
 
 
-def judge(tree, mutant, args):
-    """(was it found, what to say)."""
-    _, _, scenario, edits = mutant
-    before = edit(tree, edits)
-    error = build(tree, args.jobs)
-    hit = hunt(tree, scenario, args.seeds, args.jobs) if error is None else None
+def undo(before):
     for path, text in before.items():
         path.write_text(text)
         os.utime(path)
+
+
+def judge_by_unit_test(tree, name, edits, jobs):
+    """For mutants of the backup, whose model is a unit test: it must pass without the mutation and fail with it."""
+    target = f'test/unit/backup/{name}_test'
+    command = [str(tree / 'build' / target)]
+    error = build(tree, jobs, target)
+    if error is not None or run(command, tree)[0] != 0:
+        return False, error or f'{name} FAILS WITHOUT THE MUTATION'
+    before = edit(tree, edits)
+    error = build(tree, jobs, target)
+    code, text = run(command, tree) if error is None else (0, '')
+    undo(before)
+    rule = re.search(r'ERROR: (?:BROKEN )?([^;\n]*)', text)
+    return code != 0, error or (f'{name}: {rule.group(1) if rule else "fails"}' if code != 0 else f'NOT FOUND by {name}')
+
+
+def judge(tree, mutant, args):
+    """(was it found, what to say)."""
+    _, _, scenario, edits = mutant
+    if scenario.startswith('backup_'):
+        return judge_by_unit_test(tree, scenario, edits, args.jobs)
+    before = edit(tree, edits)
+    error = build(tree, args.jobs)
+    hit = hunt(tree, scenario, args.seeds, args.jobs) if error is None else None
+    undo(before)
     if hit is None:
         return False, error or f'NOT FOUND in {args.seeds} runs'
     number, plan, rule = hit

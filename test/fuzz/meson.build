@@ -3,7 +3,7 @@ if get_option('fuzz')
   fuzz_targets = {
     'audit_what': [server_dep], 'auth_record': [auth_dep], 'auth_token': [auth_dep],
     'backup_cms': [backup_dep, crypto_dep], 'backup_name': [backup_dep], 'backup_object': [backup_dep],
-    'backup_origin': [backup_dep], 'backup_word': [backup_dep],
+    'backup_origin': [backup_dep], 'backup_seal': [backup_dep], 'backup_word': [backup_dep],
     'bolt_open': [bolt_dep, sim_dep], 'bolt_page': [bolt_dep],
     'ctl_txn': [cmd_pure_dep], 'ctl_watch': [cmd_pure_dep],
     'election_req': [service_dep, proto_dep], 'web_json': [web_json_dep],

@@ -328,6 +328,7 @@ static int open_backup(struct assembly *a, char *text)
     a->backup.data_dir = a->config.driver.data_dir;
     a->backup.tls = a->config.peer_dial_tls;
     a->backup.pool = a->pool;
+    a->backup.auth_key_files = a->config.backup_auth_key_files;
     a->backup.encrypt_to = a->config.backup_encrypt_to;
     a->backup.peers = &a->asker;
     a->backup.ask_timeout_ms = a->config.service.request_timeout_ms;

@@ -132,8 +132,9 @@ struct assembly_config {
     int64_t backup_image_age_s;  /* 0: a new image each day */
     uint32_t backup_piece_bytes; /* of one; 0: as many as it may have */
     struct backup_keep backup_keep;
-    bool has_plain_pages;          /* members ask each other about it over http:// too */
-    const char *backup_encrypt_to; /* certificates, comma separated; NULL or "": plain */
+    bool has_plain_pages;              /* members ask each other about it over http:// too */
+    const char *backup_auth_key_files; /* comma separated; NULL or "": no authentication */
+    const char *backup_encrypt_to;     /* certificates, comma separated; NULL or "": plain */
     const struct assembly_machine *machine;
     const struct assembly_events *events;
     void *arg;

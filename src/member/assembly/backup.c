@@ -34,35 +34,36 @@ static struct backend *backend(void *arg)
 static void on_reply(struct core_request *r)
 {
     struct assembly_backup *b = r->user;
-    b->on_barrier(b->barrier_user, r->err);
+    struct core_status st;
+    const struct auth_store *auth = core_auth(core_of(b));
+    core_status(core_of(b), &st);
+    const struct backup_position at = {
+        st.rev, st.applied, backup_auth_version(auth_revision(auth), auth_is_enabled(auth))};
+    b->on_barrier(b->barrier_user, r->err, &at);
 }
 
-static void barrier(void *arg, void (*done)(void *user, int err), void *user)
+static bool barrier(void *arg, void (*done)(void *user, int err, const struct backup_position *at),
+                    void *user)
 {
     struct assembly_backup *b = arg;
+    struct core_status st;
+    core_status(core_of(b), &st);
+    if (st.leader == 0) {
+        return false;
+    }
     core_request_init(&b->barrier.req, CORE_BARRIER);
     b->barrier.req.on_reply = on_reply;
     b->barrier.req.user = b;
     b->on_barrier = done;
     b->barrier_user = user;
     driver_submit(b->driver, &b->barrier.req);
+    return true;
 }
 
-/* This cluster's newest life, and then those that it comes from. */
-static void sweep(void *arg, struct backup_life life, int64_t now_s)
+static void sweep(void *arg, uint64_t timeline_id, int64_t now_s)
 {
     struct assembly_backup *b = arg;
-    const struct backup_survey *v = &b->survey;
-    struct backup_life lives[SURVEY_LIVES_MAX];
-    size_t n = 0;
-    lives[n++] = life;
-    for (size_t i = v->birth_count; i > 0 && n < SURVEY_LIVES_MAX; i--) {
-        struct backup_life other = v->births[i - 1].life;
-        if (other.number < life.number && backup_survey_is_ours(v, other)) {
-            lives[n++] = other;
-        }
-    }
-    backup_sweep_start(&b->sweep, lives, n, now_s);
+    backup_sweep_start(&b->sweep, timeline_id, now_s);
 }
 
 /* What a restore has left behind: this cluster was made of that life. */
@@ -97,9 +98,12 @@ void assembly_backup_begin(struct assembly_backup *b, struct object_store *to, u
     b->driver = driver;
     b->store = to;
     b->interval_ms = interval_ms;
+    b->repo = (struct backup_repo){.env = driver_env(driver), .store = to, .trust = b->trust};
+    /* Without a key the member still verifies checksums, and reports that it lacks one. */
+    b->repo.trust.allows_unauthenticated = b->trust.key_count == 0;
     struct backup_ship_options o = {
         .env = driver_env(driver),
-        .store = to,
+        .repo = &b->repo,
         .source = {turn, store, backend, barrier, b},
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
@@ -115,14 +119,16 @@ void assembly_backup_begin(struct assembly_backup *b, struct object_store *to, u
     origin_find(b, &o.origin);
     b->ship = backup_ship_create(&o);
     b->survey = (struct backup_survey){.env = o.env, .store = to, .cluster_id = o.cluster_id};
-    b->sweep = (struct backup_sweep){.env = o.env, .store = to, .keep = b->keep};
+    b->sweep = (struct backup_sweep){
+        .repo = &b->repo, .keep = b->keep, .requires_encryption = b->readers != NULL};
     b->turn = (struct assembly_turn){.driver = driver,
+                                     .auth_key_id = backup_trust_key_id(&b->trust),
                                      .ship = b->ship,
                                      .survey = &b->survey,
                                      .audit = &b->audit,
                                      .tls = b->tls,
                                      .pool = b->pool};
-    b->audit = (struct backup_audit){.env = o.env, .store = to, .ship = b->ship};
+    b->audit = (struct backup_audit){.repo = &b->repo, .ship = b->ship, .survey = &b->survey};
     b->prove = (struct assembly_prove){.driver = driver,
                                        .ship = b->ship,
                                        .audit = &b->audit,
@@ -161,7 +167,10 @@ int assembly_backup_open(struct assembly_backup *b, const struct object_options 
     int err = object_open(o, &to, &why);
     if (err != 0) {
         (void)snprintf(text, DRIVER_TEXT_BYTES, "--backup-to: %s", buf_cstr(&why));
-    } else if ((err = readers_open(b, o, &why)) != 0) {
+    } else if ((err = readers_open(b, o, &why)) != 0 ||
+               (err = backup_trust_load(&b->trust, o->env->disk, b->auth_key_files, &why)) != 0) {
+        cms_readers_free(b->readers);
+        b->readers = NULL;
         (void)snprintf(text, DRIVER_TEXT_BYTES, "%s", buf_cstr(&why));
         object_close(to);
     }
@@ -199,10 +208,16 @@ static void on_prove_idle(void *arg)
     b->on_stopped(b->stopped_arg);
 }
 
-static void on_ship_stopped(void *arg)
+static void on_drained(void *arg)
 {
     struct assembly_backup *b = arg;
     assembly_prove_end(&b->prove, on_prove_idle, b);
+}
+
+static void on_ship_stopped(void *arg)
+{
+    struct assembly_backup *b = arg;
+    backup_repo_drain(&b->repo, on_drained, b);
 }
 
 void assembly_backup_stop(struct assembly_backup *b, void (*on_stopped)(void *arg), void *arg)

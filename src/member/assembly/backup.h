@@ -27,6 +27,8 @@ struct assembly_backup {
     const struct net_tls_factory *tls; /* to the other members */
     struct net_ask_pool *pool;
     const char *encrypt_to;            /* --backup-encrypt-to */
+    const char *auth_key_files;        /* --backup-auth-key-file */
+    struct backup_trust trust;         /* open loads the keys into it */
     const struct service_peers *peers; /* who is asked for proofs */
     uint64_t ask_timeout_ms;
     void (*on_proved)(void *arg, const char *life); /* as of assembly_events */
@@ -43,12 +45,13 @@ struct assembly_backup {
     void *stopped_arg;
     struct driver *driver;
     struct object_store *store;
+    struct backup_repo repo;
     struct backup_ship *ship; /* NULL: no backup was asked for */
     struct backup_survey survey;
     struct backup_sweep sweep;
     struct assembly_turn turn;
     struct core_read barrier;
-    void (*on_barrier)(void *user, int err);
+    void (*on_barrier)(void *user, int err, const struct backup_position *at);
     void *barrier_user;
 };
 

@@ -25,12 +25,30 @@ static void add_uploader_problems(const struct assembly_backup *b,
     add_if(r, BACKUP_PROBLEM_LOG_FAILING, st->log_error);
     add_if(r, BACKUP_PROBLEM_BASE_FAILING, st->base_error);
     add_if(r, BACKUP_PROBLEM_VERIFICATION_BLOCKED, is_verified_since ? "" : b->check_problem);
+    add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->audit.damage);
+    add_if(r, BACKUP_PROBLEM_TIMELINE_CONFLICT, b->audit.conflict);
+    add_if(r, BACKUP_PROBLEM_OBJECT_REJECTED, b->audit.rejected);
+    if (st->lacks_key) {
+        backup_report_add(r, BACKUP_PROBLEM_KEY_MISSING, SLICE_NULL);
+    }
     if (b->prove.lacks_majority) {
         add_if(r, BACKUP_PROBLEM_VERIFICATION_BLOCKED,
                "no majority of the members returned the same hash");
     }
     if (st->has_point && r->word.check.time_s == 0 && st->uploading_ms > UNVERIFIED_MS) {
         add_if(r, BACKUP_PROBLEM_VERIFICATION_OLD, "it was never verified");
+    }
+}
+
+static void add_key_mismatch(const struct assembly_backup *b, struct backup_report *r)
+{
+    for (size_t i = 0; i < b->turn.peer_count; i++) {
+        const struct turn_peer *p = &b->turn.peers[i];
+        if (p->has_word && !backup_trust_accepts(&b->trust, p->word.auth_key_id)) {
+            add_if(r, BACKUP_PROBLEM_KEY_MISMATCH,
+                   p->word.auth_key_id == 0 ? "that member has no authentication key"
+                                            : "that member signs with a key that this one lacks");
+        }
     }
 }
 
@@ -59,6 +77,11 @@ static void own_report(const struct assembly_backup *b, struct backup_report *r)
     }
     if (b->store->lacks_conditions || b->survey.probes_stored > 1) {
         backup_report_add(r, BACKUP_PROBLEM_NO_CONDITIONS, SLICE_NULL);
+    }
+    add_key_mismatch(b, r);
+    add_if(r, BACKUP_PROBLEM_NEW_TIMELINE, st.timeline_note);
+    if (st.has_vanished) {
+        backup_report_add(r, BACKUP_PROBLEM_TIMELINE_VANISHED, SLICE_NULL);
     }
     if (b->survey.is_superseded) {
         backup_report_add(r, BACKUP_PROBLEM_SUPERSEDED, SLICE_NULL);

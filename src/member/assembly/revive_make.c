@@ -133,8 +133,7 @@ static int heir_find(struct revive *v, const char *file, const struct backup_poi
     struct buf members = BUF_INIT;
     int err = members_find(v, file, &members);
     if (err == 0) {
-        const struct backup_heir_spec spec = {v->made_from.life, p, buf_slice(&members),
-                                              v->member->name};
+        const struct backup_heir_spec spec = {p->life, p, buf_slice(&members), v->member->name};
         int64_t fence = v->o.start_revision != 0 ? v->o.start_revision : v->unused_fence;
         err = backup_heir_make(&spec, fence, out, v->why);
     }
@@ -283,7 +282,7 @@ static int reuse_check(struct revive *v, size_t from, const struct backup_point 
 
 /* ---- the download ---- */
 
-static int point_fetch(struct revive *v, struct backup_target target, const char *file,
+static int point_fetch(struct revive *v, size_t from, struct backup_target target, const char *file,
                        struct backup_point *out)
 {
     char time[BACKUP_SAID_BYTES];
@@ -291,7 +290,7 @@ static int point_fetch(struct revive *v, struct backup_target target, const char
     log_warn("no data here and the cluster is gone: restoring it from the backup",
              LOG_STR("store", v->fetch.store->url), LOG_STR("asked", v->o.restore),
              LOG_STR("newest", time), LOG_I64("newest-revision", v->made_from.revision));
-    return backup_fetch_point(&v->fetch, v->made_from.life, target, file, out, v->why);
+    return backup_fetch_point(&v->fetch, v->ends[from].life, target, file, out, v->why);
 }
 
 static int timeline_choose(struct revive *v, size_t *out)
@@ -303,6 +302,8 @@ static int timeline_choose(struct revive *v, size_t *out)
     }
     v->made_from = v->seen = v->ends[*out];
     v->seen_ms = v->looked_ms;
+    /* The newest timeline is watched for a live cluster, even if the point lies in an ancestor. */
+    *out = v->life == 0 ? backup_end_for_target(v->ends, v->end_count, *out, v->target) : *out;
     return 0;
 }
 
@@ -331,7 +332,7 @@ int revive_make(struct revive *v, struct backup_target target)
     err = err != 0 ? err : timeline_choose(v, &at);
     err = err != 0 ? err : fence_check(v);
     err = err != 0 ? err : restore_beside_begin(&v->o.beside, &file, v->why);
-    err = err != 0 ? err : point_fetch(v, target, file, &point);
+    err = err != 0 ? err : point_fetch(v, at, target, file, &point);
     err = err != 0 ? err : reuse_check(v, at, &point);
     err = err != 0 ? err : member_make(v, file, &point);
     if (err != 0) {

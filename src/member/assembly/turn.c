@@ -64,6 +64,9 @@ void assembly_turn_word(const struct assembly_turn *t, struct backup_word *out)
         .has_point = st.is_shipping && st.has_point,
         .pieces = st.pieces,
         .pieces_of = st.pieces_of,
+        .auth_key_id = t->auth_key_id,
+        .timeline_id = st.known_id,
+        .timeline_revision = st.known_revision,
     };
     if (st.is_shipping && st.has_point) {
         out->life = st.life;
@@ -209,6 +212,10 @@ static void on_answer(void *arg, const struct net_answer *a)
         buf_append_slice(&p->report, a->body);
         p->heard_ms = now_ms(t);
         place_compare(t, p);
+        if (!p->is_elsewhere) {
+            backup_ship_learn(t->ship, p->word.timeline_id, p->word.timeline_revision,
+                              p->word.has_point);
+        }
         t->best = !p->is_elsewhere && is_later(&p->word, &t->best) ? p->word : t->best;
     } else if (a->err == 0 || p->misses >= TURN_MISSES) {
         p->has_word = false;

@@ -49,7 +49,8 @@ struct turn_peer {
 struct assembly_turn {
     /* In. */
     struct driver *driver;
-    const struct backup_ship *ship;
+    uint64_t auth_key_id; /* backup_trust_key_id */
+    struct backup_ship *ship;
     struct backup_survey *survey;
     const struct backup_audit *audit;
     const struct net_tls_factory *tls; /* of peers; NULL: no URL wants it */

@@ -37,10 +37,16 @@ struct backup_build {
     struct map keys;
     struct arena arena;
     struct changed *newest;
-    uint64_t state_index;
+    uint64_t state_index; /* the highest raft index of users and roles so far */
+    int64_t state_time_s;
     bool has_replaced;
+    struct map digests; /* revision -> hash of its records, where objects overlap */
+    int64_t forked_at;  /* two objects differ at this revision; 0: none */
     /* The part that is read. */
     int64_t after;
+    int64_t overlap_after;
+    int64_t digest_revision; /* whose records are being read */
+    uint64_t digest;
     bool has_state;
 };
 
@@ -99,6 +105,7 @@ int backup_build_open(const struct backup_build_options *o, struct backup_build 
     b->o = *o;
     b->o.path = NULL;
     b->state_index = o->image_index;
+    b->state_time_s = o->image_time_s;
     struct bolt_options bo = {.disk = o->disk,
                               .path = o->path,
                               .no_sync = true,
@@ -112,6 +119,7 @@ int backup_build_open(const struct backup_build_options *o, struct backup_build 
         return err;
     }
     map_init(&b->keys);
+    map_init(&b->digests);
     arena_init(&b->arena, ARENA_BYTES);
     err = tx_begin(b);
     err = err != 0 ? err : schema_tx_trim_alarms(b->tx);
@@ -131,6 +139,7 @@ void backup_build_close(struct backup_build *b)
     }
     bolt_db_close(b->db);
     map_deinit(&b->keys);
+    map_deinit(&b->digests);
     arena_deinit(&b->arena);
     mem_free(b);
 }
@@ -183,14 +192,42 @@ static int record_put(struct backup_build *b, struct backend_rev rev, struct sli
     return err != 0 ? err : tx_spend(b, value.len + BACKEND_TOMBSTONE_BYTES);
 }
 
+/* Two uploaders of one history write equal records.  Anything else is two clusters in one timeline. */
+static int revision_compare(struct backup_build *b)
+{
+    int64_t revision = b->digest_revision;
+    uintptr_t digest = (uintptr_t)b->digest | 1;
+    b->digest_revision = 0;
+    b->digest = 0;
+    if (revision == 0) {
+        return 0;
+    }
+    uintptr_t earlier = (uintptr_t)map_get(&b->digests, (uint64_t)revision);
+    if (earlier != 0 && earlier != digest) {
+        b->forked_at = revision;
+        return ERR_CORRUPT;
+    }
+    if (revision > b->overlap_after) {
+        /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map's value is never dereferenced. */
+        (void)map_put(&b->digests, (uint64_t)revision, (void *)digest);
+    }
+    return 0;
+}
+
 static int on_record(void *arg, struct backend_rev rev, struct slice value)
 {
     struct backup_build *b = arg;
     struct wire_kv kv;
-    if (rev.main <= b->after || rev.main > b->o.revision) {
+    if (rev.main > b->o.revision) {
         return 0;
     }
-    int err = wire_kv_decode(value, &kv);
+    int err = rev.main == b->digest_revision ? 0 : revision_compare(b);
+    b->digest_revision = rev.main;
+    b->digest += backup_record_hash(rev, value);
+    if (err != 0 || rev.main <= b->after) {
+        return err;
+    }
+    err = wire_kv_decode(value, &kv);
     if (err != 0) {
         return err;
     }
@@ -233,6 +270,21 @@ static int state_clear(struct backup_build *b)
     return err != 0 ? err : schema_tx_put_storage_version(b->tx, (struct semver){0});
 }
 
+/* The raft index orders the objects of one cluster.  Version 0.2.0 also continued a timeline after
+ * a snapshot restore, which resets the index; there a clearly later time decides. */
+static bool state_is_newer(const struct backup_build *b, const struct backup_head *head,
+                           int64_t time_s)
+{
+    return head->index >= b->state_index ||
+           (head->format < BACKUP_FORMAT_SEALED && time_s > b->state_time_s + 1);
+}
+
+int backup_build_auth_version(struct backup_build *b, uint64_t *out, struct buf *why)
+{
+    int err = backup_auth_version_read(b->tx, out);
+    return err == 0 ? 0 : fail(b, err, "cannot read the authentication state", why);
+}
+
 int backup_build_add(struct backup_build *b, const struct backup_part *part, struct slice object,
                      struct buf *why)
 {
@@ -244,18 +296,29 @@ int backup_build_add(struct backup_build *b, const struct backup_part *part, str
         err = ERR_CORRUPT;
     }
     b->after = part->after;
-    b->has_state = err == 0 && head.has_state && head.index >= b->state_index;
+    b->overlap_after = part->overlap_after;
+    b->has_state = err == 0 && head.has_state && !part->skips_state &&
+                   state_is_newer(b, &head, part->name.time_s);
     if (b->has_state) {
         b->state_index = head.index;
+        b->state_time_s = part->name.time_s;
         err = state_clear(b);
     }
     const struct backup_log_reader reader = {on_record, on_row, b};
     err = err != 0 ? err : backup_log_read(&head, content, &reader);
+    err = err != 0 ? err : revision_compare(b);
+    if (b->forked_at != 0) {
+        buf_printf(why,
+                   "it contradicts another object at revision %" PRId64
+                   ": two different clusters wrote to this timeline",
+                   b->forked_at);
+        return err;
+    }
     if (err == ERR_VERSION) {
         buf_append_cstr(why, "it was made by a newer release of Cairn: take that one");
         return err;
     }
-    return err == 0 ? 0 : fail(b, err, "cannot take the changes", why);
+    return err == 0 ? 0 : fail(b, err, "cannot apply its changes", why);
 }
 
 /* ---- the end ---- */

@@ -40,6 +40,7 @@ struct backup_build_options {
     const char *path; /* the image's database, without its checksum; changed in place */
     int64_t image_revision;
     uint64_t image_index;
+    int64_t image_time_s;
     int64_t revision;  /* of the result */
     int64_t keep_from; /* history from there on; revision: none */
     struct backup_still still;
@@ -47,8 +48,11 @@ struct backup_build_options {
 
 MUST_USE int backup_build_open(const struct backup_build_options *o, struct backup_build **out,
                                struct buf *why);
+/* Applies a verified, decrypted log object.  ERR_CORRUPT also if it contradicts an earlier one. */
 MUST_USE int backup_build_add(struct backup_build *b, const struct backup_part *part,
                               struct slice object, struct buf *why);
+/* Sets *out to the backup_auth_version of the users and roles that the file has now. */
+MUST_USE int backup_build_auth_version(struct backup_build *b, uint64_t *out, struct buf *why);
 /* Nothing is synced: who wants to keep the file does it.  out_last: main revision of the newest
  * record that is left. */
 MUST_USE int backup_build_finish(struct backup_build *b, int64_t *out_last, struct buf *why);

@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 
+#include "backup/chain.h"
 #include "backup/log.h"
 #include "base/err.h"
 #include "base/log.h"
@@ -18,7 +19,10 @@ struct checking {
     const char *path;
     struct backup_verdict *out;
     struct buf *why;
-    bool is_sealed; /* something was met that only the holder of a key can read */
+    uint64_t timeline_id;
+    uint64_t base_index;
+    bool is_base_encrypted;
+    bool is_opaque; /* an object is encrypted, and there is no decryption key */
 };
 
 /* What is there is not what was written. */
@@ -28,17 +32,14 @@ static bool is_damage(int err)
            err == ERR_TRUNCATED || err == ERR_NOT_FOUND || err == ERR_RPC_FUTURE_REV;
 }
 
-/* Its bytes are in f->call; or *out_sealed, and it is as it was written. */
-static int object_read(struct checking *c, const char *name, bool *out_sealed)
+/* Leaves the plaintext in f->call.bytes, unless *out_is_opaque. */
+static int object_read(struct checking *c, const char *name, struct backup_seal *seal,
+                       bool *out_is_opaque)
 {
-    int err = backup_fetch_get(c->f, name, c->why);
-    *out_sealed = err == ERR_ACCESS && c->f->call.err == 0 && c->f->key == NULL;
-    if (*out_sealed) {
-        buf_clear(c->why);
-        c->is_sealed = true;
-        return 0;
-    }
-    return err;
+    int err = backup_fetch_object(c->f, name, &c->timeline_id, seal, c->why);
+    *out_is_opaque = err == 0 && seal->is_encrypted && c->f->key == NULL;
+    c->is_opaque = c->is_opaque || *out_is_opaque;
+    return err != 0 || *out_is_opaque ? err : backup_fetch_decrypt(c->f, name, c->why);
 }
 
 static void progress(struct checking *c, size_t done, size_t count)
@@ -58,55 +59,56 @@ static int on_record(void *arg, struct backend_rev rev, struct slice value)
     return wire_kv_decode(value, &kv);
 }
 
-static int part_judge(const struct checking *c, const struct backup_log *log,
-                      struct backup_head *head, const char **text)
+static int part_parse(struct checking *c, const char *name, struct backup_head *head)
 {
     const struct backup_log_reader reader = {.on_record = on_record};
     struct slice content;
     int err = backup_head_read(rcbuf_slice(c->f->call.bytes), head, &content);
+    err = err != 0 ? err : backup_log_read(head, content, &reader);
     if (err != 0) {
-        *text = err_text(err);
-    } else if (head->cluster_id != c->life.cluster_id) {
-        *text = "another cluster wrote it, and somebody brought it here";
-        err = ERR_CORRUPT;
-    } else if (head->kind != BACKUP_KIND_LOG || head->from != log->from || head->to != log->to) {
-        *text = "it is not what its name says";
-        err = ERR_CORRUPT;
-    } else {
-        err = backup_log_read(head, content, &reader);
-        *text = err_text(err);
+        buf_printf(c->why, "%s/%s: %s", c->f->store->url, name, err_text(err));
     }
     return err;
 }
 
-static int part_read(struct checking *c, const struct backup_log *log, struct backup_head *head)
+static int part_read(struct checking *c, const struct backup_plan *p, const struct backup_log *log,
+                     struct backup_chain *chain, struct backup_head *head)
 {
     char name[BACKUP_NAME_BYTES];
-    const char *text = "";
-    bool is_sealed;
+    struct backup_seal seal;
+    bool is_opaque;
     head->proof = (struct backup_proof){0};
     backup_log_name(&c->life, log, name);
-    int err = object_read(c, name, &is_sealed);
-    if (err == 0 && !is_sealed) {
-        err = part_judge(c, log, head, &text);
-        if (err != 0) {
-            buf_printf(c->why, "%s/%s: %s", c->f->store->url, name, text);
-        }
+    int err = object_read(c, name, &seal, &is_opaque);
+    if (err == 0 && c->is_base_encrypted && !seal.is_encrypted && !c->f->allows_plaintext) {
+        buf_printf(c->why, "%s/%s: it is plaintext, but this backup is encrypted", c->f->store->url,
+                   name);
+        err = ERR_CORRUPT;
+    }
+    err = err != 0 || is_opaque ? err : part_parse(c, name, head);
+    const struct backup_chain_entry entry = backup_chain_entry_of(log, err == 0 ? &seal : NULL);
+    backup_chain_add(chain, &entry);
+    if (is_damage(err) && backup_log_precedes(log, &p->image)) {
+        buf_clear(c->why); /* no recovery point from this base backup on needs it */
+        head->proof = (struct backup_proof){0};
+        return 0;
     }
     if (is_damage(err)) {
-        buf_printf(c->why, "; what was written up to revision %" PRId64 " can be restored",
-                   log->from);
+        buf_printf(c->why, "; the nearest recovery point is revision %" PRId64, chain->revision);
     }
     return err;
 }
 
-/* All of it; the last proof that can be built on the plan's image. */
+/* Reads the whole change log of the plan and keeps the last proof that its base backup can show. */
 static int log_read(struct checking *c, const struct backup_plan *p)
 {
     struct backup_head *head = mem_alloc(sizeof(*head));
+    struct backup_chain chain;
+    struct backup_chain_point point;
     int err = 0;
+    backup_chain_init(&chain, &p->image, c->base_index);
     for (size_t i = 0; err == 0 && i < p->part_count; i++) {
-        err = part_read(c, &p->parts[i].name, head);
+        err = part_read(c, p, &p->parts[i].name, &chain, head);
         if (err == 0 && head->proof.revision >= p->image.revision &&
             head->proof.revision <= p->revision) {
             c->out->proof = head->proof;
@@ -115,66 +117,28 @@ static int log_read(struct checking *c, const struct backup_plan *p)
             progress(c, i + 1, p->part_count);
         }
     }
+    if (err == 0 && (err = backup_chain_verify(&chain, p, &point, c->why)) != 0) {
+        buf_printf(c->why, "; the nearest recovery point is revision %" PRId64, point.revision);
+    }
+    backup_chain_deinit(&chain);
     mem_free(head);
     return err;
 }
 
-/* Where a compaction has made a hole the log goes on from an image; else something is gone. */
-static int log_gap(const struct backup_list *l, const struct backup_plan *p, struct buf *why)
-{
-    size_t i = 0;
-    while (i < l->log_count && l->logs[i].from <= p->revision) {
-        i++;
-    }
-    bool is_begun = i == l->log_count;
-    for (size_t j = 0; !is_begun && j < l->image_count; j++) {
-        is_begun = l->images[j].name.revision == l->logs[i].from;
-    }
-    if (is_begun) {
-        return 0;
-    }
-    buf_printf(
-        why,
-        "the log from revision %" PRId64 " to %" PRId64
-        " is missing, as if somebody had removed it; what was written up to revision %" PRId64
-        " can be restored",
-        p->revision, l->logs[i].from, p->revision);
-    return ERR_CORRUPT;
-}
-
-static int on_content(void *arg, struct slice bytes)
-{
-    (void)arg;
-    (void)bytes;
-    return 0;
-}
-
-static int piece_read(struct checking *c, const struct backup_image *image)
-{
-    char name[BACKUP_NAME_BYTES];
-    struct backup_head head;
-    struct slice content;
-    bool is_sealed;
-    backup_image_name(&c->life, image, name);
-    int err = object_read(c, name, &is_sealed);
-    if (err != 0 || is_sealed) {
-        return err;
-    }
-    err = backup_head_read(rcbuf_slice(c->f->call.bytes), &head, &content);
-    err = err != 0 ? err : backup_unpack(&head, content, on_content, NULL);
-    if (err != 0) {
-        buf_printf(c->why, "%s/%s: %s", c->f->store->url, name, err_text(err));
-    }
-    return err;
-}
-
-/* Where the log is encrypted; the image may be from before that. */
-static int pieces_read(struct checking *c, const struct backup_plan *p)
+/* Verifies pieces `first` to `last` of the plan's base backup. */
+static int pieces_read(struct checking *c, const struct backup_plan *p, uint32_t first,
+                       uint32_t last)
 {
     struct backup_image image = p->image;
     int err = 0;
-    for (image.piece = 1; err == 0 && image.piece <= image.of; image.piece++) {
-        err = piece_read(c, &image);
+    for (image.piece = first; err == 0 && image.piece <= last; image.piece++) {
+        char name[BACKUP_NAME_BYTES];
+        struct backup_seal seal = {0};
+        bool is_opaque;
+        backup_image_name(&c->life, &image, name);
+        err = object_read(c, name, &seal, &is_opaque);
+        c->base_index = seal.raft_index;
+        c->is_base_encrypted = seal.is_encrypted;
         progress(c, image.piece, image.of);
     }
     return err;
@@ -263,36 +227,36 @@ static void say_incomplete(const struct backup_list *l, struct buf *why)
     }
 }
 
-/* What the target is built upon; ERR_END: nothing. */
+/* ERR_END: there is nothing to verify yet.  ERR_CORRUPT: the change log has a gap. */
 static int plan_find(struct checking *c, const struct backup_target *t, struct backup_plan *p)
 {
     struct backup_list l;
-    struct buf say = BUF_INIT;
+    struct buf incomplete = BUF_INIT;
     int err = backup_fetch_list(c->f, c->life, *t, &l, c->why);
     if (err != 0) {
         return err;
     }
     bool is_first = t->before.revision == 0;
     if (is_first) {
-        say_incomplete(&l, &say);
+        say_incomplete(&l, &incomplete);
     }
-    if (backup_plan_make(&l, *t, p, c->why) != 0) {
+    err = backup_plan_make(&l, *t, p, c->why);
+    if (err != 0 && is_first && backup_list_base(&l, *t) != NULL) {
+        err = ERR_CORRUPT;
+    } else if (err != 0) {
         buf_clear(c->why);
-        buf_append_cstr(c->why, say.len > 0 ? buf_cstr(&say)
-                                            : "there is nothing to compare with yet: members write "
-                                              "a proof behind each new image");
+        buf_append_cstr(c->why, incomplete.len > 0
+                                    ? buf_cstr(&incomplete)
+                                    : "there is nothing to compare with yet: members write "
+                                      "a proof behind each new image");
         err = ERR_END;
     } else if (is_first) {
         c->out->revision = p->revision;
-        if (say.len > 0) {
-            log_warn(buf_cstr(&say));
-        }
-        err = log_gap(&l, p, c->why);
-        if (err != 0) {
-            backup_plan_deinit(p);
+        if (incomplete.len > 0) {
+            log_warn(buf_cstr(&incomplete));
         }
     }
-    buf_deinit(&say);
+    buf_deinit(&incomplete);
     backup_list_deinit(&l);
     return err;
 }
@@ -305,11 +269,19 @@ static int image_check(struct checking *c, struct backup_target *t)
     if (err != 0) {
         return err;
     }
-    err = log_read(c, &p);
-    if (err == 0 && c->is_sealed) {
-        err = pieces_read(c, &p);
-    } else if (err == 0) {
+    err = pieces_read(c, &p, 1, 1);
+    err = err != 0 ? err : log_read(c, &p);
+    if (err == 0 && (c->is_opaque || c->out->proof.revision == 0)) {
+        err = pieces_read(c, &p, 2, p.image.of);
+    }
+    if (err == 0 && !c->is_opaque) {
         err = c->out->proof.revision == 0 ? ERR_AGAIN : proof_check(c, &t->before);
+    }
+    /* The newest base backup passed.  An older one only serves to find a proof. */
+    if (t->before.revision != 0 && c->out->proof.revision == 0 && is_damage(err)) {
+        buf_clear(c->why);
+        buf_append_cstr(c->why, "the newest base backup has no hash to compare with yet");
+        err = ERR_END;
     }
     if (err == ERR_AGAIN || err == ERR_RPC_COMPACTED) {
         c->out->proof = (struct backup_proof){0};
@@ -325,15 +297,18 @@ int backup_check(struct backup_fetch *f, struct backup_life life, const char *pa
 {
     struct backup_target t = {.kind = BACKUP_LATEST};
     struct checking c = {.f = f, .life = life, .path = path, .out = out, .why = why};
-    int err;
     *out = (struct backup_verdict){0};
+    int err = backup_fetch_timeline_id(f, life, &c.timeline_id, why);
+    if (err != 0) {
+        return err;
+    }
     while ((err = image_check(&c, &t)) == ERR_AGAIN) {
         buf_clear(why);
     }
     if (err == ERR_END) {
         return ERR_NOT_FOUND;
     }
-    out->found = err != 0 ? BACKUP_DIFFERS : c.is_sealed ? BACKUP_INTACT : BACKUP_EQUAL;
+    out->found = err != 0 ? BACKUP_DIFFERS : c.is_opaque ? BACKUP_INTACT : BACKUP_EQUAL;
     return is_damage(err) ? 0 : err;
 }
 
@@ -346,5 +321,10 @@ int backup_check_tell(struct backup_fetch *f, struct backup_life life,
         .time_s = f->call.store_ms > 0 ? f->call.store_ms / 1000 : now_s,
         .found = v->found};
     backup_result_name(&life, &r, name);
-    return backup_fetch_put(f, name, SLICE_NULL, why);
+    struct buf json = BUF_INIT;
+    buf_append_cstr(&json, "{\"format\":1");
+    backup_seal_json(&f->trust, name, &json);
+    int err = backup_fetch_put(f, name, buf_slice(&json), why);
+    buf_deinit(&json);
+    return err;
 }

@@ -18,7 +18,7 @@
 enum {
     NONCE_BYTES = 12,
     TAG_BYTES = 16,
-    SUM_BYTES = 2 + SHA256_BYTES, /* in DER */
+    SUM_BYTES = CMS_CHECKSUM_BYTES, /* a SHA-256 in DER */
     MODE_OTHERS = 077,
     SSL_TEXT_BYTES = 256,
 };
@@ -326,8 +326,16 @@ static bool is_our_cipher(struct slice algorithm)
            der_number(&params, &tag_bytes) && tag_bytes == TAG_BYTES && params.len == 0;
 }
 
+/* The parts of an encrypted object around its recipients. */
+struct form {
+    struct slice type;    /* the encoded content type */
+    struct slice version; /* encoded */
+    struct slice recipients;
+    struct slice rest; /* the encoded content and tag */
+};
+
 /* ContentInfo { authEnvelopedData, [0] { version, recipients, content, tag } } */
-static bool is_our_form(struct slice object)
+static bool form_parse(struct slice object, struct form *out)
 {
     static const uint8_t AUTH_ENVELOPED[] = {0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d,
                                              0x01, 0x09, 0x10, 0x01, 0x17};
@@ -335,20 +343,141 @@ static bool is_our_form(struct slice object)
     struct slice oid;
     struct slice wrapped;
     struct slice data;
-    struct slice readers;
     struct slice content;
     struct slice algorithm;
     struct slice tag;
     int64_t version;
-    return der_read(&object, DER_SEQUENCE, &all) && object.len == 0 && der_oid(&all, &oid) &&
-           slice_equal(oid, slice_make(AUTH_ENVELOPED, sizeof(AUTH_ENVELOPED))) &&
-           der_read(&all, DER_CONTEXT | DER_CONSTRUCTED, &wrapped) && all.len == 0 &&
-           der_read(&wrapped, DER_SEQUENCE, &data) && wrapped.len == 0 &&
-           der_number(&data, &version) && der_read(&data, DER_SET, &readers) &&
-           der_read(&data, DER_SEQUENCE, &content) && der_oid(&content, &oid) &&
+    if (!der_read(&object, DER_SEQUENCE, &all) || object.len != 0) {
+        return false;
+    }
+    out->type = all;
+    if (!der_oid(&all, &oid) ||
+        !slice_equal(oid, slice_make(AUTH_ENVELOPED, sizeof(AUTH_ENVELOPED)))) {
+        return false;
+    }
+    out->type.len -= all.len;
+    if (!der_read(&all, DER_CONTEXT | DER_CONSTRUCTED, &wrapped) || all.len != 0 ||
+        !der_read(&wrapped, DER_SEQUENCE, &data) || wrapped.len != 0) {
+        return false;
+    }
+    out->version = data;
+    if (!der_number(&data, &version)) {
+        return false;
+    }
+    out->version.len -= data.len;
+    if (!der_read(&data, DER_SET, &out->recipients)) {
+        return false;
+    }
+    out->rest = data;
+    return der_read(&data, DER_SEQUENCE, &content) && der_oid(&content, &oid) &&
            der_read(&content, DER_SEQUENCE, &algorithm) && is_our_cipher(algorithm) &&
            der_read(&data, DER_OCTETS, &tag) && tag.len == TAG_BYTES && data.len == 0;
 }
+
+bool cms_is_encrypted(struct slice object)
+{
+    return object.len > 0 && object.data[0] == DER_SEQUENCE;
+}
+
+/* ---- the seal ---- */
+
+enum {
+    KEY_AGREEMENT_RECIPIENT = DER_CONTEXT | DER_CONSTRUCTED | 1,
+    OTHER_RECIPIENT = DER_CONTEXT | DER_CONSTRUCTED | 4,
+};
+
+/* 2.25.N, where N is a random UUID (ITU-T X.667), with its DER tag and length. */
+static const uint8_t SEAL_OID[] = {DER_OID, 20,   0x69, 0x83, 0x8d, 0xa1, 0xf8, 0xb7,
+                                   0xcb,    0xb3, 0xba, 0xba, 0xa5, 0x9d, 0xa4, 0x89,
+                                   0xfc,    0xbb, 0x85, 0x97, 0xe2, 0x14};
+
+/* Puts a DER header before `front`, whose element continues for `more` bytes after it. */
+static void der_wrap(struct buf *front, uint8_t tag, size_t more)
+{
+    struct buf out = BUF_INIT;
+    size_t len = front->len + more;
+    unsigned count = 0;
+    for (size_t rest = len; len >= 0x80 && rest > 0; rest >>= 8) {
+        count++;
+    }
+    buf_append_byte(&out, tag);
+    buf_append_byte(&out, (uint8_t)(count == 0 ? len : 0x80 | count));
+    while (count > 0) {
+        buf_append_byte(&out, (uint8_t)(len >> 8 * --count));
+    }
+    buf_append_slice(&out, buf_slice(front));
+    buf_deinit(front);
+    *front = out;
+}
+
+static void prepend(struct buf *front, struct slice bytes)
+{
+    struct buf out = BUF_INIT;
+    buf_append_slice(&out, bytes);
+    buf_append_slice(&out, buf_slice(front));
+    buf_deinit(front);
+    *front = out;
+}
+
+size_t cms_seal_insert(struct rcbuf **object, struct slice seal)
+{
+    struct buf front = BUF_INIT;
+    struct form form;
+    ensure((*object)->len > SUM_BYTES);
+    bool is_parsed = form_parse(slice_make((*object)->data, (*object)->len - SUM_BYTES), &form);
+    ensure(is_parsed);
+    buf_append_slice(&front, seal);
+    der_wrap(&front, DER_OCTETS, 0);
+    prepend(&front, slice_make(SEAL_OID, sizeof(SEAL_OID)));
+    der_wrap(&front, OTHER_RECIPIENT, 0);
+    prepend(&front, form.recipients);
+    der_wrap(&front, DER_SET, 0);
+    prepend(&front, form.version);
+    der_wrap(&front, DER_SEQUENCE, form.rest.len);
+    der_wrap(&front, DER_CONTEXT | DER_CONSTRUCTED, form.rest.len);
+    prepend(&front, form.type);
+    der_wrap(&front, DER_SEQUENCE, form.rest.len);
+    size_t end = front.len;
+    struct rcbuf *sealed = rcbuf_create(end + form.rest.len + SUM_BYTES);
+    memcpy(sealed->data, front.data, end);
+    memcpy(sealed->data + end, form.rest.data, form.rest.len);
+    sealed->len = end + form.rest.len + SUM_BYTES;
+    buf_deinit(&front);
+    rcbuf_unref(*object);
+    *object = sealed;
+    return end;
+}
+
+void cms_checksum_update(struct rcbuf *object)
+{
+    size_t len = object->len - SUM_BYTES;
+    sum_make(slice_make(object->data, len), object->data + len);
+}
+
+int cms_seal_find(struct slice object, struct slice *out_seal)
+{
+    const struct slice oid = slice_make(SEAL_OID, sizeof(SEAL_OID));
+    struct form form;
+    struct slice one;
+    if (!sum_take(&object) || !form_parse(object, &form)) {
+        return ERR_CORRUPT;
+    }
+    *out_seal = SLICE_NULL;
+    /* DER sorts a set by tag, so the seal follows the real recipients. */
+    while (der_read(&form.recipients, DER_SEQUENCE, &one) ||
+           der_read(&form.recipients, KEY_AGREEMENT_RECIPIENT, &one)) {
+    }
+    if (form.recipients.len == 0) {
+        return 0;
+    }
+    if (!der_read(&form.recipients, OTHER_RECIPIENT, &one) || !slice_has_prefix(one, oid)) {
+        return ERR_CORRUPT;
+    }
+    one = slice_skip(one, oid.len);
+    return der_read(&one, DER_OCTETS, out_seal) ? 0 : ERR_CORRUPT;
+}
+
+/* ---- decryption ---- */
 
 static int open_with(const struct cms_key *k, CMS_ContentInfo *cms, struct rcbuf **object,
                      struct buf *why)
@@ -374,14 +503,15 @@ static int open_with(const struct cms_key *k, CMS_ContentInfo *cms, struct rcbuf
 int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *why)
 {
     struct slice in = rcbuf_slice(*object);
-    if (in.len == 0 || in.data[0] != DER_SEQUENCE) {
+    struct form form;
+    if (!cms_is_encrypted(in)) {
         return 0;
     }
     if (in.len > LIMIT_OBJECT_BYTES || !sum_take(&in)) {
         buf_append_cstr(why, "it is damaged: it is not what was written there");
         return ERR_CORRUPT;
     }
-    if (!is_our_form(in)) {
+    if (!form_parse(in, &form)) {
         buf_append_cstr(why, "it is damaged: neither plain nor encrypted as Cairn does it");
         return ERR_CORRUPT;
     }

@@ -24,7 +24,10 @@
 #include "base/rcbuf.h"
 #include "env/env.h"
 
-enum { CMS_FILE_BYTES_MAX = 1 << 20, CMS_READERS_MAX = 16 };
+enum { CMS_FILE_BYTES_MAX = 1 << 20, CMS_READERS_MAX = 16, CMS_CHECKSUM_BYTES = 34 };
+
+/* Judges by the first byte only. */
+bool cms_is_encrypted(struct slice object);
 
 /* ---- writing ---- */
 
@@ -38,7 +41,18 @@ void cms_readers_free(struct cms_readers *r);
 /* *object becomes another one, with a reference for the caller; r NULL: it stays as it is. */
 MUST_USE int cms_encrypt(const struct cms_readers *r, struct rcbuf **object);
 
+/* Replaces *object, a result of cms_encrypt, with a copy that carries `seal` unencrypted.  Returns
+ * the offset at which the seal ends.  Call cms_checksum_update once the seal is final.
+ * Source: RFC 5652 section 6.2.5.  The seal is an OtherRecipientInfo, the only extension that both
+ * OpenSSL and version 0.2.0 skip. */
+size_t cms_seal_insert(struct rcbuf **object, struct slice seal);
+void cms_checksum_update(struct rcbuf *object);
+
 /* ---- reading ---- */
+
+/* Verifies the checksum and structure of an encrypted object without a key.  *out_seal borrows from
+ * `object` and is empty if there is no seal.  Error: ERR_CORRUPT. */
+MUST_USE int cms_seal_find(struct slice object, struct slice *out_seal);
 
 struct cms_key;
 

@@ -13,16 +13,26 @@
 
 #include "backup/build.h"
 #include "backup/cms.h"
-#include "backup/plan.h"
+#include "backup/timeline.h"
 #include "env/wait.h"
 #include "object/object.h"
+
+/* How the calling program spells the settings that an error message recommends. */
+struct backup_setting_names {
+    const char *auth_key;
+    const char *allow_unauthenticated;
+    const char *allow_plaintext;
+};
 
 struct backup_fetch {
     struct env_disk *disk;
     struct object_store *store;
     const struct cms_key *key; /* of encrypted objects; NULL: none */
     const char *key_setting;   /* where one is given, for the text that wants it */
-    struct env_wait wait;      /* for the store's answers */
+    bool allows_plaintext;     /* with `key`: objects that are not encrypted are accepted too */
+    struct backup_trust trust;
+    const struct backup_setting_names *setting_names; /* may be NULL */
+    struct env_wait wait;                             /* for the store's answers */
     /* done of count objects are here; called for each.  May be NULL. */
     void (*on_progress)(void *arg, size_t done, size_t count);
     void *arg;
@@ -46,9 +56,16 @@ MUST_USE int backup_fetch_list(struct backup_fetch *f, struct backup_life life,
                                struct backup_target target, struct backup_list *out,
                                struct buf *why);
 
-/* One object, decrypted, into call.bytes.  ERR_NOT_FOUND, ERR_ACCESS, ERR_CORRUPT: as of object.h
- * and cms.h. */
-MUST_USE int backup_fetch_get(struct backup_fetch *f, const char *name, struct buf *why);
+/* Sets *out to the ID of a timeline, or to 0 if its origin object is missing or corrupt. */
+MUST_USE int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_life life,
+                                      uint64_t *out, struct buf *why);
+/* Downloads a piece or log object into call.bytes and verifies its seal.  A chained object must
+ * belong to *timeline_id; if that is 0, the object sets it.
+ * Errors: ERR_NOT_FOUND, those of backup_seal_verify, or the repository's. */
+MUST_USE int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *timeline_id,
+                                 struct backup_seal *out, struct buf *why);
+/* Decrypts call.bytes in place if it is encrypted.  Errors: those of cms_decrypt. */
+MUST_USE int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *why);
 /* Writes one: what a check has found. */
 MUST_USE int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice bytes,
                               struct buf *why);
@@ -58,10 +75,15 @@ struct backup_point {
     int64_t time_s;
     int64_t last_record; /* main revision of the newest record in the file */
     int64_t image;       /* revision of the image: with has_history each behind it can be read */
+    struct backup_life life;
+    uint64_t timeline_id;
+    bool is_chained; /* false: it uses objects of version 0.2.0, whose order cannot be verified */
 };
 
-/* The database file of the target at path, which must not be there; synced.  A damaged image is
- * told in the log, and the one before it taken.  On failure the file is removed. */
+/* Builds and syncs the database file of exactly `target` at `path`, which must not exist.  On
+ * failure the file is removed, and `why` names the nearest recovery points.
+ * Errors: ERR_NOT_FOUND (the point is not in the backup), ERR_CORRUPT (an object that it needs is
+ * rejected), ERR_ACCESS (a key is missing), or those of the disk and the repository. */
 MUST_USE int backup_fetch_point(struct backup_fetch *f, struct backup_life life,
                                 struct backup_target target, const char *path,
                                 struct backup_point *out, struct buf *why);

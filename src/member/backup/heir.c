@@ -76,8 +76,11 @@ int backup_heir_make(const struct backup_heir_spec *spec, int64_t fence, struct 
         return ERR_CORRUPT;
     }
     out->bump = (uint64_t)(fence - point->last_record);
-    out->origin = (struct backup_origin){
-        .parent = spec->from, .revision = point->revision, .fence = fence, .time_s = point->time_s};
+    out->origin = (struct backup_origin){.parent = spec->from,
+                                         .parent_id = point->timeline_id,
+                                         .revision = point->revision,
+                                         .fence = fence,
+                                         .time_s = point->time_s};
     rollcall_point_text(spec->from, point->revision, fence, &text);
     int err = restore_successor_make(spec->members, buf_cstr(&text), spec->name, &out->next, why);
     buf_deinit(&text);

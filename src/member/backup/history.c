@@ -4,6 +4,8 @@
  */
 #include "backup/history.h"
 
+#include <inttypes.h>
+
 #include "backup/log.h"
 #include "base/array.h"
 #include "base/err.h"
@@ -12,6 +14,7 @@
 struct looking {
     struct backup_fetch *f;
     struct backup_life life;
+    uint64_t timeline_id;
     struct slice key;
     int (*each)(void *arg, const struct backup_version *v);
     void *arg;
@@ -55,7 +58,9 @@ static int object_read(struct looking *l, const struct backup_log *log, struct b
     char name[BACKUP_NAME_BYTES];
     struct slice content;
     backup_log_name(&l->life, log, name);
-    int err = backup_fetch_get(l->f, name, l->why);
+    struct backup_seal seal;
+    int err = backup_fetch_object(l->f, name, &l->timeline_id, &seal, l->why);
+    err = err != 0 ? err : backup_fetch_decrypt(l->f, name, l->why);
     if (err != 0) {
         return err;
     }
@@ -83,6 +88,16 @@ static int object_tell(struct looking *l, const struct backup_log *log)
     return err;
 }
 
+/* A newer version of the key may be in the gap, so older ones would mislead. */
+static int gap_report(struct looking *l, const struct backup_log *before_gap)
+{
+    buf_printf(l->why,
+               "the change log has a gap from revision %" PRId64 " to %" PRId64
+               ", so earlier changes of the key cannot be listed. Use --to with a revision or time",
+               before_gap->to + 1, l->below - 1);
+    return ERR_NOT_FOUND;
+}
+
 /* The log behind the image that the target is built upon; its revision 0: there is none. */
 static int window_tell(struct looking *l, struct backup_target t, struct backup_image *out_image)
 {
@@ -93,10 +108,11 @@ static int window_tell(struct looking *l, struct backup_target t, struct backup_
     }
     const struct backup_seen *base = backup_list_base(&list, t);
     *out_image = base == NULL ? (struct backup_image){.revision = 0} : base->name;
-    for (size_t i = list.log_count; err == 0 && i > 0; i--) {
+    for (size_t i = base == NULL ? 0 : list.log_count; err == 0 && i > 0; i--) {
         const struct backup_log *log = &list.logs[i - 1];
         if (log->from < log->to && log->from + 1 < l->below) {
-            err = object_tell(l, log);
+            err = log->to + 1 < l->below && l->below != INT64_MAX ? gap_report(l, log)
+                                                                  : object_tell(l, log);
         }
         if (err == 0 && l->f->on_progress != NULL) {
             l->f->on_progress(l->f->arg, list.log_count - i + 1, list.log_count);
@@ -115,7 +131,8 @@ int backup_history(struct backup_fetch *f, struct backup_life life, struct slice
     struct backup_target t = {.kind = BACKUP_LATEST};
     struct backup_image image;
     arena_init(&l.arena, 0);
-    int err = window_tell(&l, t, &image);
+    int err = backup_fetch_timeline_id(f, life, &l.timeline_id, why);
+    err = err != 0 ? err : window_tell(&l, t, &image);
     while (err == 0 && image.revision > 0) {
         t = (struct backup_target){
             .kind = BACKUP_TO_REVISION, .at = image.revision, .before = image};

@@ -19,8 +19,6 @@
 #include "backup/pack.h"
 #include "base/hash.h"
 
-enum { BACKUP_PIECE_BYTES = 4 << 20 };
-
 struct backup_image_make {
     struct backend_view *view;
     struct backup_head head; /* ids and revision by the caller */

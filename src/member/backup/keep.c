@@ -83,7 +83,7 @@ static size_t next_of(const struct backup_list *l, size_t i)
 {
     do {
         i++;
-    } while (i < l->image_count && !backup_is_complete(&l->images[i]));
+    } while (i < l->image_count && !backup_is_usable(&l->images[i]));
     return i;
 }
 
@@ -115,8 +115,8 @@ static size_t base_of(const struct backup_list *l, int64_t begin_s, bool is_newe
     size_t newer = 0;
     for (size_t i = l->image_count; i > 0; i--) {
         const struct backup_seen *s = &l->images[i - 1];
-        newer += backup_is_complete(s) ? 1 : 0;
-        if (backup_is_complete(s) && s->name.time_s <= begin_s &&
+        newer += backup_is_usable(s) ? 1 : 0;
+        if (backup_is_usable(s) && s->name.time_s <= begin_s &&
             (!is_newest_life || newer >= BACKUP_KEEP_NEWEST)) {
             return i - 1;
         }
@@ -136,7 +136,9 @@ void backup_keep_judge(const struct backup_keep *k, const struct backup_list *l,
         bool is_old = base < l->image_count && i < base;
         /* What a life that has ended leaves behind its window is an image like others. */
         bool is_end = i == base && !is_newest_life && next_of(l, i) == l->image_count;
-        if (!backup_is_complete(s)) { /* begun, and given up */
+        if (s->is_rejected) { /* it may not be ours */
+            out_gone[i] = false;
+        } else if (!backup_is_complete(s)) { /* begun, and given up */
             out_gone[i] = k->points_s != 0 && s->name.time_s < now_s - DAY_S;
         } else {
             out_gone[i] = (is_old || is_end) && !is_last_of(k, l, i, now_s);

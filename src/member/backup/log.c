@@ -31,6 +31,64 @@ bool backup_is_state(unsigned bucket)
     return false;
 }
 
+/* ---- digests ---- */
+
+/* The finalizer of SplitMix64 (Steele, Lea and Flood, 2014). */
+static uint64_t mix(uint64_t x)
+{
+    x = (x ^ x >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
+    x = (x ^ x >> 27) * UINT64_C(0x94d049bb133111eb);
+    return x ^ x >> 31;
+}
+
+uint64_t backup_record_hash(struct backend_rev rev, struct slice value)
+{
+    uint64_t position = mix((uint64_t)rev.main) + 2 * (uint64_t)rev.sub + rev.is_tombstone;
+    return mix(mix(position) + ((uint64_t)value.len << 32 | crc32c(0, value.data, value.len)));
+}
+
+struct digest_scan {
+    int64_t to;
+    uint64_t sum;
+};
+
+static int digest_record(void *arg, struct backend_rev rev, struct slice value)
+{
+    struct digest_scan *d = arg;
+    if (rev.main > d->to) {
+        return ERR_END;
+    }
+    d->sum += backup_record_hash(rev, value);
+    return 0;
+}
+
+int backup_digest_add(struct backend_view *view, int64_t from, int64_t to, uint64_t *sum)
+{
+    struct digest_scan d = {to, *sum};
+    int err = from >= to ? ERR_END : backend_view_scan(view, from + 1, digest_record, &d);
+    *sum = d.sum;
+    return err == ERR_END ? 0 : err;
+}
+
+struct auth_state {
+    bool is_enabled;
+    uint64_t revision;
+};
+
+static int on_auth_row(void *arg, struct slice key, struct slice value)
+{
+    struct auth_state *a = arg;
+    return schema_auth_decode(key, value, &a->is_enabled, &a->revision);
+}
+
+int backup_auth_version_read(struct bolt_tx *tx, uint64_t *out)
+{
+    struct auth_state a = {0};
+    int err = schema_bucket_walk(tx, SCHEMA_AUTH, on_auth_row, &a);
+    *out = backup_auth_version(a.revision, a.is_enabled);
+    return err == ERR_NOT_FOUND ? 0 : err;
+}
+
 /* ---- writing ---- */
 
 struct maker {
@@ -82,6 +140,7 @@ static int on_record(void *arg, struct backend_rev rev, struct slice value)
     wire_append_bytes(&k->one, RECORD_VALUE, value);
     lease_add(k, kv.lease);
     h->to = rev.main;
+    k->m->digest.value += backup_record_hash(rev, value);
     k->m->records++;
     return add_field(k, F_RECORD);
 }
@@ -176,21 +235,17 @@ static int add_state(struct maker *k)
     return err;
 }
 
-/* Those that speak of what is in here, and one for the end: `to` was reached now, or before the
- * first mark behind it. */
-static void marks_cut(struct backup_head *h, int64_t now_s)
+/* Drops the marks after the object's last revision.  Returns a time at which that revision had been
+ * reached. */
+static int64_t marks_cut(struct backup_head *h, int64_t now_s)
 {
     size_t n = 0;
     while (n < h->mark_count && h->marks[n].revision <= h->to) {
         n++;
     }
     int64_t end_s = n < h->mark_count ? h->marks[n].time_s : now_s;
-    if (n > 0 && end_s < h->marks[n - 1].time_s) {
-        end_s = h->marks[n - 1].time_s;
-    }
-    n = n < BACKUP_MARKS_MAX ? n : BACKUP_MARKS_MAX - 1;
-    h->marks[n] = (struct backup_mark){end_s, h->to};
-    h->mark_count = n + 1;
+    h->mark_count = n;
+    return n > 0 && end_s < h->marks[n - 1].time_s ? h->marks[n - 1].time_s : end_s;
 }
 
 static int make_with(struct maker *k)
@@ -200,7 +255,9 @@ static int make_with(struct maker *k)
     h->kind = BACKUP_KIND_LOG;
     h->to = h->from;
     h->index = backend_view_index(m->view);
-    int err = backend_view_scan(m->view, h->from + 1, on_record, k);
+    int err = backup_digest_add(m->view, m->digest_to, h->from, &m->digest.value);
+    err = err != 0 ? err : backup_auth_version_read(backend_view_tx(m->view), &h->auth_version);
+    err = err != 0 ? err : backend_view_scan(m->view, h->from + 1, on_record, k);
     if (err == ERR_END) {
         h->to = m->newest > h->to ? m->newest : h->to; /* the last may have no record */
         err = 0;
@@ -209,9 +266,8 @@ static int make_with(struct maker *k)
     err = err != 0 ? err : add_leases(k);
     err = err != 0 ? err : add_state(k);
     if (err == 0) {
-        marks_cut(h, m->now_s);
-        m->name = (struct backup_log){
-            .to = h->to, .from = h->from, .time_s = h->marks[h->mark_count - 1].time_s};
+        m->name =
+            (struct backup_log){.to = h->to, .from = h->from, .time_s = marks_cut(h, m->now_s)};
         err = backup_print(m->view, h->to, &m->name.print);
     }
     return err != 0 ? err : backup_pack_finish(k->pack, h, &m->object);

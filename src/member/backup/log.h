@@ -21,8 +21,8 @@
 #define BACKUP_LOG_H
 
 #include "backend/backend.h"
-#include "backup/name.h"
 #include "backup/pack.h"
+#include "backup/seal.h"
 #include "base/hash.h"
 
 enum {
@@ -34,7 +34,10 @@ struct backup_log_make {
     /* In. */
     struct backend_view *view; /* borrowed */
     int64_t newest;            /* the view has all records up to it */
-    int64_t now_s;
+    int64_t now_s;             /* when `newest` was the cluster's revision */
+    /* In: up to digest_to, which is head.from or below.  Out: up to head.to. */
+    struct backup_digest digest;
+    int64_t digest_to;
     /* In: from, the ids, and marks that may be taken.  Out: all of it. */
     struct backup_head head;
     /* In: of the users, roles, members and versions that the store has.  Out: of those now. */
@@ -49,6 +52,14 @@ MUST_USE int backup_log_make(struct backup_log_make *m);
 
 /* The first 4 bytes of SHA-256 over keys and values of the records of rev. */
 MUST_USE int backup_print(struct backend_view *view, int64_t rev, uint32_t *out);
+#define BACKUP_PRINT_EMPTY UINT32_C(0xe3b0c442) /* of a revision without records */
+
+/* One record's term of a backup_digest.  Part of the format. */
+uint64_t backup_record_hash(struct backend_rev rev, struct slice value);
+/* Adds the hashes of the records in (from, to] to *sum.  Reads the disk. */
+MUST_USE int backup_digest_add(struct backend_view *view, int64_t from, int64_t to, uint64_t *sum);
+/* Sets *out to the backup_auth_version of a database.  Reads the disk. */
+MUST_USE int backup_auth_version_read(struct bolt_tx *tx, uint64_t *out);
 
 /* What is in an object, in its order; slices live for the call.  What is not 0 ends it. */
 struct backup_log_reader {

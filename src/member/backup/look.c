@@ -19,26 +19,73 @@ static void ask(struct backup_look *l)
     object_list(l->store, under, l->after[0] == '\0' ? NULL : l->after, false, &l->call);
 }
 
+void backup_call_copy(struct object_call *to, const struct object_call *from)
+{
+    to->err = from->err;
+    to->store_ms = from->store_ms;
+    memcpy(to->why, from->why, sizeof(to->why));
+}
+
+/* Without a base backup the whole log is listed: it shows that the timeline had data. */
 static void begin_log(struct backup_look *l)
 {
     const struct backup_seen *base = backup_list_base(&l->list, l->target);
-    if (base == NULL) {
+    l->is_in_log = true;
+    backup_log_before(&l->life, base == NULL || l->lists_whole_log ? 0 : base->name.revision,
+                      l->after);
+    ask(l);
+}
+
+static void base_verify(struct backup_look *l);
+
+static void on_last_piece(struct backup_read *r)
+{
+    struct backup_look *l = r->arg;
+    struct backup_seen *base =
+        l->list.images + (backup_list_base(&l->list, l->target) - l->list.images);
+    if (r->call.err == 0 && r->seal.is_chained &&
+        r->seal.bytes_before + r->bytes != (uint64_t)base->bytes) {
+        r->call.err = ERR_CORRUPT;
+        (void)snprintf(r->call.why, sizeof(r->call.why),
+                       "%s: an earlier piece of this base backup has the wrong size", r->name);
+    }
+    if (r->call.err == 0) {
+        l->base_seal = r->seal;
+        begin_log(l);
+    } else if (backup_read_is_rejected(r)) {
+        if (l->rejected[0] == '\0') {
+            memcpy(l->rejected, r->call.why, sizeof(l->rejected));
+        }
+        base->is_rejected = true;
+        base_verify(l);
+    } else {
+        backup_call_copy(&l->call, &r->call);
         l->on_done(l);
+    }
+}
+
+static void base_verify(struct backup_look *l)
+{
+    char name[BACKUP_NAME_BYTES];
+    const struct backup_seen *base = backup_list_base(&l->list, l->target);
+    if (l->repo == NULL || base == NULL) {
+        begin_log(l);
         return;
     }
-    l->is_in_log = true;
-    backup_log_before(&l->life, base->name.revision, l->after);
-    ask(l);
+    backup_image_name(&l->life, &base->name, name);
+    l->read.repo = l->repo;
+    l->read.timeline_id = l->timeline_id;
+    l->read.on_done = on_last_piece;
+    l->read.arg = l;
+    backup_read_start(&l->read, name);
 }
 
 static bool is_enough(const struct backup_look *l)
 {
-    if (!l->is_in_log || l->list.log_count == 0 || l->target.kind == BACKUP_LATEST) {
-        return false;
-    }
-    const struct backup_log *last = &l->list.logs[l->list.log_count - 1];
-    /* Behind a revision may still come others that end there, with what has no revision. */
-    return l->target.kind == BACKUP_TO_TIME ? last->time_s > l->target.at : last->to > l->target.at;
+    /* Objects that overlap the target follow closely, so a page that starts after it is the last. */
+    return l->is_in_log && !l->lists_whole_log && l->target.kind == BACKUP_TO_REVISION &&
+           l->list.log_count > LIMIT_OBJECT_NAMES &&
+           l->list.logs[l->list.log_count - LIMIT_OBJECT_NAMES].from > l->target.at;
 }
 
 static void on_names(struct object_call *c)
@@ -67,7 +114,7 @@ static void on_names(struct object_call *c)
     if (c->err != 0 || l->is_in_log) {
         l->on_done(l);
     } else {
-        begin_log(l);
+        base_verify(l);
     }
 }
 
@@ -81,11 +128,15 @@ void backup_look_start(struct backup_look *l)
 
 void backup_look_cancel(struct backup_look *l)
 {
-    object_cancel(l->store, &l->call);
+    if (l->store != NULL) {
+        object_cancel(l->store, &l->call);
+    }
+    backup_read_cancel(&l->read);
 }
 
 void backup_look_deinit(struct backup_look *l)
 {
     object_call_deinit(&l->call);
+    object_call_deinit(&l->read.call);
     backup_list_deinit(&l->list);
 }

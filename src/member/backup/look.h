@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/look: reads from a store what a plan or a shipper needs of one life: the images, and the
- * log behind the one that the target is built upon.
+ * backup/look: lists one timeline: all base backups, and the change log after the base backup that
+ * a target is built on.
  *
- * Ownership   The caller's struct, zeroed, with store, life, target, on_done and arg set; the list
- *             in it is freed by backup_look_deinit.
+ * Design      With `repo` set, the last piece of that base backup is verified first.  Its header has
+ *             the size of all other pieces, so one read exposes forged, empty and truncated base
+ *             backups.  A rejected one is marked in the list, and the next older one is tried.
+ * Ownership   The caller's struct, zeroed, with the inputs set.  backup_look_deinit frees the list.
  * Thread      main loop.
  * Limits      BACKUP_LIST_MAX names.
  * Failure     call.err and call.why.
@@ -13,25 +15,36 @@
 #define BACKUP_LOOK_H
 
 #include "backup/plan.h"
-#include "object/object.h"
+#include "backup/repo.h"
 
 struct backup_look {
+    /* In. */
     struct object_store *store;
     struct backup_life life;
     struct backup_target target;
+    bool lists_whole_log;     /* also the change log before the base backup */
+    struct backup_repo *repo; /* NULL: the base backup is not verified */
+    uint64_t timeline_id;     /* with repo */
     void (*on_done)(struct backup_look *l);
     void *arg;
     /* Out. */
     struct backup_list list;
     struct object_call call;
+    struct backup_seal base_seal;    /* with repo: of the last piece of the base backup, if any */
+    char rejected[OBJECT_WHY_BYTES]; /* with repo: why the newest base backup is invalid, or "" */
     /* Private. */
+    struct backup_read read;
     bool is_in_log;
     char after[BACKUP_NAME_BYTES];
 };
 
+/* on_done is called once, later. */
 void backup_look_start(struct backup_look *l);
-/* on_done does not come any more. */
+/* Suppresses on_done.  Safe on a zeroed struct. */
 void backup_look_cancel(struct backup_look *l);
 void backup_look_deinit(struct backup_look *l);
+
+/* Copies the error, its text and the repository's clock from one finished call to another. */
+void backup_call_copy(struct object_call *to, const struct object_call *from);
 
 #endif

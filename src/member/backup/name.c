@@ -93,6 +93,18 @@ void backup_image_name(const struct backup_life *life, const struct backup_image
                image->of);
 }
 
+int backup_log_compare(const struct backup_log *a, const struct backup_log *b)
+{
+    const int64_t x[] = {a->to, a->from, a->time_s, a->print};
+    const int64_t y[] = {b->to, b->from, b->time_s, b->print};
+    for (size_t i = 0; i < ARRAY_LEN(x); i++) {
+        if (x[i] != y[i]) {
+            return x[i] < y[i] ? -1 : 1;
+        }
+    }
+    return 0;
+}
+
 static const char *const found_texts[] = {
     [BACKUP_DIFFERS] = "differs", [BACKUP_EQUAL] = "equal", [BACKUP_INTACT] = "intact"};
 
@@ -193,6 +205,7 @@ bool backup_log_parse(const char *name, struct backup_life *life, struct backup_
         !take_u32(&at, 8, 16, &out->print) || out->from > out->to) {
         return false;
     }
+    out->bytes = 0;
     backup_log_name(life, out, again);
     return strcmp(name, again) == 0;
 }

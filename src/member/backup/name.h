@@ -37,13 +37,22 @@ struct backup_life {
     uint64_t cluster_id;
 };
 
+static inline bool backup_life_is_same(struct backup_life a, struct backup_life b)
+{
+    return a.number == b.number && a.cluster_id == b.cluster_id;
+}
+
 /* All changes of the revisions (from, to]. */
 struct backup_log {
     int64_t to;
     int64_t from;
     int64_t time_s; /* by the store's clock: the revision was at least `to` then */
     uint32_t print; /* backup_print of the records of `to` */
+    uint32_t bytes; /* stored size according to a listing; not part of the name */
 };
+
+/* Orders like the names: negative, 0 or positive. */
+int backup_log_compare(const struct backup_log *a, const struct backup_log *b);
 
 /* The database as it was at a revision, in pieces. */
 struct backup_image {

@@ -6,13 +6,14 @@
 
 #include <inttypes.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/hex.h"
 #include "base/json.h"
 
 /* ---- writing ---- */
 
-void backup_origin_write(const struct backup_origin *o, struct buf *out)
+static void fields_write(const struct backup_origin *o, struct buf *out)
 {
     char name[BACKUP_NAME_BYTES];
     buf_append_cstr(out, "{\"format\":1");
@@ -29,7 +30,44 @@ void backup_origin_write(const struct backup_origin *o, struct buf *out)
     if (o->member_id != 0) {
         buf_printf(out, ",\"member\":\"%" PRIx64 "\"", o->member_id);
     }
+    if (o->parent_id != 0) {
+        buf_printf(out, ",\"parent_id\":\"%" PRIx64 "\"", o->parent_id);
+    }
+    if (o->parent_end_revision != 0) {
+        buf_printf(out, ",\"parent_end_revision\":%" PRId64 ",\"parent_end_time\":%" PRId64,
+                   o->parent_end_revision, o->parent_end_s);
+    }
+    if (o->is_same_cluster) {
+        buf_append_cstr(out, ",\"same_cluster\":true");
+    }
+    if (o->nonce != 0) {
+        buf_printf(out, ",\"nonce\":\"%" PRIx64 "\"", o->nonce);
+    }
+}
+
+void backup_origin_write(const struct backup_origin *o, struct buf *out)
+{
+    fields_write(o, out);
     buf_append_cstr(out, "}\n");
+}
+
+void backup_origin_write_sealed(const struct backup_origin *o, const struct backup_trust *trust,
+                                struct backup_life life, struct buf *out)
+{
+    char name[BACKUP_NAME_BYTES];
+    ensure(out->len == 0 && o->nonce != 0);
+    backup_life_under(&life, BACKUP_ORIGIN_NAME, name);
+    fields_write(o, out);
+    backup_seal_json(trust, name, out);
+}
+
+uint64_t backup_timeline_id(struct slice origin_object)
+{
+    uint8_t sum[SHA256_BYTES];
+    struct sha256 *sha = sha256_create();
+    sha256_update(sha, origin_object.data, origin_object.len);
+    sha256_finish(sha, sum);
+    return load_be64(sum) | 1;
 }
 
 void backup_about_write(uint64_t store_id, struct buf *out)
@@ -76,6 +114,16 @@ int backup_origin_parse(struct slice in, struct backup_origin *out)
                 (void)json_i64(&j, &o.time_s);
             } else if (json_key_is(&key, "member")) {
                 take_hex(&j, &text, &o.member_id);
+            } else if (json_key_is(&key, "nonce")) {
+                take_hex(&j, &text, &o.nonce);
+            } else if (json_key_is(&key, "parent_id")) {
+                take_hex(&j, &text, &o.parent_id);
+            } else if (json_key_is(&key, "parent_end_revision")) {
+                (void)json_i64(&j, &o.parent_end_revision);
+            } else if (json_key_is(&key, "parent_end_time")) {
+                (void)json_i64(&j, &o.parent_end_s);
+            } else if (json_key_is(&key, "same_cluster")) {
+                (void)json_bool(&j, &o.is_same_cluster);
             } else {
                 (void)json_skip(&j);
             }
@@ -84,8 +132,12 @@ int backup_origin_parse(struct slice in, struct backup_origin *out)
     buf_deinit(&key);
     buf_deinit(&text);
     int err = in.len > BACKUP_ORIGIN_BYTES_MAX ? ERR_MALFORMED : json_end(&j);
-    bool is_sane = o.revision >= 0 && o.revision <= BACKUP_REV_MAX && o.fence >= 0 &&
-                   o.fence <= BACKUP_REV_MAX && o.time_s >= 0;
+    const int64_t numbers[] = {o.revision, o.fence, o.time_s, o.parent_end_revision,
+                               o.parent_end_s};
+    bool is_sane = true;
+    for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
+        is_sane = is_sane && numbers[i] >= 0 && numbers[i] <= BACKUP_REV_MAX;
+    }
     if (err == 0 && is_sane) {
         *out = o;
     }
@@ -146,11 +198,6 @@ int backup_origin_find(struct env_disk *disk, const char *data_dir, struct backu
 
 /* ---- relations ---- */
 
-static bool is_same(struct backup_life a, struct backup_life b)
-{
-    return a.number == b.number && a.cluster_id == b.cluster_id;
-}
-
 bool backup_birth_descends(const struct backup_birth *all, size_t count, struct backup_life life,
                            struct backup_life from)
 {
@@ -159,14 +206,14 @@ bool backup_birth_descends(const struct backup_birth *all, size_t count, struct 
             return life.number > from.number;
         }
         size_t i = 0;
-        while (i < count && !is_same(all[i].life, life)) {
+        while (i < count && !backup_life_is_same(all[i].life, life)) {
             i++;
         }
         if (i == count || all[i].origin.parent.number == 0) {
             return false;
         }
         life = all[i].origin.parent;
-        if (is_same(life, from)) {
+        if (backup_life_is_same(life, from)) {
             return true;
         }
     }

@@ -21,8 +21,7 @@
 #ifndef BACKUP_ORIGIN_H
 #define BACKUP_ORIGIN_H
 
-#include "backup/name.h"
-#include "env/env.h"
+#include "backup/seal.h"
 
 #define BACKUP_ABOUT_NAME "about"
 #define BACKUP_ORIGIN_NAME "origin" /* below a life, and below member/ of a data directory */
@@ -35,9 +34,22 @@ struct backup_origin {
     int64_t fence;             /* its own revisions are above; 0: they just went on */
     int64_t time_s;            /* when it began, by the store's clock; 0: not known */
     uint64_t member_id;        /* who wrote this */
+    /* Since 0.3.0. */
+    uint64_t nonce;              /* random: no two timelines have the same ID */
+    uint64_t parent_id;          /* backup_timeline_id of the parent; 0: unknown */
+    int64_t parent_end_revision; /* the parent's end when this timeline began; 0: unknown */
+    int64_t parent_end_s;
+    bool is_same_cluster; /* the parent's cluster went on, but could not prove it */
 };
 
+/* Appends the JSON form without a seal, as the data directory keeps it. */
 void backup_origin_write(const struct backup_origin *o, struct buf *out);
+/* Appends the origin object of timeline `life`. */
+void backup_origin_write_sealed(const struct backup_origin *o, const struct backup_trust *trust,
+                                struct backup_life life, struct buf *out);
+/* The identity of a timeline: a hash of its origin object.  Never 0.  Numbers and cluster IDs
+ * repeat across repositories; this does not. */
+uint64_t backup_timeline_id(struct slice origin_object);
 MUST_USE int backup_origin_parse(struct slice in, struct backup_origin *out);
 
 /* In the data directory of a member that was restored: once it is there, before its first start.

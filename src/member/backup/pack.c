@@ -6,6 +6,7 @@
 
 #include <zstd.h>
 
+#include "backup/name.h"
 #include "base/err.h"
 #include "base/lane.h"
 #include "base/limits.h"
@@ -32,8 +33,12 @@ enum field {
     F_MARK,
     F_PROGRAM, /* for people */
     F_PROOF,
+    F_SEAL,
+    F_AUTH_VERSION,
+    F_INTERVAL,
+    F_COUNT,
 };
-enum mark_field { M_TIME = 1, M_REVISION };
+enum mark_field { M_TIME = 1, M_REVISION, M_AUTH_VERSION };
 enum proof_field { P_REVISION = 1, P_COMPACT_REVISION, P_HASH };
 
 struct backup_pack {
@@ -111,7 +116,7 @@ static void put_u32(struct buf *out, uint32_t v)
 
 static void head_encode(struct buf *out, const struct backup_head *h)
 {
-    wire_append_u64(out, F_FORMAT, BACKUP_FORMAT);
+    wire_append_u64(out, F_FORMAT, BACKUP_FORMAT_SEALED);
     wire_append_u64(out, F_NEEDS, BACKUP_FORMAT);
     wire_append_u64(out, F_KIND, h->kind);
     wire_append_u64(out, F_CLUSTER, h->cluster_id);
@@ -123,10 +128,13 @@ static void head_encode(struct buf *out, const struct backup_head *h)
     wire_append_u64(out, F_PIECE, h->piece);
     wire_append_u64(out, F_OF, h->of);
     wire_append_u64(out, F_HAS_STATE, h->has_state);
+    wire_append_u64(out, F_AUTH_VERSION, h->auth_version);
+    wire_append_u64(out, F_INTERVAL, h->interval_s);
     for (size_t i = 0; i < h->mark_count; i++) {
         size_t start = out->len;
         wire_append_u64(out, M_TIME, (uint64_t)h->marks[i].time_s);
         wire_append_u64(out, M_REVISION, (uint64_t)h->marks[i].revision);
+        wire_append_u64(out, M_AUTH_VERSION, h->marks[i].auth_version);
         wire_close_message(out, start, F_MARK);
     }
     wire_append_bytes(out, F_PROGRAM, SLICE_LIT("cairn " VERSION_CAIRN));
@@ -137,6 +145,15 @@ static void head_encode(struct buf *out, const struct backup_head *h)
         wire_append_u64(out, P_HASH, h->proof.hash);
         wire_close_message(out, start, F_PROOF);
     }
+}
+
+static struct rcbuf *object_join(struct slice header, struct slice content)
+{
+    struct rcbuf *all = rcbuf_create(header.len + content.len);
+    memcpy(all->data, header.data, header.len);
+    memcpy(all->data + header.len, content.data, content.len);
+    all->len = header.len + content.len;
+    return all;
 }
 
 int backup_pack_finish(struct backup_pack *p, struct backup_head *head, struct rcbuf **out)
@@ -154,10 +171,7 @@ int backup_pack_finish(struct backup_pack *p, struct backup_head *head, struct r
     put_u32(&front, MAGIC);
     put_u32(&front, (uint32_t)text.len);
     buf_append_slice(&front, buf_slice(&text));
-    struct rcbuf *all = rcbuf_create(front.len + p->out.len);
-    memcpy(all->data, front.data, front.len);
-    memcpy(all->data + front.len, p->out.data, p->out.len);
-    all->len = front.len + p->out.len;
+    struct rcbuf *all = object_join(buf_slice(&front), buf_slice(&p->out));
     buf_deinit(&front);
     buf_deinit(&text);
     *out = all;
@@ -168,7 +182,7 @@ int backup_pack_finish(struct backup_pack *p, struct backup_head *head, struct r
 
 static int mark_decode(struct backup_head *h, struct slice in)
 {
-    struct backup_mark m = {0, 0};
+    struct backup_mark m = {0};
     struct wire_scan s;
     if (h->mark_count == BACKUP_MARKS_MAX) {
         return ERR_LIMIT;
@@ -178,6 +192,8 @@ static int mark_decode(struct backup_head *h, struct slice in)
             m.time_s = (int64_t)s.number;
         } else if (s.type == WIRE_VARINT && s.field == M_REVISION) {
             m.revision = (int64_t)s.number;
+        } else if (s.type == WIRE_VARINT && s.field == M_AUTH_VERSION) {
+            m.auth_version = s.number;
         }
     }
     const struct backup_mark *last = h->mark_count > 0 ? &h->marks[h->mark_count - 1] : NULL;
@@ -207,10 +223,11 @@ static int proof_decode(struct backup_head *h, struct slice in)
 
 static int head_decode(struct slice in, struct backup_head *h)
 {
-    uint64_t n[F_PROGRAM + 1] = {0};
+    uint64_t n[F_COUNT] = {0};
     struct wire_scan s;
     int err = 0;
     h->mark_count = 0;
+    h->seal = SLICE_NULL;
     h->proof = (struct backup_proof){0};
     for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
         if (s.type == WIRE_VARINT && s.field < ARRAY_LEN(n)) {
@@ -219,6 +236,8 @@ static int head_decode(struct slice in, struct backup_head *h)
             err = mark_decode(h, s.bytes);
         } else if (s.type == WIRE_LEN && s.field == F_PROOF) {
             err = proof_decode(h, s.bytes);
+        } else if (s.type == WIRE_LEN && s.field == F_SEAL) {
+            h->seal = s.bytes;
         }
     }
     err = err != 0 ? err : s.err;
@@ -238,6 +257,9 @@ static int head_decode(struct slice in, struct backup_head *h)
     h->piece = (uint32_t)n[F_PIECE];
     h->of = (uint32_t)n[F_OF];
     h->has_state = n[F_HAS_STATE] != 0;
+    h->auth_version = n[F_AUTH_VERSION];
+    h->interval_s = n[F_INTERVAL];
+    h->format = n[F_FORMAT];
     bool is_known = n[F_NEEDS] > 0 && n[F_KIND] == h->kind;
     return is_known && h->from >= 0 && h->from <= h->to ? 0 : ERR_MALFORMED;
 }
@@ -245,6 +267,28 @@ static int head_decode(struct slice in, struct backup_head *h)
 static uint32_t get_u32(const uint8_t *p)
 {
     return (uint32_t)p[0] | (uint32_t)p[1] << 8 | (uint32_t)p[2] << 16 | (uint32_t)p[3] << 24;
+}
+
+size_t backup_pack_seal_insert(struct rcbuf **object, struct slice seal)
+{
+    struct slice old = rcbuf_slice(*object);
+    struct buf field = BUF_INIT;
+    struct buf front = BUF_INIT;
+    ensure(old.len >= FRAME_HEAD_BYTES && get_u32(old.data) == MAGIC);
+    size_t len = get_u32(old.data + MAGIC_BYTES);
+    wire_append_bytes(&field, F_SEAL, seal);
+    ensure(len + field.len <= BACKUP_HEAD_BYTES_MAX - FRAME_HEAD_BYTES);
+    put_u32(&front, MAGIC);
+    put_u32(&front, (uint32_t)(len + field.len));
+    buf_append(&front, old.data + FRAME_HEAD_BYTES, len);
+    buf_append_slice(&front, buf_slice(&field));
+    size_t end = front.len;
+    struct rcbuf *sealed = object_join(buf_slice(&front), slice_skip(old, FRAME_HEAD_BYTES + len));
+    rcbuf_unref(*object);
+    *object = sealed;
+    buf_deinit(&field);
+    buf_deinit(&front);
+    return end;
 }
 
 int backup_head_read(struct slice object, struct backup_head *out, struct slice *content)
@@ -262,6 +306,21 @@ int backup_head_read(struct slice object, struct backup_head *out, struct slice 
         *content = slice_make(object.data + at, object.len - at);
     }
     return err;
+}
+
+bool backup_head_matches_name(const struct backup_head *h, const char *name)
+{
+    struct backup_life life;
+    struct backup_log log;
+    struct backup_image image;
+    if (backup_log_parse(name, &life, &log)) {
+        return h->cluster_id == life.cluster_id && h->kind == BACKUP_KIND_LOG &&
+               h->from == log.from && h->to == log.to && h->mark_count > 0 &&
+               h->marks[h->mark_count - 1].time_s == log.time_s;
+    }
+    return backup_image_parse(name, &life, &image) && h->cluster_id == life.cluster_id &&
+           h->kind == BACKUP_KIND_IMAGE && h->to == image.revision && h->piece == image.piece &&
+           h->of == image.of && h->raw_bytes <= BACKUP_PIECE_BYTES;
 }
 
 static int unpack_with(ZSTD_DCtx *z, uint8_t *room, const struct backup_head *head,

@@ -22,7 +22,9 @@
 #include "base/rcbuf.h"
 
 enum {
-    BACKUP_FORMAT = 1,
+    BACKUP_FORMAT = 1,        /* that a reader must know */
+    BACKUP_FORMAT_SEALED = 2, /* the same with a seal, which older readers skip */
+    BACKUP_PIECE_BYTES = 4 << 20,
     BACKUP_MARKS_MAX = 512,
     BACKUP_HEAD_BYTES_MAX = 64 << 10,
     BACKUP_WINDOW_LOG_MAX = 23,
@@ -31,11 +33,19 @@ enum {
 
 enum backup_kind { BACKUP_KIND_IMAGE = 1, BACKUP_KIND_LOG = 2 };
 
-/* At that time, by the store's clock, the newest revision was this one or above. */
+/* The cluster's revision at a time, by the repository's clock.  In an unchained object it is only a
+ * lower bound. */
 struct backup_mark {
     int64_t time_s;
     int64_t revision;
+    uint64_t auth_version; /* backup_auth_version; 0: not recorded */
 };
+
+/* Changes whenever users, roles or the authentication switch change.  Never 0. */
+static inline uint64_t backup_auth_version(uint64_t auth_revision, bool is_enabled)
+{
+    return 2 * auth_revision + (is_enabled ? 2 : 1);
+}
 
 struct backup_head {
     enum backup_kind kind;
@@ -49,6 +59,10 @@ struct backup_head {
     uint32_t of;
     bool has_state;            /* log: users, roles and members are in it, all of them */
     struct backup_proof proof; /* log: of a revision up to `to`; revision 0: none */
+    uint64_t auth_version;     /* log: of the users and roles at the time of the upload */
+    uint64_t interval_s;       /* log: the upload interval, rounded up */
+    uint64_t format;           /* set when reading */
+    struct slice seal;         /* set when reading: borrowed from the object; may be empty */
     size_t mark_count;
     struct backup_mark marks[BACKUP_MARKS_MAX]; /* neither time nor revision goes back */
 };
@@ -65,8 +79,14 @@ MUST_USE int backup_pack_finish(struct backup_pack *p, struct backup_head *head,
                                 struct rcbuf **out);
 void backup_pack_destroy(struct backup_pack *p);
 
+/* Replaces *object, a result of backup_pack_finish, with a copy that has `seal` in its header.
+ * Returns the offset at which the seal ends. */
+size_t backup_pack_seal_insert(struct rcbuf **object, struct slice seal);
+
 /* Reads the head; *content is what lies behind it. */
 MUST_USE int backup_head_read(struct slice object, struct backup_head *out, struct slice *content);
+/* For objects without a seal: does the header agree with everything in the name that it repeats? */
+bool backup_head_matches_name(const struct backup_head *head, const char *name);
 /* The content in pieces, until each returns what is not 0, which is returned.  0: it was whole. */
 MUST_USE int backup_unpack(const struct backup_head *head, struct slice content,
                            int (*each)(void *arg, struct slice bytes), void *arg);

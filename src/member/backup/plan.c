@@ -9,9 +9,6 @@
 
 #include "base/err.h"
 
-enum { RIVAL_S = 3600 };
-#define FENCE_STEP INT64_C(1000000000)
-
 /* ---- the list ---- */
 
 void backup_list_init(struct backup_list *l, struct backup_life life)
@@ -72,6 +69,10 @@ int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes)
     if (is_image) {
         return image_add(l, &image, bytes);
     }
+    if (l->log_count > 0 && backup_log_compare(&l->logs[l->log_count - 1], &log) >= 0) {
+        return 0; /* a listing that repeats a name */
+    }
+    log.bytes = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
     int err = grow((void **)&l->logs, l->log_count, &l->log_cap, sizeof(*l->logs));
     if (err == 0) {
         l->logs[l->log_count++] = log;
@@ -170,126 +171,180 @@ static bool is_before(const struct backup_image *a, const struct backup_image *b
                                       : a->random < b->random;
 }
 
+/* Users and roles have no revision, so a base backup at the target's revision must not be newer. */
+static bool is_at_or_before(const struct backup_image *image, const struct backup_target *t)
+{
+    if (t->kind != BACKUP_TO_TIME) {
+        return t->kind == BACKUP_LATEST || image->revision <= t->at;
+    }
+    return image->revision < t->revision ||
+           (image->revision == t->revision && image->time_s <= t->at);
+}
+
 const struct backup_seen *backup_list_base(const struct backup_list *l, struct backup_target t)
 {
     for (size_t i = l->image_count; i > 0; i--) {
         const struct backup_seen *s = &l->images[i - 1];
-        bool is_reached = t.kind == BACKUP_LATEST ||
-                          (t.kind == BACKUP_TO_TIME ? s->name.time_s : s->name.revision) <= t.at;
         bool is_wanted = t.before.revision == 0 || is_before(&s->name, &t.before);
-        if (is_reached && is_wanted && backup_is_complete(s)) {
+        if (is_wanted && backup_is_usable(s) && is_at_or_before(&s->name, &t)) {
             return s;
         }
     }
     return NULL;
 }
 
-static void say_point(struct buf *why, int64_t revision, int64_t time_s)
+void backup_point_describe(struct buf *out, int64_t revision, int64_t time_s)
 {
     char time[BACKUP_SAID_BYTES];
     backup_time_say(time_s, time);
-    buf_printf(why, "revision %" PRId64 " of %s", revision, time);
+    buf_printf(out, "revision %" PRId64 " of %s", revision, time);
 }
 
-static void say_target(struct buf *why, struct backup_target t)
+static void target_describe(struct buf *why, struct backup_target t)
 {
     char time[BACKUP_SAID_BYTES];
     backup_time_say(t.at, time);
     if (t.kind == BACKUP_TO_REVISION) {
         buf_printf(why, "revision %" PRId64, t.at);
     } else {
-        buf_append_cstr(why, t.kind == BACKUP_LATEST ? "the newest point" : time);
+        buf_append_cstr(why, t.kind == BACKUP_LATEST ? "the latest recovery point" : time);
     }
+}
+
+/* The oldest usable base backup above `revision`, or NULL. */
+static const struct backup_seen *image_after(const struct backup_list *l, int64_t revision)
+{
+    for (size_t i = 0; i < l->image_count; i++) {
+        if (l->images[i].name.revision > revision && backup_is_usable(&l->images[i])) {
+            return &l->images[i];
+        }
+    }
+    return NULL;
 }
 
 static int refuse_start(const struct backup_list *l, struct backup_target t, struct buf *why)
 {
-    const struct backup_seen *first = NULL;
-    for (size_t i = 0; first == NULL && i < l->image_count; i++) {
-        first = backup_is_complete(&l->images[i]) ? &l->images[i] : NULL;
-    }
-    if (first == NULL) {
-        buf_append_cstr(why, "there is no complete image in this backup yet");
+    const struct backup_seen *first = image_after(l, -1);
+    if (first == NULL || t.before.revision != 0) {
+        buf_printf(why, "timeline %" PRIu32 " has no %s base backup", l->life.number,
+                   t.before.revision != 0 ? "earlier" : "complete");
         return ERR_NOT_FOUND;
     }
-    say_target(why, t);
-    buf_append_cstr(why, " is not in the backup: its first point is ");
-    say_point(why, first->name.revision, first->name.time_s);
+    target_describe(why, t);
+    buf_append_cstr(why, " is not in the backup: its first recovery point is ");
+    backup_point_describe(why, first->name.revision, first->name.time_s);
     return ERR_NOT_FOUND;
 }
 
-/* The next image, when the log has ended before the target. */
+/* The highest revision that a log object or a complete base backup claims, valid or not. */
+static int64_t highest_revision(const struct backup_list *l)
+{
+    int64_t highest = l->log_count == 0 ? 0 : l->logs[l->log_count - 1].to;
+    for (size_t i = 0; i < l->image_count; i++) {
+        const struct backup_seen *s = &l->images[i];
+        highest = backup_is_complete(s) && s->name.revision > highest ? s->name.revision : highest;
+    }
+    return highest;
+}
+
+/* The first revision after `reached` that the log continues from, or `highest`. */
+static int64_t gap_end(const struct backup_list *l, int64_t reached, int64_t highest)
+{
+    int64_t end = highest;
+    for (size_t i = 0; i < l->log_count; i++) {
+        end = l->logs[i].from > reached && l->logs[i].from < end ? l->logs[i].from : end;
+    }
+    return end;
+}
+
+/* The log ends at p->revision, before the target. */
 static int refuse_end(const struct backup_list *l, struct backup_target t,
                       const struct backup_plan *p, struct buf *why)
 {
-    const struct backup_seen *next = NULL;
-    for (size_t i = l->image_count; i > 0; i--) {
-        const struct backup_seen *s = &l->images[i - 1];
-        next = s->name.revision > p->revision && backup_is_complete(s) ? s : next;
+    const struct backup_seen *next = t.kind == BACKUP_LATEST ? NULL : image_after(l, p->revision);
+    int64_t highest = highest_revision(l);
+    target_describe(why, t);
+    if (highest <= p->revision) {
+        buf_append_cstr(why, " is not in the backup: its newest recovery point is ");
+        backup_point_describe(why, p->revision, p->time_s);
+        return ERR_NOT_FOUND;
     }
-    say_target(why, t);
-    buf_append_cstr(why, next == NULL ? " is not in the backup: its newest point is "
-                                      : " is in a hole of the backup: the points beside it are ");
-    say_point(why, p->revision, p->time_s);
+    buf_printf(why,
+               " cannot be restored: the change log has a gap from revision %" PRId64 " to %" PRId64
+               ". The nearest recovery %s ",
+               p->revision + 1, gap_end(l, p->revision, highest),
+               next == NULL ? "point is" : "points are");
+    backup_point_describe(why, p->revision, p->time_s);
     if (next != NULL) {
         buf_append_cstr(why, " and ");
-        say_point(why, next->name.revision, next->name.time_s);
+        backup_point_describe(why, next->name.revision, next->name.time_s);
     }
+    buf_printf(why, ". To accept an earlier state, restore revision %" PRId64 " explicitly",
+               p->revision);
     return ERR_NOT_FOUND;
 }
 
-static void part_add(struct backup_plan *p, const struct backup_log *log, bool is_next)
+static bool is_needed(const struct backup_plan *p, int64_t wanted, const struct backup_log *log)
 {
-    p->parts[p->part_count++] = (struct backup_part){*log, is_next ? p->revision : INT64_MAX};
-    p->revision = is_next ? log->to : p->revision;
-    p->time_s = log->from <= p->revision && log->time_s > p->time_s ? log->time_s : p->time_s;
+    if (log->to < p->image.revision) {
+        return false;
+    }
+    if (p->kind == BACKUP_LATEST || (p->has_mark_object && log->to <= p->mark_object.to)) {
+        return true;
+    }
+    return wanted > p->image.revision && log->from < wanted;
 }
 
-/* True: the target is reached. */
-static bool plan_parts(const struct backup_list *l, struct backup_target t, struct backup_plan *p)
+static void parts_select(const struct backup_list *l, int64_t wanted, struct backup_plan *p)
 {
     for (size_t i = 0; i < l->log_count; i++) {
         const struct backup_log *log = &l->logs[i];
-        bool is_next = log->from <= p->revision && log->to > p->revision;
-        if (log->to < p->image.revision || log->from > p->revision) {
+        if (!is_needed(p, wanted, log)) {
             continue;
         }
-        if (t.kind == BACKUP_TO_TIME && log->time_s > t.at) {
-            if (is_next) {
-                part_add(p, log, true);
-                p->is_in_part = true;
-                p->until_s = t.at;
-            }
-            return true;
-        }
-        part_add(p, log, is_next);
-        if (t.kind == BACKUP_TO_REVISION && p->revision >= t.at) {
-            p->revision = t.at;
-            return true;
+        bool is_next = log->from <= p->revision && log->to > p->revision;
+        p->parts[p->part_count++] = (struct backup_part){*log, is_next ? p->revision : INT64_MAX};
+        if (is_next || (log->to == p->revision && log->time_s > p->time_s)) {
+            p->revision = log->to;
+            p->time_s = log->time_s;
         }
     }
-    return t.kind == BACKUP_LATEST || (t.kind == BACKUP_TO_REVISION && p->revision == t.at) ||
-           (t.kind == BACKUP_TO_TIME && p->time_s == t.at);
+    int64_t lowest = INT64_MAX;
+    for (size_t i = p->part_count; i > 0; i--) {
+        struct backup_part *part = &p->parts[i - 1];
+        part->overlap_after = lowest;
+        lowest = part->name.from < lowest ? part->name.from : lowest;
+    }
 }
 
 int backup_plan_make(const struct backup_list *l, struct backup_target t, struct backup_plan *out,
                      struct buf *why)
 {
+    ensure(t.kind != BACKUP_TO_TIME || t.revision > 0);
     const struct backup_seen *base = backup_list_base(l, t);
     if (base == NULL) {
         return refuse_start(l, t, why);
     }
-    struct backup_plan p = {.life = l->life,
+    int64_t wanted = t.kind == BACKUP_LATEST        ? highest_revision(l)
+                     : t.kind == BACKUP_TO_REVISION ? t.at
+                                                    : t.revision;
+    struct backup_plan p = {.kind = t.kind,
+                            .life = l->life,
                             .image = base->name,
                             .revision = base->name.revision,
-                            .time_s = base->name.time_s};
+                            .time_s = base->name.time_s,
+                            .has_mark_object = t.kind == BACKUP_TO_TIME && t.mark_object.to != 0,
+                            .mark_object = t.mark_object};
     p.image.piece = 0;
     p.parts = mem_alloc_array(l->log_count + 1, sizeof(*p.parts));
-    if (!plan_parts(l, t, &p)) {
+    parts_select(l, wanted, &p);
+    if (p.revision < wanted) {
         int err = refuse_end(l, t, &p, why);
         backup_plan_deinit(&p);
         return err;
     }
+    p.revision = wanted;
+    p.time_s = t.kind == BACKUP_TO_TIME ? t.at : p.time_s;
     *out = p;
     return 0;
 }
@@ -299,72 +354,4 @@ void backup_plan_deinit(struct backup_plan *p)
     mem_free(p->parts);
     p->parts = NULL;
     p->part_count = 0;
-}
-
-void backup_plan_marks(struct backup_plan *p, const struct backup_head *last)
-{
-    ensure(p->is_in_part);
-    int64_t revision = p->parts[p->part_count - 1].after;
-    for (size_t i = 0; i < last->mark_count && last->marks[i].time_s <= p->until_s; i++) {
-        revision = last->marks[i].revision > revision ? last->marks[i].revision : revision;
-    }
-    p->revision = revision;
-    p->time_s = p->until_s;
-    p->is_in_part = false;
-}
-
-/* ---- which life ---- */
-
-static void say_ends(const struct backup_end *ends, size_t count, struct buf *why)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (ends[i].revision > 0) {
-            buf_printf(why, "; --life %" PRIu32 " goes up to ", ends[i].life.number);
-            say_point(why, ends[i].revision, ends[i].time_s);
-        }
-    }
-}
-
-int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t number, size_t *out,
-                      struct buf *why)
-{
-    size_t best = count;
-    size_t rivals = 0;
-    for (size_t i = 0; i < count; i++) {
-        bool is_wanted = ends[i].revision > 0 && (number == 0 || ends[i].life.number == number);
-        if (is_wanted && (best == count || ends[i].time_s > ends[best].time_s)) {
-            best = i;
-        }
-    }
-    if (best == count) {
-        buf_append_cstr(why, number == 0 ? "there is no point in this store yet"
-                                         : "that life has no point in this store");
-        say_ends(ends, count, why);
-        return ERR_NOT_FOUND;
-    }
-    for (size_t i = 0; i < count; i++) {
-        bool is_near = ends[i].revision > 0 && ends[best].time_s - ends[i].time_s < RIVAL_S;
-        rivals += is_near ? 1 : 0;
-    }
-    if (rivals > 1 && number == 0) {
-        buf_append_cstr(why, "two clusters wrote to this store within an hour: say which is meant");
-        say_ends(ends, count, why);
-        return ERR_INVALID;
-    }
-    *out = best;
-    return 0;
-}
-
-int64_t backup_fence(int64_t highest)
-{
-    return (highest / FENCE_STEP + 2) * FENCE_STEP;
-}
-
-int64_t backup_fence_behind(const struct backup_end *ends, size_t count)
-{
-    int64_t highest = 0;
-    for (size_t i = 0; i < count; i++) {
-        highest = ends[i].revision > highest ? ends[i].revision : highest;
-    }
-    return backup_fence(highest);
 }

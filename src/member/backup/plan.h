@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/plan: what a restore is made of: a function of names and a target.
+ * backup/plan: selects the objects that a restore reads, from their names.
  *
- * Problem     Every machine that restores must come to the same answer, and a point that is not
- *             there must be refused before anything is read.
- * Design      The newest complete image at or below the target, and all log objects behind it.
- *             Records come from a chain of them without a gap; each of the others may still bring
- *             users, roles and members, which have no revision.
+ * Design      The newest complete base backup at or before the target, and all log objects between
+ *             the two:
  *
- *                 image 100   (90,120] (120,150] (150,180]        target 160: (100..160]
+ *                 base 100   (90,120] (120,150] (150,180]        target 160: (100..160]
  *                                                ^ in part
  *
- *             Where the chain ends before the target there is a hole: a compaction had removed what
- *             was not shipped yet.  It ends with the next image.
+ *             Names are only an index.  A plan rejects what is certainly missing before anything
+ *             is downloaded; backup/seal and backup/chain verify the rest.  `latest` means the
+ *             highest revision that any name claims, so a gap is an error and not an earlier point.
  * Ownership   Lists and plans own their arrays.
  * Thread      any.  No I/O.
  * Limits      BACKUP_LIST_MAX names of a kind.
@@ -23,7 +21,6 @@
 #define BACKUP_PLAN_H
 
 #include "backup/name.h"
-#include "backup/origin.h"
 #include "backup/pack.h"
 
 enum { BACKUP_LIST_MAX = 1 << 20 };
@@ -33,12 +30,26 @@ enum { BACKUP_LIST_MAX = 1 << 20 };
 struct backup_seen {
     struct backup_image name; /* piece: how many of them are there */
     int64_t bytes;            /* compressed */
+    bool is_rejected;         /* it failed verification */
 };
 
 /* An image: all its pieces are there. */
 static inline bool backup_is_complete(const struct backup_seen *image)
 {
     return image->name.piece == image->name.of;
+}
+
+static inline bool backup_is_usable(const struct backup_seen *image)
+{
+    return backup_is_complete(image) && !image->is_rejected;
+}
+
+/* True if no recovery point from `image` on needs the log object. */
+static inline bool backup_log_precedes(const struct backup_log *log,
+                                       const struct backup_image *image)
+{
+    return log->to < image->revision ||
+           (log->to == image->revision && log->time_s <= image->time_s);
 }
 
 /* Of one life. */
@@ -67,6 +78,9 @@ struct backup_target {
     int64_t at; /* revision, or seconds since the epoch */
     /* Not built upon this image or one behind it: it is damaged; revision 0: any. */
     struct backup_image before;
+    /* A time is planned after backup/marks has resolved it. */
+    int64_t revision;              /* at that time */
+    struct backup_log mark_object; /* that records it; to 0: a base backup has exactly that time */
 };
 
 /* "latest", a revision, or an absolute time as 2026-12-19T22:44:03Z (also with an offset, or the
@@ -78,50 +92,29 @@ const struct backup_seen *backup_list_base(const struct backup_list *l, struct b
 
 struct backup_part {
     struct backup_log name;
-    int64_t after; /* its records above this revision are taken; INT64_MAX: none, only its rows */
+    int64_t after;         /* its records above this revision are applied; INT64_MAX: none */
+    int64_t overlap_after; /* later parts repeat only revisions above this one */
+    bool skips_state;      /* its users, roles and members are newer than the target */
 };
 
 struct backup_plan {
+    enum backup_target_kind kind;
     struct backup_life life;
     struct backup_image image; /* piece 0 */
-    struct backup_part *parts; /* in the order in which they are taken */
+    struct backup_part *parts; /* in name order */
     size_t part_count;
     int64_t revision; /* of the restored state */
     int64_t time_s;   /* when it was so, at the latest */
-    bool is_in_part;  /* a time inside the last part: backup_plan_marks decides */
-    int64_t until_s;  /* that time */
+    bool has_mark_object;
+    struct backup_log mark_object; /* of a time target */
 };
 
+/* Free a plan with backup_plan_deinit.  ERR_NOT_FOUND: `why` names the nearest recovery points. */
 MUST_USE int backup_plan_make(const struct backup_list *l, struct backup_target t,
                               struct backup_plan *out, struct buf *why);
 void backup_plan_deinit(struct backup_plan *p);
-/* With the head of the last part: the revision of a time inside it. */
-void backup_plan_marks(struct backup_plan *p, const struct backup_head *last);
 
-/* ---- which life ---- */
-
-/* The newest point of a life; revision 0: it has none. */
-struct backup_end {
-    struct backup_life life;
-    int64_t revision;
-    int64_t time_s;
-    struct backup_origin origin; /* the timeline's parent and revision bump, if has_origin */
-    bool has_origin;
-};
-
-static inline bool backup_end_is_same(const struct backup_end *a, const struct backup_end *b)
-{
-    return a->revision == b->revision && a->time_s == b->time_s;
-}
-
-/* number 0: the life with the newest end, unless another one was written in the hour before it:
- * then a person must say which.  ERR_NOT_FOUND, ERR_INVALID. */
-MUST_USE int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t number,
-                               size_t *out, struct buf *why);
-
-/* Where the revisions of a restored cluster begin: above all that any client has seen of any
- * life. */
-int64_t backup_fence(int64_t highest);
-int64_t backup_fence_behind(const struct backup_end *ends, size_t count);
+/* Appends "revision 6 of 2026-12-19T22:44:03Z". */
+void backup_point_describe(struct buf *out, int64_t revision, int64_t time_s);
 
 #endif

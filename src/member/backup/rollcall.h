@@ -27,7 +27,7 @@
 #ifndef BACKUP_ROLLCALL_H
 #define BACKUP_ROLLCALL_H
 
-#include "backup/plan.h"
+#include "backup/timeline.h"
 
 enum { ROLLCALL_PAGE_BYTES_MAX = 64 << 10, ROLLCALL_MEMBERS_MAX = 64 };
 

@@ -6,6 +6,7 @@
 #include "backup/ship_internal.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/err.h"
 #include "base/log.h"
@@ -13,13 +14,6 @@
 uint64_t ship_now_ms(const struct backup_ship *s)
 {
     return env_mono_ms(s->o.env);
-}
-
-int64_t ship_store_s(const struct backup_ship *s)
-{
-    int64_t ms = s->store_ms != 0 ? s->store_ms + (int64_t)(ship_now_ms(s) - s->store_heard_ms)
-                                  : s->o.env->clock->ops->wall_ns(s->o.env->clock) / 1000000;
-    return ms < 0 ? 0 : ms / 1000;
 }
 
 /* ---- what is held ---- */
@@ -55,7 +49,9 @@ static void drop_all(struct backup_ship *s)
     rcbuf_unref(s->log.object);
     s->log.object = NULL;
     s->state = SHIP_AWAY;
-    s->mark_count = 0;
+    ship_find_drop(s);
+    s->must_restart = s->wants_restart = false;
+    s->lacks_key = false;
     s->proof = (struct backup_proof){0};
     s->rest.piece = 0; /* backup/keep.h: it is old in a day */
     s->is_full = false;
@@ -66,12 +62,21 @@ static void drop_all(struct backup_ship *s)
 
 /* ---- calls and jobs ---- */
 
+static void job_done(struct env_job *job)
+{
+    struct backup_ship *s = container_of(job, struct backup_ship, job);
+    s->is_in_job = false;
+    s->on_job_done(job);
+}
+
 void ship_job(struct backup_ship *s, void (*run)(struct env_job *job),
               void (*done)(struct env_job *job))
 {
     s->is_busy = true;
+    s->is_in_job = true;
     s->job.run = run;
-    s->job.done = done;
+    s->job.done = job_done;
+    s->on_job_done = done;
     s->o.env->exec->ops->submit(s->o.env->exec, ENV_LANE_WORK, &s->job);
 }
 
@@ -89,12 +94,54 @@ void ship_call_begins(struct backup_ship *s, void (*on_done)(struct object_call 
                                                      : LIMIT_OBJECT_CALL_MS;
 }
 
+void ship_origin_get(struct backup_ship *s, void (*on_done)(struct object_call *c))
+{
+    char name[BACKUP_NAME_BYTES];
+    backup_life_under(&s->life, BACKUP_ORIGIN_NAME, name);
+    ship_call_begins(s, on_done, 0);
+    object_get(s->o.repo->store, name, &s->call);
+}
+
+bool ship_origin_matches(const struct backup_ship *s, const struct object_call *c)
+{
+    return c->err == 0 && c->bytes->len <= BACKUP_ORIGIN_BYTES_MAX &&
+           backup_timeline_id(rcbuf_slice(c->bytes)) == s->timeline_id;
+}
+
+static void on_upload_origin(struct object_call *c)
+{
+    struct backup_ship *s = c->arg;
+    const struct ship_upload *u = &s->upload;
+    enum ship_call_kind kind = s->call_kind;
+    uint64_t begun_ms = s->call_ms;
+    if (ship_origin_matches(s, c)) {
+        ship_call_begins(s, u->on_done, u->body->len);
+        s->call_kind = kind;
+        s->call_ms = begun_ms;
+        object_put(s->o.repo->store, u->name, u->body, c);
+    } else if (c->err == 0 || c->err == ERR_NOT_FOUND || c->err == ERR_TOO_LARGE) {
+        log_error("the timeline that this cluster was writing is no longer in the backup "
+                  "repository; check that the right file system is mounted",
+                  LOG_STR("store", s->o.repo->store->url), LOG_U64("timeline", s->life.number));
+        /* Without a base backup it may just have lost a race to create this timeline. */
+        s->vanished_id = s->vanished_id != 0 || s->image_s == 0 ? s->vanished_id : s->timeline_id;
+        s->is_busy = false;
+        s->must_restart = true;
+        s->retry_ms = ship_now_ms(s) + SHIP_RETRY_MS;
+        ship_next(s);
+    } else {
+        u->on_done(c);
+    }
+}
+
 void ship_put(struct backup_ship *s, const char *name, struct rcbuf *body,
               void (*on_done)(struct object_call *c))
 {
-    ship_call_begins(s, on_done, body->len);
+    ensure(s->state == SHIP_GO && s->turn != 0 && s->timeline_id != 0);
+    s->upload = (struct ship_upload){.body = body, .on_done = on_done};
+    (void)snprintf(s->upload.name, sizeof(s->upload.name), "%s", name);
+    ship_origin_get(s, on_upload_origin); /* R5 */
     s->call_kind = SHIP_CALL_LOG;
-    object_put(s->o.store, name, body, &s->call);
 }
 
 bool ship_call_ended(struct backup_ship *s)
@@ -131,33 +178,6 @@ bool ship_call_ended(struct backup_ship *s)
 
 /* ---- the log ---- */
 
-static void mark(struct backup_ship *s)
-{
-    struct backup_mark m = {ship_store_s(s), mvcc_rev(s->mvcc)};
-    const struct backup_mark *last = s->mark_count == 0 ? NULL : &s->marks[s->mark_count - 1];
-    int64_t least_s = last == NULL ? s->point_s : last->time_s;
-    if (m.time_s <= least_s) {
-        return;
-    }
-    if (s->mark_count == BACKUP_MARKS_MAX - 1) {
-        for (size_t i = 0; i < s->mark_count / 2; i++) {
-            s->marks[i] = s->marks[2 * i + 1];
-        }
-        s->mark_count /= 2;
-    }
-    s->marks[s->mark_count++] = m;
-}
-
-static void marks_forget(struct backup_ship *s)
-{
-    size_t n = 0;
-    while (n < s->mark_count && s->marks[n].revision <= s->rev) {
-        n++;
-    }
-    memmove(s->marks, s->marks + n, (s->mark_count - n) * sizeof(s->marks[0]));
-    s->mark_count -= n;
-}
-
 static void log_hole(struct backup_ship *s)
 {
     s->has_log = false;
@@ -167,6 +187,27 @@ static void log_hole(struct backup_ship *s)
     log_warn("a compaction removed what was not in the backup yet: a new image follows, points "
              "before it are missing",
              LOG_I64("revision", s->rev), LOG_I64("compacted", mvcc_history_rev(s->mvcc)));
+}
+
+static void head_advance(struct backup_ship *s)
+{
+    const struct backup_log_make *m = &s->log;
+    ensure(m->name.from == s->rev && m->name.to >= s->rev);
+    s->rev = m->name.to;
+    s->point_s = m->name.time_s;
+    s->digest = m->digest;
+    s->head = (struct backup_link){.hash = s->log_seal.hash, .raft_index = m->head.index};
+    backup_log_name(&s->life, &m->name, s->head.name);
+    ship_known_advance(s, s->timeline_id, s->rev);
+}
+
+/* If the upload revealed that the clock was wrong, the next object repeats the marks. */
+static void marks_advance(struct backup_ship *s)
+{
+    int64_t error_ms = ship_clock_offset_ms(s) - s->log_offset_ms;
+    if (error_ms > -2 * SHIP_MARK_SLACK_MS && error_ms < 2 * SHIP_MARK_SLACK_MS) {
+        s->marks_sent_ms = s->log_marks_ms;
+    }
 }
 
 static void on_log_put(struct object_call *c)
@@ -180,23 +221,26 @@ static void on_log_put(struct object_call *c)
     bool is_there = c->err == ERR_EXISTS;
     c->err = is_there ? 0 : c->err;
     if (ship_call_ended(s)) {
-        s->rev = m->name.to;
-        s->point_s = m->name.time_s;
-        s->log_ms = m->name.to < m->newest ? 0 : s->cut_ms; /* 0: the next one at once */
+        bool is_partial = s->is_log_partial || m->name.to < m->newest;
+        head_advance(s);
+        s->log_ms = is_partial ? 0 : s->cut_ms; /* 0: the next one at once */
         s->point_ms = s->has_base ? s->cut_ms : s->point_ms;
         s->log_bytes += bytes;
         s->log_objects++;
         s->stats.bytes += bytes;
         s->stats.objects++;
         if (!is_there) {
-            memcpy(s->sent, m->state, sizeof(s->sent));
+            /* A partial object's users are newer than its records, so the next one repeats them. */
+            if (!is_partial) {
+                memcpy(s->sent, m->state, sizeof(s->sent));
+            }
+            marks_advance(s);
             s->stats.proofs += m->head.proof.revision != 0 ? 1 : 0;
             /* A proof that arrived during the upload goes with the next object. */
             if (m->head.proof.revision == s->proof.revision) {
                 s->proof = (struct backup_proof){0};
             }
         }
-        marks_forget(s);
         s->wants_pin = true;
     }
     ship_next(s);
@@ -207,6 +251,15 @@ static void log_run(struct env_job *job)
     struct backup_ship *s = container_of(job, struct backup_ship, job);
     s->job_err = backup_log_make(&s->log);
     s->job_err = s->job_err != 0 ? s->job_err : cms_encrypt(s->o.readers, &s->log.object);
+    if (s->job_err == 0) {
+        char name[BACKUP_NAME_BYTES];
+        backup_log_name(&s->life, &s->log.name, name);
+        s->log_seal = (struct backup_seal){.timeline_id = s->timeline_id,
+                                           .previous = s->head,
+                                           .raft_index = s->log.head.index,
+                                           .digest = s->log.digest};
+        backup_seal_attach(&s->o.repo->trust, name, &s->log_seal, &s->log.object);
+    }
 }
 
 static void log_done(struct env_job *job)
@@ -232,12 +285,38 @@ static void log_done(struct env_job *job)
     ship_next(s);
 }
 
+/* The first object of a chain also covers some revisions of the base backup in its digest, so that
+ * the next uploader has something to compare even if nothing is written. */
+static void digest_prepare(const struct backup_ship *s, struct backup_log_make *m)
+{
+    int64_t from = s->rev > SHIP_DIGEST_REVISIONS ? s->rev - SHIP_DIGEST_REVISIONS : 0;
+    int64_t history = mvcc_history_rev(s->mvcc);
+    bool is_first = s->head.name[0] == '\0';
+    m->digest =
+        is_first ? (struct backup_digest){.from = history > from ? history : from} : s->digest;
+    m->digest_to = is_first ? m->digest.from : s->rev;
+}
+
+static void times_prepare(struct backup_ship *s, struct backup_log_make *m)
+{
+    int64_t newest = m->newest;
+    s->log_offset_ms = ship_clock_offset_ms(s);
+    s->log_marks_ms =
+        backup_marks_fill(&s->marks, s->marks_sent_ms, s->log_offset_ms, &m->newest, &m->head);
+    s->is_log_partial = m->newest < newest;
+    m->now_s = s->is_log_partial ? m->head.marks[m->head.mark_count - 1].time_s : ship_store_s(s);
+    /* Two objects without records would have the same name within one second. */
+    if (m->newest == s->rev && m->now_s <= s->point_s &&
+        m->now_s >= s->point_s - BACKUP_TIME_PRECISION_S) {
+        m->now_s = s->point_s + 1;
+    }
+}
+
 /* False: there is nothing to send. */
 static bool log_begin(struct backup_ship *s)
 {
     struct backup_log_make *m = &s->log;
     int64_t newest;
-    int64_t now_s = ship_store_s(s);
     struct backend_view *view = ship_view(s, &newest);
     bool is_idle = newest == s->rev;
     if (mvcc_history_rev(s->mvcc) > s->rev) { /* R1, behind the pinning */
@@ -254,15 +333,13 @@ static bool log_begin(struct backup_ship *s)
     s->cut_ms = ship_now_ms(s);
     s->is_hurried = false;
     *m = (struct backup_log_make){.view = view, .newest = newest};
-    /* Also when the store's clock went back: that we live is told under a name of its own. */
-    int64_t least_s = s->point_s + (is_idle ? 1 : 0);
-    m->now_s = now_s > least_s ? now_s : least_s;
     m->head.cluster_id = s->o.cluster_id;
     m->head.member_id = s->o.member_id;
     m->head.from = s->rev;
     m->head.proof = s->proof;
-    m->head.mark_count = s->mark_count;
-    memcpy(m->head.marks, s->marks, s->mark_count * sizeof(s->marks[0]));
+    m->head.interval_s = (s->o.interval_ms + 999) / 1000;
+    times_prepare(s, m);
+    digest_prepare(s, m);
     memcpy(m->state, s->sent, sizeof(m->state));
     ship_job(s, log_run, log_done);
     return true;
@@ -275,7 +352,9 @@ static bool log_is_due(const struct backup_ship *s)
     }
     uint64_t age = ship_now_ms(s) - s->log_ms;
     bool is_idle = mvcc_rev(s->mvcc) <= s->rev;
-    bool is_waited_for = s->has_pin && mvcc_compact_state(s->mvcc) == MVCC_COMPACT_HELD;
+    /* Other readers hold compactions too; uploading in a loop would not release those. */
+    bool is_waited_for = s->has_pin && mvcc_compact_state(s->mvcc) == MVCC_COMPACT_HELD &&
+                         s->rev < mvcc_compact_target(s->mvcc);
     return is_waited_for || s->is_stopping || (s->is_hurried && age >= SHIP_TICK_MS) ||
            age >= s->o.interval_ms * (is_idle ? SHIP_IDLE_INTERVALS : 1);
 }
@@ -285,9 +364,10 @@ static bool log_is_due(const struct backup_ship *s)
 static void stop_now(struct backup_ship *s)
 {
     drop_all(s);
-    if (s->old_copy != NULL) {
+    if (s->old_copy != NULL || s->is_in_barrier) {
         return; /* once more behind it */
     }
+    s->o.env->exec->ops->timer_stop(s->o.env->exec, &s->mark_timer);
     s->o.env->exec->ops->timer_stop(s->o.env->exec, &s->tick);
     s->is_stopped = true;
     s->on_stopped(s->stopped_arg);
@@ -305,7 +385,8 @@ static void look_around(struct backup_ship *s)
         s->failed_piece = 0;
         s->turn_ms = ship_now_ms(s);
     }
-    if (turn != s->turn || mvcc != s->mvcc) {
+    bool restarts = s->must_restart || (s->wants_restart && !s->image.is_open && !s->is_leaving);
+    if (turn != s->turn || mvcc != s->mvcc || restarts) {
         drop_all(s);
         s->failing_ms = turn != s->turn ? 0 : s->failing_ms;
         s->retry_ms = turn != s->turn ? 0 : s->retry_ms;
@@ -314,6 +395,9 @@ static void look_around(struct backup_ship *s)
         s->mvcc = mvcc;
         s->state = turn == 0 ? SHIP_AWAY : SHIP_FIND;
         s->point_ms = ship_now_ms(s);
+    }
+    if (s->state == SHIP_AWAY && s->known.ids[0] == 0 && ship_now_ms(s) >= s->passive_ms) {
+        s->state = SHIP_FIND;
     }
 }
 
@@ -340,7 +424,9 @@ void ship_next(struct backup_ship *s)
         return;
     }
     look_around(s);
-    if (s->state != SHIP_AWAY && ship_now_ms(s) >= s->retry_ms) {
+    if (s->known.is_dirty && !s->is_stopping) {
+        ship_known_save(s);
+    } else if (s->state != SHIP_AWAY && ship_now_ms(s) >= s->retry_ms) {
         if (s->state == SHIP_GO) {
             go(s);
         } else if (!s->is_stopping) {
@@ -355,9 +441,9 @@ void ship_next(struct backup_ship *s)
 /* A share that hangs must not hold up the end; nor may its answer come behind it. */
 static void give_up_calls(struct backup_ship *s)
 {
-    if (s->call.pending != NULL || s->look.call.pending != NULL) {
-        object_cancel(s->o.store, &s->call);
-        backup_look_cancel(&s->look);
+    if (s->is_busy && !s->is_in_job) {
+        object_cancel(s->o.repo->store, &s->call);
+        ship_find_drop(s);
         s->is_busy = false;
         s->retry_ms = UINT64_MAX;
     }
@@ -383,9 +469,6 @@ static void on_tick(struct env_timer *t)
 {
     struct backup_ship *s = container_of(t, struct backup_ship, tick);
     uint64_t now = ship_now_ms(s);
-    if (s->state == SHIP_GO && s->o.source.store(s->o.source.arg) == s->mvcc) {
-        mark(s);
-    }
     if (s->has_pin && now - s->pin_ms > SHIP_PIN_MS) {
         ship_unpin(s);
     }
@@ -405,13 +488,17 @@ struct backup_ship *backup_ship_create(const struct backup_ship_options *o)
     struct backup_ship *s = mem_zalloc(sizeof(*s));
     s->o = *o;
     s->tick.fire = on_tick;
-    s->copy_path = o->snap_dir == NULL ? NULL : env_path_join(o->snap_dir, SHIP_COPY_NAME);
+    s->mark_timer.fire = ship_on_mark_timer;
+    s->copy_path = env_path_join(o->snap_dir, SHIP_COPY_NAME);
+    ship_known_load(s);
     return s;
 }
 
 void backup_ship_start(struct backup_ship *s)
 {
     s->o.env->exec->ops->timer_start(s->o.env->exec, &s->tick, SHIP_TICK_MS);
+    s->passive_ms = ship_now_ms(s) + SHIP_PASSIVE_MS;
+    ship_marks_schedule(s);
 }
 
 void backup_ship_leave(struct backup_ship *s)
@@ -436,7 +523,8 @@ void backup_ship_destroy(struct backup_ship *s)
     }
     ensure(!s->is_busy && !s->has_pin && !s->image.is_open && s->old_copy == NULL);
     object_call_deinit(&s->call);
-    backup_look_deinit(&s->look);
+    ship_find_drop(s);
+    backup_marks_deinit(&s->marks);
     mem_free(s->copy_path);
     mem_free(s);
 }
@@ -444,7 +532,13 @@ void backup_ship_destroy(struct backup_ship *s)
 void backup_ship_stats(const struct backup_ship *s, struct backup_ship_stats *out)
 {
     *out = s->stats;
-    out->is_shipping = s->state != SHIP_AWAY;
+    out->is_shipping = s->state != SHIP_AWAY && s->turn != 0;
+    out->timeline_note =
+        ship_now_ms(s) - s->timeline_note_ms < SHIP_NOTE_MS ? s->timeline_note : "";
+    out->has_vanished = s->vanished_id != 0;
+    out->lacks_key = s->lacks_key;
+    out->known_id = s->known.ids[0];
+    out->known_revision = s->known.revision;
     out->life = s->life.number;
     out->has_point = ship_has_point(s);
     out->revision = s->rev;

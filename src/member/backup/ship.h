@@ -8,7 +8,7 @@
  *             is a name in the store.  Whose turn it is (backup/turn.h) lists the newest names and
  *             goes on:
  *
- *                 find the life -> look: S -> a barrier -> is S ours? -> log, log, image, log ...
+ *                 find the timeline and prove its head (ship_find.c) -> log, log, image, log ...
  *
  *             One thing at a time, a job or a call.  Nothing is queued: what could not be sent is
  *             read from the database again, and the next object covers more.  A new image when the
@@ -22,7 +22,9 @@
  *             R3 all times are the store's: a clock of a member may jump by years.
  *             R4 an image for which there is no room takes none from the log: what is there of it
  *             goes at once.
- * Ownership   The store belongs to the caller, and is closed behind backup_ship_destroy.
+ *             R5 the timeline's origin object is read before every upload.  A repository that was
+ *             swapped, as by a late mount, gets no object of the wrong timeline.
+ * Ownership   The repository belongs to the caller.  Drain it before backup_ship_destroy.
  * Thread      main loop.  Files are read on ENV_LANE_WORK, a piece at a time: the lane of the store
  *             may hang, and a view that waits there would keep the file from being cleaned.
  * Limits      one object in memory, and the piece that it is made of.
@@ -38,7 +40,14 @@
 #include "backup/cms.h"
 #include "backup/plan.h"
 #include "mvcc/mvcc.h"
-#include "object/object.h"
+#include "backup/repo.h"
+
+/* The applied state of a member after a linearizable read. */
+struct backup_position {
+    int64_t revision;
+    uint64_t raft_index;
+    uint64_t auth_version; /* backup_auth_version */
+};
 
 /* What a shipper asks of its member. */
 struct backup_source {
@@ -46,15 +55,16 @@ struct backup_source {
     uint64_t (*turn)(void *arg);
     struct mvcc_store *(*store)(void *arg);
     struct backend *(*backend)(void *arg);
-    /* done once, later: what was acknowledged before this call is in the store.  Never twice at
-     * once. */
-    void (*barrier)(void *arg, void (*done)(void *user, int err), void *user);
+    /* Starts a linearizable read and calls `done` once, later.  Returns false instead if the member
+     * knows no leader.  Never called while another one is in flight. */
+    bool (*barrier)(void *arg, void (*done)(void *user, int err, const struct backup_position *at),
+                    void *user);
     void *arg;
 };
 
 struct backup_ship_options {
     struct env *env;
-    struct object_store *store;
+    struct backup_repo *repo;
     struct backup_source source;
     uint64_t cluster_id;
     uint64_t member_id;
@@ -62,11 +72,11 @@ struct backup_ship_options {
     struct backup_origin origin; /* of this cluster, if a restore has left one */
     int64_t image_age_s;         /* a new image at least so often; 0: each day */
     uint32_t piece_bytes;        /* as backup_image_make has it */
-    const char *snap_dir;        /* for the copy of a file that takes long; copied; NULL: none */
+    const char *snap_dir;        /* the member's; borrowed */
     uint64_t copy_above_bytes;   /* a larger file is always copied first; 0: never */
     /* Room is wanted: an image is complete, or there was none for one.  The time is the store's;
      * may be NULL. */
-    void (*sweep)(void *arg, struct backup_life life, int64_t now_s);
+    void (*sweep)(void *arg, uint64_t timeline_id, int64_t now_s);
     void *arg;
     const struct cms_readers *readers; /* NULL: objects are not encrypted */
 };
@@ -87,7 +97,12 @@ struct backup_ship_stats {
      * remain after a handover, until this member uploads again. */
     const char *log_error;
     const char *base_error;
-    uint64_t uploading_ms; /* since this member became the uploader */
+    uint64_t uploading_ms;     /* since this member became the uploader */
+    const char *timeline_note; /* why a timeline was not continued in the last day, or "" */
+    bool has_vanished;         /* the timeline in use disappeared from the repository */
+    bool lacks_key;            /* the timeline is authenticated, and this member has no key */
+    uint64_t known_id;         /* for other members: see backup_ship_learn */
+    int64_t known_revision;
     uint64_t holes;
     uint64_t images; /* complete ones, sent */
     uint64_t proofs; /* sent */
@@ -115,7 +130,11 @@ void backup_ship_stats(const struct backup_ship *s, struct backup_ship_stats *ou
 struct backup_ship_claim {
     struct backup_life life;
     int64_t revision; /* it can be restored */
-    int64_t image_s;  /* time of the newest image */
+    int64_t point_s;
+    int64_t image_s; /* time of the newest image */
+    int64_t image_revision;
+    uint64_t timeline_id;
+    bool is_encrypted;
 };
 
 /* False: another one ships, or nothing can be restored yet. */
@@ -124,6 +143,11 @@ bool backup_ship_claims(const struct backup_ship *s, struct backup_ship_claim *o
 void backup_ship_hurry(struct backup_ship *s);
 /* Goes with the next object of the log. */
 void backup_ship_prove(struct backup_ship *s, const struct backup_proof *proof);
+/* Another member reports that this cluster wrote the timeline with this ID, up to `revision`. */
+void backup_ship_learn(struct backup_ship *s, uint64_t timeline_id, int64_t revision,
+                       bool is_from_uploader);
+/* Chooses the timeline and proves its head again, as after a takeover. */
+void backup_ship_restart(struct backup_ship *s);
 /* What is in the store is good for nothing: a new image, from which the log goes on. */
 void backup_ship_renew(struct backup_ship *s);
 

@@ -13,7 +13,13 @@ bool backup_ship_claims(const struct backup_ship *s, struct backup_ship_claim *o
     if (!ship_has_point(s)) {
         return false;
     }
-    *out = (struct backup_ship_claim){.life = s->life, .revision = s->rev, .image_s = s->image_s};
+    *out = (struct backup_ship_claim){.life = s->life,
+                                      .revision = s->rev,
+                                      .point_s = s->point_s,
+                                      .image_s = s->image_s,
+                                      .image_revision = s->image_rev,
+                                      .timeline_id = s->timeline_id,
+                                      .is_encrypted = s->o.readers != NULL};
     return true;
 }
 
@@ -28,6 +34,11 @@ void backup_ship_hurry(struct backup_ship *s)
 void backup_ship_prove(struct backup_ship *s, const struct backup_proof *proof)
 {
     s->proof = *proof;
+}
+
+void backup_ship_restart(struct backup_ship *s)
+{
+    s->wants_restart = true;
 }
 
 /* Also when an image is under way: it may be of a revision that the log does not go on from. */
@@ -53,7 +64,7 @@ void ship_failure_set(struct backup_ship *s, enum ship_call_kind kind, const cha
         log_error(kind == SHIP_CALL_BASE
                       ? "base backup upload is failing"
                       : "backup upload is failing; recent writes are not backed up",
-                  LOG_STR("store", s->o.store->url), LOG_STR("error", f->why),
+                  LOG_STR("store", s->o.repo->store->url), LOG_STR("error", f->why),
                   LOG_NS("for", (now - f->since_ms) * 1000000), LOG_I64("revision", s->rev));
     }
 }
@@ -64,6 +75,6 @@ void ship_failure_clear(struct backup_ship *s, enum ship_call_kind kind)
         s->failures[kind].why[0] = '\0';
         log_info(kind == SHIP_CALL_BASE ? "base backup upload works again"
                                         : "backup upload works again",
-                 LOG_STR("store", s->o.store->url));
+                 LOG_STR("store", s->o.repo->store->url));
     }
 }

@@ -132,20 +132,25 @@ static void image_begin(struct backup_ship *s)
         return;
     }
     bool is_large = s->o.copy_above_bytes != 0 && m->file_bytes > s->o.copy_above_bytes;
-    i->is_copying = s->copy_path != NULL && (s->copies || is_large);
+    i->is_copying = s->copies || is_large;
     if (!s->has_log) { /* the log begins anew with it */
         s->has_log = true;
         s->rev = rev;
         s->part_rev = rev;
-        s->log_ms = i->begun_ms;
+        s->log_ms = 0; /* at once: a takeover needs a head to compare with */
         s->wants_pin = true;
+        s->head = (struct backup_link){0};
+        s->marks_sent_ms = i->begun_ms;
+        memset(s->sent, 0, sizeof(s->sent));
     }
+    i->seal = (struct backup_seal){
+        .timeline_id = s->timeline_id, .previous = s->head, .raft_index = m->head.index};
 }
 
 static void sweep(struct backup_ship *s)
 {
     if (s->o.sweep != NULL && !s->is_stopping) { /* who looks after it has stopped already */
-        s->o.sweep(s->o.arg, s->life, ship_store_s(s));
+        s->o.sweep(s->o.arg, s->timeline_id, ship_store_s(s));
     }
 }
 
@@ -153,6 +158,7 @@ static void image_complete(struct backup_ship *s)
 {
     const struct ship_image *i = &s->image;
     s->image_s = i->make.name.time_s;
+    s->image_rev = i->make.name.revision;
     s->image_damage = i->damage;
     s->image_bytes = i->bytes;
     s->stats.images++;
@@ -183,7 +189,7 @@ static void image_give_up(struct backup_ship *s)
     const struct ship_image *i = &s->image;
     log_warn("an image was given up, because it would hold pages of the database for too long; "
              "another one follows",
-             LOG_STR("store", s->o.store->url), LOG_U64("piece", i->make.name.piece),
+             LOG_STR("store", s->o.repo->store->url), LOG_U64("piece", i->make.name.piece),
              LOG_U64("of", i->make.name.of));
     image_abandon(s);
 }
@@ -198,7 +204,7 @@ void ship_image_full(struct backup_ship *s)
     if (i->is_open) {
         log_warn("the store has no room for another image: what is there of it is removed, the log "
                  "goes on; make room there, or keep backups for a shorter time (--backup-keep)",
-                 LOG_STR("store", s->o.store->url), LOG_U64("piece", i->make.name.piece),
+                 LOG_STR("store", s->o.repo->store->url), LOG_U64("piece", i->make.name.piece),
                  LOG_U64("of", i->make.name.of));
         image_abandon(s);
     }
@@ -223,7 +229,7 @@ void ship_rest_remove(struct backup_ship *s)
     char name[BACKUP_NAME_BYTES];
     backup_image_name(&s->life, &s->rest, name);
     ship_call_begins(s, on_rest_removed, 0);
-    object_remove(s->o.store, name, &s->call);
+    object_remove(s->o.repo->store, name, &s->call);
 }
 
 /* Successful log uploads reset the shared backoff, so pieces have their own: they wait as long as
@@ -277,6 +283,15 @@ static void piece_run(struct env_job *job)
     struct backup_ship *s = container_of(job, struct backup_ship, job);
     s->job_err = backup_image_next(&s->image.make, &s->image.piece);
     s->job_err = s->job_err != 0 ? s->job_err : cms_encrypt(s->o.readers, &s->image.piece);
+    if (s->job_err == 0) {
+        struct backup_seal *seal = &s->image.seal;
+        char name[BACKUP_NAME_BYTES];
+        backup_image_name(&s->life, &s->image.make.name, name);
+        backup_seal_attach(&s->o.repo->trust, name, seal, &s->image.piece);
+        memcpy(seal->previous.name, name, sizeof(name));
+        seal->previous.hash = seal->hash;
+        seal->bytes_before += s->image.piece->len;
+    }
 }
 
 /* Somebody waits for the first one. */

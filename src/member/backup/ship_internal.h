@@ -7,11 +7,12 @@
 
 #include "backup/image.h"
 #include "backup/log.h"
-#include "backup/look.h"
+#include "backup/catalog.h"
+#include "backup/marks.h"
 #include "backup/ship.h"
 
 enum {
-    SHIP_TICK_MS = 1000, /* marks; and a compaction that waits is seen */
+    SHIP_TICK_MS = 1000, /* a compaction that waits is seen */
     SHIP_LAST_MS = 2000,
     SHIP_PIN_MS = 30000,
     SHIP_IMAGE_MS = 600000,
@@ -30,17 +31,30 @@ enum {
     SHIP_FULL_MAX_MS = 600000,
     SHIP_TOLD_MS = 300000,
     SHIP_PROGRESS_MS = 10000, /* of an image without which nothing can be restored */
+    SHIP_PASSIVE_MS = 30000,  /* between two attempts of a non-uploader to identify its timeline */
+    SHIP_CANDIDATES_MAX = 4,  /* timelines with this cluster's ID that are compared */
+    SHIP_HEAD_READS_MAX = 64, /* invalid objects that are skipped to find the head */
+    SHIP_COMPARE_REVISIONS = 20000,
+    SHIP_DIGEST_REVISIONS = 1024, /* before the first base backup, covered by the first digest */
+    SHIP_ORIGIN_WAITS_MAX = 8,    /* seconds for another member to finish creating a timeline */
+    SHIP_KNOWN_MAX = 8,
+    SHIP_YOUNG_S = 600, /* an empty timeline of this age was created by this cluster */
+    SHIP_MARK_SLACK_MS = 2000,
+    SHIP_NOTE_MS = 24 * 3600 * 1000,
 };
 
 #define SHIP_COPY_NAME "tmp.image" /* whatever begins with tmp is removed by the next start */
 
 enum ship_state {
     SHIP_AWAY,    /* another one's turn */
-    SHIP_FIND,    /* which life */
-    SHIP_LOOK,    /* where its log ends */
-    SHIP_BARRIER, /* is all of that here */
-    SHIP_COMPARE, /* and is it ours */
-    SHIP_BEGIN,   /* no, or there is none: a new life */
+    SHIP_FIND,    /* list the timelines */
+    SHIP_LOOK,    /* list the candidate */
+    SHIP_HEAD,    /* find its newest valid log object */
+    SHIP_ANCHOR,  /* read an earlier one for its digest */
+    SHIP_BARRIER, /* wait for a linearizable read */
+    SHIP_COMPARE, /* compare the histories */
+    SHIP_BEGIN,   /* write the origin of a new timeline */
+    SHIP_CONFIRM, /* read it back */
     SHIP_GO,
 };
 
@@ -54,6 +68,56 @@ struct ship_failure {
     uint64_t logged_ms;
 };
 
+struct ship_comparison {
+    /* In. */
+    struct backend_view *view;
+    int64_t newest;      /* the view has all records up to it */
+    int64_t history_rev; /* mvcc_history_rev after the view was pinned */
+    /* Out. */
+    bool is_proven;          /* this member's history extends the head */
+    bool is_refuted;         /* it does not */
+    int64_t shared_revision; /* the last one known to be in both histories; 0: none */
+    /* Private to ship_compare.c. */
+    bool has_mismatch;
+    int64_t matched_revision;
+    int64_t shared_at_anchor;
+};
+
+/* States SHIP_FIND to SHIP_COMPARE. */
+struct ship_find {
+    struct backup_catalog catalog;
+    size_t remaining; /* timelines that were not considered yet */
+    size_t tried;
+    bool has_known; /* one of them is known to be this cluster's */
+    bool is_foreign_tried;
+    bool has_failed; /* a call of a non-uploader did */
+    const struct backup_end *candidate;
+    bool lists_whole_log;
+    struct backup_look look;
+    struct backup_read read;
+    size_t head_at; /* index into look.list.logs */
+    bool has_head;
+    struct backup_seal head;
+    bool has_anchor;
+    int64_t anchor_revision;
+    uint64_t anchor_digest;
+    struct ship_comparison comparison;
+};
+
+struct ship_known {
+    uint64_t ids[SHIP_KNOWN_MAX]; /* the current timeline first; 0: unused */
+    int64_t revision;             /* this cluster uploaded ids[0] up to here */
+    bool is_dirty;
+    struct buf text; /* being saved */
+};
+
+/* An upload that waits for the check of the origin (R5). */
+struct ship_upload {
+    char name[BACKUP_NAME_BYTES];
+    struct rcbuf *body; /* borrowed */
+    void (*on_done)(struct object_call *c);
+};
+
 struct ship_image {
     struct backup_image_make make;
     bool is_open;              /* one is under way */
@@ -64,7 +128,8 @@ struct ship_image {
     uint64_t next_ms; /* not before */
     uint64_t told_ms; /* how far it is */
     int64_t bytes;
-    uint64_t damage; /* as image_damage */
+    struct backup_seal seal; /* of the next piece */
+    uint64_t damage;         /* as image_damage */
 };
 
 struct backup_ship {
@@ -76,7 +141,9 @@ struct backup_ship {
     struct object_call call;
     struct env_job job;
     int job_err;
-    bool is_busy; /* a job, a call or a barrier is under way */
+    void (*on_job_done)(struct env_job *job);
+    bool is_busy; /* a job or a call is in flight */
+    bool is_in_job;
     bool is_leaving;
     bool is_stopping;
     bool is_stopped;
@@ -87,16 +154,25 @@ struct backup_ship {
     /* Where we are. */
     struct backup_life life;
     struct backup_origin origin; /* SHIP_BEGIN: of the new life */
-    struct backup_look look;
-    uint32_t life_last; /* highest number of any life */
-    bool has_log;       /* it can go on from rev */
-    bool has_base;      /* a complete image lies before the part without a hole */
-    int64_t rev;        /* S */
-    int64_t part_rev;   /* where the part without a hole begins */
-    uint32_t print;     /* what the store says of the records of rev */
-    bool has_print;
-    uint32_t own_print;
-    uint8_t sent[SHA256_BYTES]; /* users and the like that the store has */
+    uint64_t timeline_id;
+    struct ship_find find;
+    struct ship_known known;
+    struct ship_upload upload;
+    bool must_restart;   /* at once */
+    bool wants_restart;  /* when no base backup is in progress */
+    uint64_t passive_ms; /* a non-uploader identifies its timeline no earlier */
+    unsigned origin_waits;
+    uint64_t vanished_id;
+    bool lacks_key;
+    char timeline_note[OBJECT_WHY_BYTES];
+    uint64_t timeline_note_ms;
+    bool has_log;                /* it can go on from rev */
+    bool has_base;               /* a complete image lies before the part without a hole */
+    int64_t rev;                 /* S */
+    int64_t part_rev;            /* where the part without a hole begins */
+    struct backup_link head;     /* the log object that ends at rev */
+    struct backup_digest digest; /* up to rev, if there is a head */
+    uint8_t sent[SHA256_BYTES];  /* users and the like that the store has */
     int64_t point_s;
     uint64_t log_ms;    /* the last object was cut, by our clock */
     uint64_t cut_ms;    /* the one under way */
@@ -104,18 +180,23 @@ struct backup_ship {
     uint64_t log_bytes; /* since the last image */
     uint64_t log_objects;
     int64_t image_s;
+    int64_t image_rev;
     uint64_t image_damage; /* how much was known when that one was begun (bolt_damage.found) */
     int64_t image_bytes;
 
     struct backup_log_make log;
+    struct backup_seal log_seal;
+    bool is_log_partial;       /* the member has more revisions than the object holds */
+    int64_t log_offset_ms;     /* the clock offset of its marks */
+    uint64_t log_marks_ms;     /* its last mark */
     struct backup_proof proof; /* not in the store yet; revision 0: none */
     struct ship_image image;
     struct backup_image rest; /* of one that was given up: its pieces up to this one are to go */
     bool is_full;             /* the store; the log waits for one of them to be gone */
     uint64_t image_ms;        /* no image is begun before */
     uint64_t image_pause_ms;  /* what that was put off by last */
-    char *copy_path;          /* NULL: images are never copied */
-    bool copies;              /* the last one took too long without */
+    char *copy_path;
+    bool copies; /* the last one took too long without */
     struct env_job tidy;
     struct env_file *old_copy; /* being removed; NULL: none */
     struct mvcc_pin pin;
@@ -126,8 +207,17 @@ struct backup_ship {
     /* The store's clock when it answered last; 0: it has not told it. */
     int64_t store_ms;
     uint64_t store_heard_ms;
-    struct backup_mark marks[BACKUP_MARKS_MAX];
-    size_t mark_count;
+
+    /* Time marks, and the linearizable reads behind them. */
+    struct backup_mark_history marks;
+    uint64_t marks_sent_ms; /* the repository has the marks up to then */
+    struct env_timer mark_timer;
+    bool is_in_barrier;
+    uint64_t barrier_ms; /* when it began */
+    uint64_t barriers_started;
+    uint64_t barrier_done;   /* the number of the last one that succeeded */
+    uint64_t barrier_wanted; /* SHIP_BARRIER waits for this one */
+    uint64_t applied_index;  /* after barrier_done */
 
     /* Failures. */
     uint64_t retry_ms; /* nothing before */
@@ -144,7 +234,6 @@ struct backup_ship {
 };
 
 uint64_t ship_now_ms(const struct backup_ship *s);
-int64_t ship_store_s(const struct backup_ship *s);
 /* The next thing to do, if nothing is under way. */
 void ship_next(struct backup_ship *s);
 /* A call to the store has ended: true when it worked; else it was told, and waits. */
@@ -161,6 +250,9 @@ static inline bool ship_has_point(const struct backup_ship *s)
 void ship_call_begins(struct backup_ship *s, void (*on_done)(struct object_call *c), size_t bytes);
 void ship_put(struct backup_ship *s, const char *name, struct rcbuf *body,
               void (*on_done)(struct object_call *c));
+/* Reads the origin object of the current timeline, and judges the result. */
+void ship_origin_get(struct backup_ship *s, void (*on_done)(struct object_call *c));
+bool ship_origin_matches(const struct backup_ship *s, const struct object_call *c);
 void ship_job(struct backup_ship *s, void (*run)(struct env_job *job),
               void (*done)(struct env_job *job));
 /* The newest view, and the revision up to which it has everything. */
@@ -170,8 +262,28 @@ void ship_unpin(struct backup_ship *s);
 /* The timer, for what can be done before its next turn. */
 void ship_wake(struct backup_ship *s);
 
-/* ship_find.c: states FIND to BEGIN. */
+/* ship_find.c: runs the states from SHIP_FIND to SHIP_CONFIRM. */
 void ship_find(struct backup_ship *s);
+/* Acts on s->find.comparison. */
+void ship_find_decide(struct backup_ship *s);
+/* Cancels the calls of s->find and frees it.  No job may be running. */
+void ship_find_drop(struct backup_ship *s);
+/* ship_compare.c: starts the comparison once the database file has caught up. */
+void ship_compare(struct backup_ship *s);
+/* ship_known.c */
+void ship_known_load(struct backup_ship *s);
+void ship_known_save(struct backup_ship *s);
+bool ship_is_known(const struct backup_ship *s, uint64_t id);
+/* Makes `id` the current timeline. */
+void ship_known_add(struct backup_ship *s, uint64_t id);
+void ship_known_advance(struct backup_ship *s, uint64_t id, int64_t revision);
+/* ship_marks.c: the repository's clock minus the monotonic clock, and the repository's time. */
+int64_t ship_clock_offset_ms(const struct backup_ship *s);
+int64_t ship_store_s(const struct backup_ship *s);
+/* Does nothing if a read is in flight or the member knows no leader. */
+void ship_barrier_start(struct backup_ship *s);
+void ship_marks_schedule(struct backup_ship *s);
+void ship_on_mark_timer(struct env_timer *t);
 /* ship_image.c */
 bool ship_image_is_due(const struct backup_ship *s);
 void ship_image_next(struct backup_ship *s);

@@ -33,12 +33,6 @@ struct backup_life backup_survey_own(const struct backup_survey *s)
     return own;
 }
 
-bool backup_survey_is_ours(const struct backup_survey *s, struct backup_life life)
-{
-    return life.cluster_id == s->cluster_id ||
-           backup_birth_descends(s->births, s->birth_count, backup_survey_own(s), life);
-}
-
 static void tell(const struct backup_survey *s, const struct backup_birth *b, bool is_child)
 {
     char name[BACKUP_NAME_BYTES];

@@ -70,7 +70,5 @@ void backup_survey_stop(struct backup_survey *s);
 
 /* The newest life of this cluster; number 0: none yet. */
 struct backup_life backup_survey_own(const struct backup_survey *s);
-/* This cluster's own, or one that it comes from. */
-bool backup_survey_is_ours(const struct backup_survey *s, struct backup_life life);
 
 #endif

@@ -1,60 +1,64 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/sweep: removes what backup/keep says may go, behind each new image.
+ * backup/sweep: applies the retention policy (backup/keep.h) after each new base backup.
  *
- * Problem     A removal may be the last thing that a machine does: what is left must be whole, and
- *             the store's other users must not notice.
- * Design      One life after the other, this cluster's newest first, then where it comes from:
+ * Design      First this cluster's timeline, then its ancestors:
  *
- *                 list images -> judge -> list the log that goes -> remove, one call at a time
+ *                 list -> judge -> verify what justifies each deletion -> delete, one call at a time
  *
- *             The log from its end, so that what is left still follows its image without a gap; an
- *             image from its last piece, so that it is incomplete at once.
- * Invariants  I1 only names of these lives that backup/name would write, and only what was listed.
- *             I2 nothing goes anywhere before the newest life has BACKUP_KEEP_NEWEST images.
- * Ownership   The store is the caller's; backup_sweep_stop comes before it is closed.
+ *             A deletion is justified by the next base backup that stays and by the newest two.  An
+ *             invalid one is left alone and treated as absent, and the list is judged again.
+ *
+ *             The log is deleted from its end, so the rest still follows its base backup without a
+ *             gap.  A base backup is deleted from its last piece, so it is incomplete at once.
+ * Invariants  I1 Only listed names of this timeline and of its verified ancestors are deleted.
+ *             I2 Nothing is deleted before this timeline has BACKUP_KEEP_NEWEST valid base backups.
+ *             I3 Ancestors are left alone while `latest` is ambiguous: one may still be in use.
+ * Ownership   The repository is the caller's; call backup_sweep_stop before draining it.
  * Thread      main loop.
- * Limits      SWEEP_EACH_MS between two removals; BACKUP_LIST_MAX names of a kind.
- * Failure     It ends, and the next image begins it anew.  A refusal (object lock) is told once.
+ * Limits      SWEEP_EACH_MS between two deletions; BACKUP_LIST_MAX names of a kind.
+ * Failure     The sweep ends, and the next base backup starts it again.
  * See         test/unit/backup/care_test.c
  */
 #ifndef BACKUP_SWEEP_H
 #define BACKUP_SWEEP_H
 
+#include "backup/catalog.h"
 #include "backup/keep.h"
-#include "backup/survey.h"
 
 enum { SWEEP_EACH_MS = 100 };
 
 struct backup_sweep {
     /* In. */
-    struct env *env;
-    struct object_store *store;
+    struct backup_repo *repo;
     struct backup_keep keep;
+    bool requires_encryption; /* plaintext base backups justify no deletion */
     /* Out. */
     uint64_t removed;
     bool is_busy;
     /* Private. */
     struct env_timer timer;
     struct object_call call;
-    struct backup_life lives[SURVEY_LIVES_MAX];
-    size_t life_count;
-    size_t life_at;
+    struct backup_catalog catalog;
+    struct backup_read read;
+    uint64_t own_id;
     int64_t now_s;
-    struct backup_list list; /* of lives[life_at] */
-    bool *gone;              /* of list.images */
-    int64_t log_to;
-    bool is_in_log;    /* listing it */
-    size_t image_at;   /* removing: images before it are through */
-    uint32_t piece_at; /* of that image; 0: from its last one */
+    bool includes_ancestors;
     bool was_refused;
-    char after[BACKUP_NAME_BYTES];
+    /* The current timeline. */
+    const struct backup_end *end;
+    struct backup_look look;
+    bool *gone;     /* per listed base backup */
+    bool *verified; /* the same */
+    int64_t log_to;
+    int64_t log_before_s; /* log objects at revision log_to go only if they are older */
+    size_t image_at;
+    uint32_t piece_at; /* verifying: the last piece read; deleting: the next one, 0 for the last */
 };
 
-/* s: zeroed, with what is marked as In.  The lives, the newest first.  While one sweep is under way
- * nothing happens. */
-void backup_sweep_start(struct backup_sweep *s, const struct backup_life *lives, size_t count,
-                        int64_t now_s);
+/* Starts a sweep of the timeline with this ID, unless one is running.  now_s is the repository's
+ * time.  `s` begins zeroed, with the inputs set. */
+void backup_sweep_start(struct backup_sweep *s, uint64_t timeline_id, int64_t now_s);
 void backup_sweep_stop(struct backup_sweep *s);
 
 #endif

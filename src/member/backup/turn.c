@@ -25,6 +25,9 @@ enum word_field {
     F_CHECK_FOUND,
     F_PIECES,
     F_PIECES_OF,
+    F_TIMELINE_ID,
+    F_TIMELINE_REVISION,
+    F_AUTH_KEY_ID,
     F_COUNT,
 };
 
@@ -50,6 +53,9 @@ void backup_word_encode(const struct backup_word *w, struct buf *out)
         [F_CHECK_FOUND] = w->check.found,
         [F_PIECES] = w->pieces,
         [F_PIECES_OF] = w->pieces_of,
+        [F_AUTH_KEY_ID] = w->auth_key_id,
+        [F_TIMELINE_ID] = w->timeline_id,
+        [F_TIMELINE_REVISION] = (uint64_t)w->timeline_revision,
     };
     for (uint32_t i = F_MEMBER; i < F_COUNT; i++) {
         wire_append_u64(out, i, n[i]);
@@ -72,7 +78,8 @@ int backup_word_decode(struct slice in, struct backup_word *out)
         n[F_REVISION] > (uint64_t)BACKUP_REV_MAX || n[F_HISTORY] > INT64_MAX ||
         n[F_POINT] > INT64_MAX / 1000 || n[F_CHECK_REVISION] > (uint64_t)BACKUP_REV_MAX ||
         n[F_CHECK_TIME] > INT64_MAX / 1000 || n[F_CHECK_FOUND] > BACKUP_INTACT ||
-        n[F_PIECES_OF] > BACKUP_PIECES_MAX || n[F_PIECES] > n[F_PIECES_OF]) {
+        n[F_PIECES_OF] > BACKUP_PIECES_MAX || n[F_PIECES] > n[F_PIECES_OF] ||
+        n[F_TIMELINE_REVISION] > (uint64_t)BACKUP_REV_MAX) {
         return ERR_MALFORMED;
     }
     *out = (struct backup_word){
@@ -92,6 +99,9 @@ int backup_word_decode(struct slice in, struct backup_word *out)
                   (enum backup_found)n[F_CHECK_FOUND]},
         .pieces = (uint32_t)n[F_PIECES],
         .pieces_of = (uint32_t)n[F_PIECES_OF],
+        .auth_key_id = n[F_AUTH_KEY_ID],
+        .timeline_id = n[F_TIMELINE_ID],
+        .timeline_revision = (int64_t)n[F_TIMELINE_REVISION],
     };
     return 0;
 }

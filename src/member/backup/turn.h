@@ -43,6 +43,9 @@ struct backup_word {
     struct backup_result check; /* who ships: the newest one; time_s 0: none yet */
     uint32_t pieces;            /* who ships: as backup_ship_stats has them */
     uint32_t pieces_of;
+    uint64_t timeline_id;      /* of the timeline that this cluster wrote last; 0: unknown */
+    uint64_t auth_key_id;      /* backup_trust_key_id */
+    int64_t timeline_revision; /* it wrote that one up to here; 0: unknown */
 };
 
 void backup_word_encode(const struct backup_word *w, struct buf *out);

@@ -154,7 +154,10 @@ static int file_write(struct file_task *t, const char *path, struct slice body)
 static int file_publish(struct file_task *t, const char *tmp, const char *path)
 {
     struct env_disk *disk = t->env->disk;
-    int err = disk->ops->rename(disk, tmp, path);
+    struct env_stat st;
+    /* Another member may have stored this name while the file was being synced. */
+    int err =
+        disk->ops->stat(disk, path, &st) == 0 ? ERR_EXISTS : disk->ops->rename(disk, tmp, path);
     if (err != 0) {
         return err;
     }
@@ -180,7 +183,9 @@ static int put_as(struct file_task *t, const char *tmp, const char *path)
     if (err == 0 && !atomic_load(&t->is_over)) {
         err = file_publish(t, tmp, path);
     }
-    if (err != 0) {
+    if (err == ERR_EXISTS) {
+        (void)object_answer_fail(&t->answer, err, "%s: %s is there already", t->url, t->name);
+    } else if (err != 0) {
         err = file_task_fail(t, err, "write", t->name);
     }
     (void)disk->ops->unlink(disk, tmp); /* gone already if all went well */

@@ -102,6 +102,18 @@ static const char *key_file_of(struct cli_ctx *ctx)
     return cli_cstr(ctx, is_old ? old->text : cli_text(ctx, "backup-key"));
 }
 
+static int trust_load(struct backup_cmd *c)
+{
+    static const struct backup_setting_names names = {
+        "--backup-auth-key-file", "--allow-unauthenticated", "--allow-plaintext"};
+    const char *files = cli_cstr(c->ctx, cli_text(c->ctx, "backup-auth-key-file"));
+    c->fetch.setting_names = &names;
+    c->fetch.allows_plaintext = cli_bool(c->ctx, "allow-plaintext");
+    c->fetch.trust.allows_unauthenticated = cli_bool(c->ctx, "allow-unauthenticated");
+    return backup_trust_load(&c->fetch.trust, c->env->disk,
+                             files[0] != '\0' ? files : setting("BACKUP_AUTH_KEY_FILE"), c->why);
+}
+
 int backup_cmd_open(struct backup_cmd *c, size_t url_at)
 {
     const struct object_options o = {
@@ -118,6 +130,7 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_at)
     }
     int err = backup_cmd_fix_time(c->env, c->ctx, c->why);
     err = err != 0 ? err : object_open(&o, &c->fetch.store, c->why);
+    err = err != 0 ? err : trust_load(c);
     const char *key = key_file_of(c->ctx);
     if (err == 0 && key[0] != '\0') {
         err = cms_key_load(c->env->disk, key, &c->key, c->why);
@@ -146,6 +159,9 @@ int backup_cmd_point(struct backup_cmd *c, const char *path, struct backup_point
     struct backup_target target;
     int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->why);
     err = err != 0 ? err : backup_cmd_choose(c);
+    if (err == 0 && cli_number(c->ctx, "life") == 0) {
+        c->chosen = backup_end_for_target(c->ends, c->end_count, c->chosen, target);
+    }
     return err != 0
                ? err
                : backup_fetch_point(&c->fetch, c->ends[c->chosen].life, target, path, out, c->why);
@@ -156,6 +172,14 @@ void backup_cmd_say(struct backup_cmd *c, const struct backup_point *p, const ch
     char time[BACKUP_SAID_BYTES];
     backup_time_say(p->time_s, time);
     buf_printf(c->out, "revision %" PRId64 " of %s is in %s\n", p->revision, time, where);
+    int64_t age_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000 - p->time_s;
+    buf_printf(c->out, "this recovery point is from timeline %" PRIu32 " and is ", p->life.number);
+    age_s = age_s < 0 ? 0 : age_s;
+    if (age_s >= DAY_HOURS * 3600) {
+        buf_printf(c->out, "%" PRId64 "d", age_s / 3600 / DAY_HOURS);
+    }
+    log_duration(c->out, age_s % (DAY_HOURS * 3600) * 1000000000);
+    buf_append_cstr(c->out, " old\n");
 }
 
 int backup_cmd_close(struct backup_cmd *c, int err)

@@ -17,10 +17,14 @@
 #include "cmd/cli.h"
 
 /* The flags of every command that reads a repository, under cairnctl and cairnutl. */
+/* clang-format off */
 #define BACKUP_CMD_FLAGS                                                                           \
-    {                                                                                              \
-        "backup-key", 0, CLI_STRING, NULL, "private key in PEM, if the backup is encrypted"        \
-    }
+    {"backup-key", 0, CLI_STRING, NULL, "private key in PEM, if the backup is encrypted"},         \
+    {"backup-auth-key-file", 0, CLI_STRING, NULL,                                                  \
+     "authentication key files, comma separated (default: ETCD_BACKUP_AUTH_KEY_FILE)"},            \
+    {"allow-unauthenticated", 0, CLI_BOOL, NULL, "accept objects without checking their HMAC"},    \
+    {"allow-plaintext", 0, CLI_BOOL, NULL, "with --backup-key, accept plaintext objects too"}
+/* clang-format on */
 
 #define BACKUP_CMD_TO_HELP "revision, time as 2026-12-19T22:44:03Z, or relative time as -10m"
 
@@ -49,7 +53,7 @@ MUST_USE int backup_cmd_open(struct backup_cmd *c, size_t url_at);
 MUST_USE int backup_cmd_choose(struct backup_cmd *c);
 /* The point that --to means, of the history that --life means, as a database file. */
 MUST_USE int backup_cmd_point(struct backup_cmd *c, const char *path, struct backup_point *out);
-/* "revision 7 of 20261219T224403Z is in WHERE" */
+/* Prints "revision 7 of 2026-12-19T22:44:03Z is in WHERE", then the timeline and the age. */
 void backup_cmd_say(struct backup_cmd *c, const struct backup_point *p, const char *where);
 /* The exit status that belongs to err. */
 int backup_cmd_close(struct backup_cmd *c, int err);

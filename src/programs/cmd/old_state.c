@@ -66,7 +66,8 @@ static int deletion_find(struct old_state *s, struct backup_cmd *b, struct slice
     int err = backup_history(&b->fetch, b->ends[b->chosen].life, key, on_version, &v, b->why);
     if (err == 0) {
         gotext_quote(b->why, key);
-        buf_append_cstr(b->why, " was never deleted, as far as the backup goes back");
+        buf_append_cstr(b->why,
+                        " was never deleted, as far as the backup goes back in this timeline");
         return ERR_NOT_FOUND;
     }
     if (err == FOUND) {

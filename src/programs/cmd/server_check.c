@@ -113,7 +113,10 @@ static int run(struct child *c, struct buf *why)
         .ca_file = os_getenv("ETCD_BACKUP_CA_FILE"),
         .variable = os_getenv,
     };
-    int err = object_open(&o, &c->fetch.store, why);
+    struct backup_trust *trust = &c->fetch.trust;
+    int err = backup_trust_load(trust, c->env->disk, os_getenv("ETCD_BACKUP_AUTH_KEY_FILE"), why);
+    trust->allows_unauthenticated = trust->key_count == 0; /* the member reports a missing key */
+    err = err != 0 ? err : object_open(&o, &c->fetch.store, why);
     if (err != 0) {
         return err;
     }

@@ -78,6 +78,20 @@ static void show_point(struct buf *out, const char *what, int64_t revision, int6
     buf_printf(out, "  %-6s  %s  revision %" PRId64, what, time, revision);
 }
 
+static void show_end(struct buf *out, const struct backup_list *l)
+{
+    struct backup_plan plan;
+    struct buf why = BUF_INIT;
+    if (backup_plan_make(l, (struct backup_target){.kind = BACKUP_LATEST}, &plan, &why) == 0) {
+        show_point(out, "newest", plan.revision, plan.time_s);
+        backup_plan_deinit(&plan);
+    } else {
+        buf_printf(out, "  %s", buf_cstr(&why));
+    }
+    buf_append_byte(out, '\n');
+    buf_deinit(&why);
+}
+
 static int show_life(struct backup_cmd *c, const struct backup_end *end)
 {
     struct buf *out = c->out;
@@ -90,6 +104,10 @@ static int show_life(struct backup_cmd *c, const struct backup_end *end)
     }
     backup_life_name(&end->life, name);
     buf_printf(out, "%s\n", name);
+    if (end->has_origin && end->origin.parent.number != 0) {
+        backup_life_name(&end->origin.parent, name);
+        buf_printf(out, "  parent  %s at revision %" PRId64 "\n", name, end->origin.revision);
+    }
     for (size_t i = 0; i < l.image_count; i++) {
         const struct backup_image *image = &l.images[i].name;
         show_point(out, "image", image->revision, image->time_s);
@@ -100,8 +118,7 @@ static int show_life(struct backup_cmd *c, const struct backup_end *end)
         buf_append_byte(out, '\n');
     }
     if (end->revision > 0) {
-        show_point(out, "newest", end->revision, end->time_s);
-        buf_append_byte(out, '\n');
+        show_end(out, &l);
     }
     backup_list_deinit(&l);
     return 0;

@@ -17,7 +17,7 @@
 #include "server/internal.h"
 #include "server/server.h"
 
-enum { POLL_MS = 1000, LATER_MS = 3600000, VARIABLES = 4 };
+enum { POLL_MS = 1000, LATER_MS = 3600000, VARIABLES = 5 };
 
 static void begin(struct server_check *c);
 
@@ -80,6 +80,7 @@ static int spawn(const struct assembly_config *mc, const char *life, const char 
         variable("ETCD_BACKUP_TO", mc->backup_to.url),
         variable("ETCD_BACKUP_CREDENTIALS_FILE", mc->backup_to.credentials_file),
         variable("ETCD_BACKUP_CA_FILE", mc->backup_to.ca_file),
+        variable("ETCD_BACKUP_AUTH_KEY_FILE", mc->backup_auth_key_files),
         variable("ETCD_BACKUP_ENCRYPT_TO", mc->backup_encrypt_to),
         NULL,
     };

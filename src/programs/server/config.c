@@ -754,6 +754,7 @@ static void make_backup(const struct flags *f, struct assembly_config *m)
         log_warn("whoever reaches the peer port over http:// can ask how the backup is: "
                  "--backup-plain-peers");
     }
+    m->backup_auth_key_files = flag_text(f, FLAG_ID_BACKUP_AUTH_KEY_FILE);
     m->backup_encrypt_to = flag_text(f, FLAG_ID_BACKUP_ENCRYPT_TO);
 }
 

@@ -44,12 +44,26 @@ static int repository_open(struct server_run *r, const char *flag, const char *u
 }
 
 /* The one place that sets how the server reads a backup. */
-static void fetch_init(const struct server_run *r, struct backup_fetch *out)
+static int fetch_init(struct server_run *r, struct backup_fetch *out)
 {
+    static const struct backup_setting_names names = {"ETCD_BACKUP_AUTH_KEY_FILE",
+                                                      "ETCD_RESTORE_ALLOW_UNAUTHENTICATED=true",
+                                                      "ETCD_RESTORE_ALLOW_PLAINTEXT=true"};
+    const struct flags *f = r->flags;
     *out = (struct backup_fetch){.disk = r->env->disk,
                                  .wait = os_wait(r->env),
                                  .key_setting = "ETCD_RESTORE_KEY_FILE",
+                                 .allows_plaintext = flag_bool(f, FLAG_ID_RESTORE_ALLOW_PLAINTEXT),
+                                 .trust.allows_unauthenticated =
+                                     flag_bool(f, FLAG_ID_RESTORE_ALLOW_UNAUTHENTICATED),
+                                 .setting_names = &names,
                                  .disk_free = os_disk_free};
+    /* A cluster that encrypts its backup expects an encrypted one, even without the private key. */
+    out->trust.requires_encryption = flag_text(f, FLAG_ID_BACKUP_ENCRYPT_TO)[0] != '\0' &&
+                                     flag_text(f, FLAG_ID_RESTORE_FROM)[0] == '\0' &&
+                                     !out->allows_plaintext;
+    return backup_trust_load(&out->trust, r->env->disk, flag_text(f, FLAG_ID_BACKUP_AUTH_KEY_FILE),
+                             &r->error);
 }
 
 static int repositories_open(struct server_run *r, struct revive_options *o)
@@ -88,8 +102,8 @@ int server_revive(struct server_run *r)
     if (!revive_is_needed(&o.beside)) {
         return 0;
     }
-    fetch_init(r, &o.source);
-    int err = repositories_open(r, &o);
+    int err = fetch_init(r, &o.source);
+    err = err != 0 ? err : repositories_open(r, &o);
     err = err != 0 ? err : revive_run(&o, &result, &r->error);
     r->is_initialized = r->is_initialized || result.is_restored;
     if (o.source.store != NULL) {

@@ -313,7 +313,7 @@ static void a_missing_object_is_named(void **state)
         i--; /* they say that nothing was written */
     }
     name_remove(w, logs.all[i]);
-    assert_differs(w, "is missing, as if somebody");
+    assert_differs(w, "the change log has a gap");
     names_list(w, "image", &images);
     name_remove(w, images.all[0]);
     struct backup_verdict v;

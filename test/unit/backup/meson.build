@@ -1,4 +1,4 @@
-foreach name : ['name', 'pack', 'plan', 'build', 'keep', 'origin', 'rollcall', 'status', 'turn']
+foreach name : ['name', 'marks', 'pack', 'plan', 'build', 'keep', 'origin', 'rollcall', 'status', 'turn']
   test('backup_' + name, executable('backup_' + name + '_test', name + '_test.c',
     include_directories: inc, dependencies: [backup_dep, sim_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit', timeout: 120)
@@ -18,3 +18,11 @@ test('backup_audit', executable('backup_audit_test', 'audit_test.c', '../../lib/
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [assembly_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
+test('backup_model', executable('backup_model_test', 'model_test.c', 'model_world.c', 'model_copy.c',
+  '../../lib/member_fixture.c', '../../lib/certs.c', '../../lib/memfs.c',
+  include_directories: [inc, include_directories('../../lib')],
+  dependencies: [assembly_dep, bucket_dep, crypto_dep, cmocka_dep]),
+  protocol: 'exitcode', suite: 'unit', timeout: 300)
+test('backup_seal', executable('backup_seal_test', 'seal_test.c', '../../lib/certs.c', '../../lib/memfs.c',
+  include_directories: [inc, include_directories('../../lib')],
+  dependencies: [backup_dep, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)

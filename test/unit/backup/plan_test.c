@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "backup/plan.h"
+#include "backup/timeline.h"
 #include "base/err.h"
 
 static const struct backup_life life = {1, 7};
@@ -28,40 +28,36 @@ struct row {
 };
 
 static const struct row rows[] = {
-    {"", "latest", NULL, "no complete image"},
-    {"i100@50!", "latest", NULL, "no complete image"},
+    {"", "latest", NULL, "no complete base backup"},
+    {"i100@50!", "latest", NULL, "no complete base backup"},
     {"i100@50", "latest", "100:: 100", NULL},
     {"i100@50 i200@90!", "latest", "100:: 100", NULL},
     {"i100@50 l120<90@60 l150<120@70", "latest", "100: 120>100 150>120: 150", NULL},
     {"i100@50 l100<90@49 l120<100@60", "latest", "100: 100- 120>100: 120", NULL},
     {"i100@50 l120<90@60 l150<120@70", "130", "100: 120>100 150>120: 130", NULL},
     {"i100@50 l120<90@60 l150<120@70", "120", "100: 120>100: 120", NULL},
-    {"i100@50 l120<90@60 l150<120@70", "100", "100: 120>100: 100", NULL},
-    {"i100@50 l120<90@60", "99", NULL, "first point is revision 100 of 1970-01-01T00:00:50Z"},
-    {"i100@50 l120<90@60", "121", NULL, "newest point is revision 120 of 1970-01-01T00:01:00Z"},
+    {"i100@50 l120<90@60 l150<120@70", "100", "100:: 100", NULL},
+    {"i100@50 l120<90@60", "99", NULL,
+     "first recovery point is revision 100 of 1970-01-01T00:00:50Z"},
+    {"i100@50 l120<90@60", "121", NULL,
+     "newest recovery point is revision 120 of 1970-01-01T00:01:00Z"},
     /* a hole: (120, 130) was compacted away before it was shipped */
     {"i100@50 i130@80 l120<90@60 l150<130@90", "latest", "130: 150>130: 150", NULL},
     {"i100@50 i130@80 l120<90@60 l150<130@90", "120", "100: 120>100: 120", NULL},
     {"i100@50 i130@80 l120<90@60 l150<130@90", "125", NULL,
-     "hole of the backup: the points beside it are revision 120 of 1970-01-01T00:01:00Z and "
+     "gap from revision 121 to 130. The nearest recovery points are revision 120 of "
+     "1970-01-01T00:01:00Z and "
      "revision 130 of 1970-01-01T00:01:20Z"},
-    {"i100@50 l120<90@60 l150<130@90", "latest", "100: 120>100: 120", NULL},
+    {"i100@50 l120<90@60 l150<130@90", "latest", NULL,
+     "gap from revision 121 to 130. The nearest recovery point is revision 120"},
+    {"i100@50 i130@80! l120<90@60 l150<130@90", "latest", NULL, "gap from revision 121 to 130"},
     /* two shippers at once */
-    {"i100@50 l110<100@55 l115<112@58 l120<105@60", "latest", "100: 110>100 120>110: 120", NULL},
+    {"i100@50 l110<100@55 l115<112@58 l120<105@60", "latest", "100: 110>100 115- 120>110: 120",
+     NULL},
     {"i100@50 l110<100@55 l115<105@58 l115<110@59", "latest", "100: 110>100 115>110 115-: 115",
      NULL},
     /* nothing was written: the objects may still bring users */
     {"i100@50 l100<100@60 l100<100@70 l101<100@80", "latest", "100: 100- 100- 101>100: 101", NULL},
-    /* times */
-    {"i100@50 l120<90@60 l150<120@70", "19700101T000049Z", NULL, "first point"},
-    {"i100@50 l120<90@60 l150<120@70", "19700101T000050Z", "100: 120>100: ?", NULL},
-    {"i100@50 l120<90@60 l150<120@70", "1970-01-01T00:01:00Z", "100: 120>100 150>120: ?", NULL},
-    {"i100@50 l120<90@60 l150<120@70", "1970-01-01T01:01:05+01:00", "100: 120>100 150>120: ?",
-     NULL},
-    {"i100@50 l120<90@60 l150<120@70", "19700101T000110Z", "100: 120>100 150>120: 150", NULL},
-    {"i100@50 l120<90@60 l150<120@70", "19700101T000111Z", NULL, "newest point"},
-    {"i100@50 l100<100@60 l100<100@70", "19700101T000105Z", "100: 100-: 100", NULL},
-    {"i100@50 i130@80 l120<90@60 l150<130@90", "19700101T000110Z", NULL, "hole"},
     /* no targets */
     {"i100@50", "yesterday", NULL, "neither a revision nor a time"},
     {"i100@50", "2026-06-31T00:00:00Z", NULL, "neither a revision nor a time"},
@@ -130,11 +126,7 @@ static void plan_text(const struct backup_plan *p, struct buf *out)
             buf_printf(out, ">%" PRId64, p->parts[i].after);
         }
     }
-    if (p->is_in_part) {
-        buf_append_cstr(out, ": ?");
-    } else {
-        buf_printf(out, ": %" PRId64, p->revision);
-    }
+    buf_printf(out, ": %" PRId64, p->revision);
 }
 
 static void test_table(void **state)
@@ -163,56 +155,124 @@ static void test_table(void **state)
     }
 }
 
-static void test_marks(void **state)
+static void times_are_parsed(void **state)
 {
     (void)state;
-    static const struct backup_head head = {.mark_count = 3,
-                                            .marks = {{62, 125}, {63, 140}, {70, 150}}};
-    static const struct {
-        int64_t time, revision;
-    } wanted[] = {{61, 120}, {62, 125}, {63, 140}, {69, 140}};
-    for (size_t i = 0; i < ARRAY_LEN(wanted); i++) {
-        struct backup_list l;
-        struct backup_plan p;
+    static const char *const texts[] = {"19700101T000105Z", "1970-01-01T00:01:05Z",
+                                        "1970-01-01T01:01:05+01:00"};
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        struct backup_target t;
         struct buf why = BUF_INIT;
-        struct backup_target t = {BACKUP_TO_TIME, wanted[i].time};
-        list_make(&l, "i100@50 l120<90@60 l150<120@70");
-        assert_int_equal(backup_plan_make(&l, t, &p, &why), 0);
-        assert_true(p.is_in_part);
-        backup_plan_marks(&p, &head);
-        assert_int_equal(p.revision, wanted[i].revision);
-        backup_plan_deinit(&p);
-        backup_list_deinit(&l);
+        assert_int_equal(backup_target_parse(texts[i], &t, &why), 0);
+        assert_true(t.kind == BACKUP_TO_TIME && t.at == 65);
+    }
+}
+
+/* A timeline that began at `begin_s`, when its parent ended at revision 10 and `parent_end_s`. */
+struct timeline {
+    uint32_t parent;
+    int64_t begin_s;
+    int64_t parent_end_s;
+    int64_t revision;
+    int64_t end_s;
+    bool is_same_cluster;
+};
+
+static void ends_make(const struct timeline timelines[3], struct backup_end ends[3])
+{
+    for (uint32_t i = 0; i < 3; i++) {
+        const struct timeline *t = &timelines[i];
+        ends[i] = (struct backup_end){.life = {i + 1, 7},
+                                      .revision = t->revision,
+                                      .time_s = t->end_s,
+                                      .has_origin = true,
+                                      .first_revision = t->revision,
+                                      .first_time_s = t->begin_s};
+        ends[i].origin = (struct backup_origin){.parent = {t->parent, 7},
+                                                .revision = 8,
+                                                .time_s = t->begin_s,
+                                                .parent_end_revision = t->parent_end_s ? 10 : 0,
+                                                .parent_end_s = t->parent_end_s,
+                                                .is_same_cluster = t->is_same_cluster};
+    }
+}
+
+static void timelines_are_ordered_by_ancestry(void **state)
+{
+    (void)state;
+    enum { NONE = -1, AMBIGUOUS = -2 };
+    static const struct {
+        const char *what;
+        struct timeline timelines[3];
+        uint32_t wanted;
+        int got;
+    } cases[] = {
+        {"empty", {{0}}, 0, NONE},
+        {"one", {{0, 1, 0, 10, 100}}, 0, 0},
+        {"restored", {{0, 1, 0, 10, 100}, {1, 200, 100, 20, 300}}, 0, 1},
+        {"the parent's clock was ahead", {{0, 1, 0, 10, 7300}, {1, 200, 7300, 20, 300}}, 0, 1},
+        {"unrelated, years apart",
+         {{0, 1, 0, 10, 100}, {0, 99999999, 0, 20, 99999999}},
+         0,
+         AMBIGUOUS},
+        {"unrelated, but named", {{0, 1, 0, 10, 100}, {0, 200, 0, 20, 300}}, 1, 0},
+        {"a drill", {{0, 1, 0, 11, 9000}, {1, 200, 199, 20, 300}}, 0, AMBIGUOUS},
+        {"a drill beside an idle cluster",
+         {{0, 1, 0, 10, 210}, {1, 200, 199, 20, 300}},
+         0,
+         AMBIGUOUS},
+        {"a drill whose clock is ahead",
+         {{0, 1, 0, 11, 400}, {1, 7400, 199, 20, 7500}},
+         0,
+         AMBIGUOUS},
+        {"a drill of version 0.2.0", {{0, 1, 0, 11, 9000}, {1, 200, 0, 20, 300}}, 0, AMBIGUOUS},
+        {"a late upload", {{0, 1, 0, 11, 103}, {1, 200, 100, 20, 300}}, 0, 1},
+        {"two uploaders", {{0, 1, 0, 15, 260}, {1, 200, 199, 20, 300, true}}, 0, 1},
+        {"the old uploader is ahead",
+         {{0, 1, 0, 25, 260}, {1, 200, 199, 20, 210, true}},
+         0,
+         AMBIGUOUS},
+        {"restored again",
+         {{0, 1, 0, 10, 100}, {1, 200, 100, 20, 300}, {1, 400, 100, 30, 500}},
+         0,
+         2},
+        {"both restores run",
+         {{0, 1, 0, 10, 100}, {1, 200, 100, 20, 450}, {1, 400, 100, 30, 500}},
+         0,
+         AMBIGUOUS},
+        {"the child has no data", {{0, 1, 0, 10, 100}, {1, 200, 100, 0, 0}}, 0, 0},
+        {"no such timeline", {{0, 1, 0, 10, 100}}, 4, NONE},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct backup_end ends[3];
+        size_t at;
+        struct buf why = BUF_INIT;
+        ends_make(cases[i].timelines, ends);
+        int err = backup_end_choose(ends, 3, cases[i].wanted, &at, &why);
+        int got = err == ERR_NOT_FOUND ? NONE : err != 0 ? AMBIGUOUS : (int)at;
+        if (got != cases[i].got || (err == 0) != (why.len == 0)) {
+            fail_msg("%s: %d %s", cases[i].what, got, buf_cstr(&why));
+        }
         buf_deinit(&why);
     }
 }
 
-static void test_lives(void **state)
+static void earlier_targets_are_found_in_the_parent(void **state)
 {
     (void)state;
+    static const struct timeline timelines[3] = {{0, 1, 0, 10, 100}, {1, 200, 100, 20, 300}};
     static const struct {
-        int64_t times[3]; /* of the newest points; 0: the life has none */
-        uint32_t wanted;
-        int got; /* -1: none, -2: a person must say */
-    } lives[] = {
-        {{0, 0, 0}, 0, -1},        {{100, 0, 0}, 0, 0},      {{100, 5000, 0}, 0, 1},
-        {{5000, 100, 0}, 0, 0},    {{5000, 1401, 0}, 0, -2}, {{5000, 1400, 0}, 0, 0},
-        {{5000, 1401, 0}, 2, 1},   {{5000, 1401, 0}, 3, -1}, {{5000, 1401, 0}, 4, -1},
-        {{100, 9000, 9001}, 1, 0},
+        struct backup_target target;
+        size_t got;
+    } cases[] = {
+        {{BACKUP_LATEST}, 1},         {{BACKUP_TO_TIME, 100}, 0},   {{BACKUP_TO_TIME, 150}, 1},
+        {{BACKUP_TO_TIME, 250}, 1},   {{BACKUP_TO_REVISION, 8}, 0}, {{BACKUP_TO_REVISION, 20}, 1},
+        {{BACKUP_TO_REVISION, 9}, 1}, /* both timelines used this number */
     };
-    for (size_t i = 0; i < ARRAY_LEN(lives); i++) {
-        struct backup_end ends[3];
-        size_t at;
-        struct buf why = BUF_INIT;
-        for (uint32_t k = 0; k < 3; k++) {
-            int64_t t = lives[i].times[k];
-            ends[k] = (struct backup_end){{k + 1, 7}, t > 0 ? 10 : 0, t};
-        }
-        int err = backup_end_choose(ends, 3, lives[i].wanted, &at, &why);
-        int got = err == ERR_NOT_FOUND ? -1 : err != 0 ? -2 : (int)at;
-        assert_int_equal(got, lives[i].got);
-        assert_true(err == 0 || why.len > 0);
-        buf_deinit(&why);
+    struct backup_end ends[3];
+    ends_make(timelines, ends);
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        assert_int_equal(backup_end_for_target(ends, 3, 1, cases[i].target), cases[i].got);
     }
 }
 
@@ -233,8 +293,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_table),
-        cmocka_unit_test(test_marks),
-        cmocka_unit_test(test_lives),
+        cmocka_unit_test(times_are_parsed),
+        cmocka_unit_test(timelines_are_ordered_by_ancestry),
+        cmocka_unit_test(earlier_targets_are_found_in_the_parent),
         cmocka_unit_test(test_fence),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

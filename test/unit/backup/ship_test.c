@@ -37,7 +37,8 @@ struct world {
     int64_t rev;
     struct object_store *eye;
     bool never_ends; /* the member is not started anew */
-    bool copies;     /* images are sent from a copy of the file */
+    bool has_compacted;
+    bool copies; /* images are sent from a copy of the file */
     int64_t image_age_s;
     uint32_t piece_bytes;
     struct backup_keep keep;
@@ -94,7 +95,7 @@ static void backup_end(struct world *w)
     /* A store that hangs does not hold up the end. */
     assert_true(sim_run_until(sim_of(w->m.sim), is_stopped, w, 4000));
     backup_ship_stats(w->backup.ship, &st);
-    w->holes += st.holes;
+    w->holes += st.holes + (st.timeline_note[0] != '\0' ? 1 : 0);
     assert_true(!w->copies || w->backup.ship->copies); /* no copy has failed */
     assembly_backup_close(&w->backup);
     check_no_copy(w);
@@ -130,6 +131,7 @@ static void step(struct world *w)
         mf_wait_ms(&w->m, below(w, 6000));
     } else if (what < 97) {
         int64_t at = w->rev - (int64_t)below(w, 20);
+        w->has_compacted = true;
         (void)!mf_compact(&w->m, at, below(w, 2) == 0);
     } else if (what < 98) {
         assert_int_equal(mf_defrag(&w->m), 0);
@@ -229,13 +231,16 @@ static void check_all(struct world *w)
     struct buf why = BUF_INIT;
     int64_t got;
     assert_int_equal(backup_fetch_ends(&f, &ends, &count, &why), 0);
-    assert_int_equal(count, 1); /* one history, however often it was taken up */
-    bool has_newest = check_point(w, &f, ends[0].life, (struct backup_target){0}, &got);
+    size_t newest;
+    /* One line of descent.  A new timeline begins only where a compaction removed the proof. */
+    assert_int_equal(backup_end_choose(ends, count, 0, &newest, &why), 0);
+    assert_true(count == 1 || (w->has_compacted && !w->never_ends));
+    bool has_newest = check_point(w, &f, ends[newest].life, (struct backup_target){0}, &got);
     assert_true(has_newest && got == w->rev);
     for (int i = 0; i < POINTS; i++) {
         struct backup_target t = {.kind = BACKUP_TO_REVISION,
                                   .at = 1 + (int64_t)below(w, (uint64_t)w->rev)};
-        (void)check_point(w, &f, ends[0].life, t, &got);
+        (void)check_point(w, &f, ends[backup_end_for_target(ends, count, newest, t)].life, t, &got);
     }
     mem_free(ends);
     buf_deinit(&why);
@@ -502,9 +507,9 @@ static void test_a_deletion_is_compacted_between_two_shippers(void **state)
     settle(w, 5000);
     struct backup_ship_stats st;
     backup_ship_stats(w->backup.ship, &st);
-    assert_int_equal(st.holes, 1);
+    assert_non_null(strstr(st.timeline_note, "compaction"));
     struct backup_fetch f = {.store = w->eye, .wait = {eye_run, eye_stop, NULL, w}};
-    const struct backup_life life = {1, core_cluster_id(driver_core(w->m.driver))};
+    const struct backup_life life = {2, core_cluster_id(driver_core(w->m.driver))};
     assert_true(check_point(w, &f, life, (struct backup_target){0}, &got) && got == w->rev);
     /* Between the two there is nothing, and it is said. */
     assert_false(
@@ -577,6 +582,7 @@ static void test_damage_that_was_mended_asks_for_an_image(void **state)
     assert_int_equal(stats_of(w).images, 2);
     settle(w, 20000);
     assert_int_equal(stats_of(w).images, 2);
+    check_all(w);
     backup_end(w);
     world_close(w);
 }
@@ -685,6 +691,31 @@ static void test_a_stop_ships_users(void **state)
     world_close(w);
 }
 
+/* The directory of a timeline is listed before its origin object is there. */
+static void test_a_timeline_that_is_being_created_is_joined(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    const struct backup_life life = {1, core_cluster_id(driver_core(w->m.driver))};
+    const struct backup_origin origin = {.time_s = sim_bucket_now_ms(w->bucket) / 1000, .nonce = 1};
+    struct backup_fetch f = {.store = w->eye, .wait = {eye_run, eye_stop, NULL, w}};
+    struct buf text = BUF_INIT, why = BUF_INIT;
+    char name[BACKUP_NAME_BYTES];
+    backup_life_under(&life, "unfinished", name);
+    sim_bucket_lay(w->bucket, name);
+    change(w);
+    mf_wait_ms(&w->m, 5000);
+    backup_life_under(&life, BACKUP_ORIGIN_NAME, name);
+    backup_origin_write_sealed(&origin, &f.trust, life, &text);
+    assert_int_equal(backup_fetch_put(&f, name, buf_slice(&text), &why), 0);
+    settle(w, 0);
+    check_all(w);
+    buf_deinit(&text);
+    backup_fetch_deinit(&f);
+    backup_end(w);
+    world_close(w);
+}
+
 static void test_back(void **state)
 {
     (void)state;
@@ -705,6 +736,7 @@ int main(void)
         cmocka_unit_test(test_damage_that_was_mended_asks_for_an_image),
         cmocka_unit_test(test_no_room_for_an_image),
         cmocka_unit_test(test_a_full_store_makes_room),
+        cmocka_unit_test(test_a_timeline_that_is_being_created_is_joined),
         cmocka_unit_test(test_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/catalog: lists the timelines of a repository with their origins and ends.
+ *
+ * Thread      main loop.
+ * Limits      BACKUP_CATALOG_MAX timelines.
+ */
+#ifndef BACKUP_CATALOG_H
+#define BACKUP_CATALOG_H
+
+#include "backup/look.h"
+#include "backup/timeline.h"
+
+enum { BACKUP_CATALOG_MAX = 2 * BACKUP_LIVES_MAX };
+
+struct backup_catalog {
+    /* In. */
+    struct object_store *store;
+    const struct backup_trust *trust; /* borrowed until on_done */
+    bool is_origins_only;             /* revisions and times stay 0; saves two listings each */
+    void (*on_done)(struct backup_catalog *c);
+    void *arg;
+    /* Out.  On failure see call.err and call.why.  call.timeout_ms may be set before the start. */
+    struct backup_end *ends; /* in name order */
+    size_t count;
+    struct object_call call;
+    /* Private. */
+    size_t cap;
+    size_t next;
+    struct backup_look look;
+};
+
+/* Starts reading.  `c` begins zeroed and may be started again.  on_done is called once, later. */
+void backup_catalog_start(struct backup_catalog *c);
+/* Suppresses on_done and frees the results.  Safe on a zeroed struct. */
+void backup_catalog_cancel(struct backup_catalog *c);
+
+#endif

@@ -1,0 +1,489 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/replay: builds the database file of a recovery point (backup_fetch_point).
+ *
+ * Design      resolve a time -> plan -> download the base backup -> apply the change log -> verify
+ *             the chain -> sync
+ *
+ *             An invalid base backup is replaced by the one before it.  An invalid log object is
+ *             skipped, and the chain decides at the end whether it was needed.
+ * Invariants  The result has exactly the planned revision, or the file is removed.
+ */
+#include <inttypes.h>
+
+#include "backup/chain.h"
+#include "backup/fetch.h"
+#include "backup/image.h"
+#include "backup/marks.h"
+#include "base/err.h"
+#include "base/log.h"
+
+enum { FILE_MODE = 0600, MB = 1000000 };
+
+struct replay {
+    struct backup_fetch *f;
+    struct backup_life life;
+    struct backup_target target;
+    const char *path;
+    struct buf *why;
+    struct backup_head *head; /* of the object in f->call.bytes */
+    uint64_t timeline_id;     /* 0: not known yet */
+    uint64_t auth_version;    /* at a time target; 0: not recorded */
+    struct buf rejected;      /* why the first rejected object was rejected */
+    /* One attempt. */
+    struct backup_plan plan;
+    struct backup_chain chain;
+    uint64_t base_index;
+    bool is_chained;
+    int64_t covered_s; /* time of the last object that was applied */
+    size_t done;
+};
+
+static void progress(struct replay *r)
+{
+    r->done++;
+    if (r->f->on_progress != NULL) {
+        r->f->on_progress(r->f->arg, r->done, r->plan.image.of + r->plan.part_count);
+    }
+}
+
+static int fail_object(struct replay *r, const char *name, const char *reason, struct buf *why)
+{
+    buf_printf(why, "%s/%s: %s", r->f->store->url, name, reason);
+    return ERR_CORRUPT;
+}
+
+static int fail_disk(struct replay *r, int err, const char *what)
+{
+    struct env_disk *d = r->f->disk;
+    buf_printf(r->why, "%s %s: %s", what, r->path, d->ops->last_text(d));
+    return err;
+}
+
+static bool is_rejection(int err)
+{
+    return err == ERR_CORRUPT || err == ERR_NOT_FOUND;
+}
+
+/* Downloads, verifies and decrypts an object, and parses its header into r->head. */
+static int object_load(struct replay *r, const char *name, struct backup_seal *seal,
+                       struct buf *why)
+{
+    struct slice content;
+    int err = backup_fetch_object(r->f, name, &r->timeline_id, seal, why);
+    err = err != 0 ? err : backup_fetch_decrypt(r->f, name, why);
+    if (err == 0 && backup_head_read(rcbuf_slice(r->f->call.bytes), r->head, &content) != 0) {
+        err = fail_object(r, name, "it is corrupt: it has no valid header", why);
+    }
+    if (err == 0 && !seal->is_chained && !backup_head_matches_name(r->head, name)) {
+        err = fail_object(r, name, "its header contradicts its name", why);
+    }
+    return err;
+}
+
+/* As object_load for a log object, but a rejected one only sets *out_is_valid to false. */
+static int log_load(struct replay *r, const struct backup_log *log, struct backup_seal *seal,
+                    bool *out_is_valid)
+{
+    char name[BACKUP_NAME_BYTES];
+    struct buf text = BUF_INIT;
+    backup_log_name(&r->life, log, name);
+    int err = object_load(r, name, seal, &text);
+    *out_is_valid = err == 0;
+    if (is_rejection(err)) {
+        log_warn("a change log object is rejected", LOG_STR("error", buf_cstr(&text)));
+        buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(&text) : SLICE_NULL);
+        err = 0;
+    } else {
+        buf_append_slice(r->why, buf_slice(&text));
+    }
+    buf_deinit(&text);
+    return err;
+}
+
+/* ---- a time ---- */
+
+/* `backup ls` prints these times, and old base backups have no change log beside them. */
+static bool time_is_of_image(struct replay *r, const struct backup_list *l)
+{
+    const struct backup_image *found = NULL;
+    for (size_t i = 0; i < l->image_count; i++) {
+        const struct backup_image *image = &l->images[i].name;
+        if (image->time_s == r->target.at && backup_is_complete(&l->images[i])) {
+            if (found != NULL && found->revision != image->revision) {
+                return false;
+            }
+            found = image;
+        }
+    }
+    r->target.revision = found == NULL ? 0 : found->revision;
+    return found != NULL;
+}
+
+static int time_resolve(struct replay *r, const struct backup_list *l)
+{
+    struct backup_time_search search = {.time_s = r->target.at};
+    struct backup_located_mark found = {0};
+    for (size_t i = 0; i < l->log_count; i++) {
+        struct backup_seal seal;
+        bool is_valid = false;
+        bool is_near = backup_time_is_near(l, i, r->target.at);
+        int err = is_near ? log_load(r, &l->logs[i], &seal, &is_valid) : 0;
+        if (err != 0) {
+            return err;
+        }
+        if (is_valid) {
+            backup_time_search_add(&search, &l->logs[i], r->head, seal.is_chained);
+        }
+    }
+    int err = backup_time_search_finish(&search, l, &found, r->why);
+    const struct backup_target marked = {BACKUP_TO_REVISION, found.mark.revision};
+    /* The mark may be older than the first base backup, which has this very time. */
+    if ((err != 0 || backup_list_base(l, marked) == NULL) && search.conflict == 0 &&
+        time_is_of_image(r, l)) {
+        buf_clear(r->why);
+        return 0;
+    }
+    if (err == 0) {
+        r->target.revision = found.mark.revision;
+        r->target.mark_object = found.object;
+        r->auth_version = found.mark.auth_version;
+    }
+    return err;
+}
+
+/* ---- the base backup ---- */
+
+static int pieces_join(struct replay *r, struct backup_image_join *j)
+{
+    struct backup_image image = r->plan.image;
+    uint64_t previous_hash = 0;
+    for (image.piece = 1; image.piece <= image.of; image.piece++) {
+        char name[BACKUP_NAME_BYTES];
+        struct backup_seal seal;
+        backup_image_name(&r->life, &image, name);
+        int err = object_load(r, name, &seal, r->why);
+        if (err != 0) {
+            return err;
+        }
+        if (image.piece > 1 && seal.previous.hash != previous_hash) {
+            return fail_object(r, name, "it does not follow the piece before it", r->why);
+        }
+        err = backup_image_join_add(j, rcbuf_slice(r->f->call.bytes), &image);
+        if (err == ERR_CORRUPT || err == ERR_MALFORMED) {
+            return fail_object(r, name, "it is corrupt", r->why);
+        }
+        if (err != 0) {
+            return fail_disk(r, err, "cannot write");
+        }
+        previous_hash = seal.hash;
+        r->base_index = r->head->index;
+        r->is_chained = seal.is_chained;
+        progress(r);
+    }
+    return 0;
+}
+
+static int image_get(struct replay *r)
+{
+    struct env_disk *d = r->f->disk;
+    struct backup_image_join j;
+    struct env_file *to;
+    int err = d->ops->open(d, r->path,
+                           ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_GENTLE,
+                           FILE_MODE, &to);
+    if (err != 0) {
+        (void)fail_disk(r, err, "cannot create");
+        return is_rejection(err) ? ERR_IO : err; /* not the base backup's fault */
+    }
+    backup_image_join_begin(&j, to);
+    err = pieces_join(r, &j);
+    int whole = backup_image_join_end(&j);
+    to->ops->close(to);
+    if (err == 0 && whole != 0) {
+        char name[BACKUP_NAME_BYTES];
+        struct backup_image first = r->plan.image;
+        first.piece = 1;
+        backup_image_name(&r->life, &first, name);
+        return fail_object(r, name, "the base backup is corrupt: checksum mismatch", r->why);
+    }
+    return err;
+}
+
+/* ---- the change log ---- */
+
+/* The last mark at or before a revision target in the object that contains the target. */
+static struct backup_mark mark_at_target(const struct replay *r, const struct backup_log *log)
+{
+    const struct backup_head *h = r->head;
+    if (r->target.kind == BACKUP_TO_TIME) {
+        return (struct backup_mark){r->target.at, r->plan.revision, r->auth_version};
+    }
+    size_t i = 0;
+    while (i + 1 < h->mark_count && h->marks[i + 1].revision <= r->plan.revision) {
+        i++;
+    }
+    return h->mark_count == 0 ? (struct backup_mark){0, log->to, h->auth_version} : h->marks[i];
+}
+
+/* An object holds users and roles as of its end.  If it ends after the target, the marks show
+ * whether they changed before the target or after it. */
+static int state_decide(struct replay *r, struct backup_build *b, const struct backup_log *log,
+                        bool *out_takes)
+{
+    const struct backup_head *h = r->head;
+    bool is_later = log->to > r->plan.revision ||
+                    (r->target.kind == BACKUP_TO_TIME && log->time_s > r->target.at);
+    struct backup_mark mark = mark_at_target(r, log);
+    uint64_t current;
+    *out_takes = true;
+    if (!h->has_state || !is_later) {
+        return 0;
+    }
+    if (mark.auth_version == 0 || h->auth_version == 0) { /* not recorded */
+        *out_takes = log->from < r->plan.revision;
+        return 0;
+    }
+    if (mark.revision > r->plan.revision) {
+        /* The marks around the target were lost in a restart.  Only the last upload is known. */
+        mark = (struct backup_mark){r->covered_s, r->plan.revision, mark.auth_version};
+    } else if (h->auth_version <= mark.auth_version) {
+        return 0;
+    }
+    int err = backup_build_auth_version(b, &current, r->why);
+    *out_takes = err == 0 && current < mark.auth_version;
+    if (*out_takes &&
+        log->time_s - mark.time_s - BACKUP_TIME_PRECISION_S > (int64_t)h->interval_s) {
+        buf_printf(r->why,
+                   "the users and roles of that point are not in the backup: they changed at an "
+                   "unknown time while uploads were interrupted. The nearest recovery points are "
+                   "revision %" PRId64 " and ",
+                   log->from);
+        backup_point_describe(r->why, log->to, log->time_s);
+        return ERR_NOT_FOUND;
+    }
+    return err;
+}
+
+static int part_apply(struct replay *r, struct backup_build *b, struct backup_part part)
+{
+    char name[BACKUP_NAME_BYTES];
+    struct backup_seal seal;
+    struct buf text = BUF_INIT;
+    bool is_valid;
+    bool takes_state;
+    int err = log_load(r, &part.name, &seal, &is_valid);
+    if (err != 0) {
+        return err;
+    }
+    struct backup_chain_entry entry = backup_chain_entry_of(&part.name, is_valid ? &seal : NULL);
+    int64_t reached = r->chain.revision;
+    backup_chain_add(&r->chain, &entry);
+    progress(r);
+    if (!entry.is_valid) {
+        return 0;
+    }
+    part.after = r->chain.revision > reached ? reached : INT64_MAX;
+    err = state_decide(r, b, &part.name, &takes_state);
+    if (err != 0) {
+        return err;
+    }
+    part.skips_state = !takes_state;
+    r->covered_s = part.name.to <= r->plan.revision ? part.name.time_s : r->covered_s;
+    err = backup_build_add(b, &part, rcbuf_slice(r->f->call.bytes), &text);
+    if (err != 0) {
+        backup_log_name(&r->life, &part.name, name);
+        (void)fail_object(r, name, buf_cstr(&text), r->why);
+        buf_printf(r->why, "; the nearest recovery point is revision %" PRId64,
+                   part.name.from < reached ? part.name.from : reached);
+    }
+    buf_deinit(&text);
+    return err;
+}
+
+static int chain_verify(struct replay *r)
+{
+    struct backup_chain_point point;
+    int err = backup_chain_verify(&r->chain, &r->plan, &point, r->why);
+    if (err != 0) {
+        if (r->rejected.len > 0) {
+            buf_printf(r->why, " (%s)", buf_cstr(&r->rejected));
+        }
+        buf_append_cstr(r->why, ". The nearest recovery point is ");
+        backup_point_describe(r->why, point.revision, point.time_s);
+        buf_printf(r->why, ". To accept an earlier state, restore revision %" PRId64 " explicitly",
+                   point.revision);
+        return r->rejected.len > 0 ? ERR_CORRUPT : err;
+    }
+    ensure(point.revision >= r->plan.revision);
+    r->is_chained = r->is_chained && point.is_chained;
+    r->plan.time_s = r->target.kind == BACKUP_LATEST ? point.time_s : r->plan.time_s;
+    return 0;
+}
+
+static int log_apply(struct replay *r, int64_t *out_last)
+{
+    const struct backup_plan *p = &r->plan;
+    const struct backup_build_options o = {.disk = r->f->disk,
+                                           .path = r->path,
+                                           .image_revision = p->image.revision,
+                                           .image_index = r->base_index,
+                                           .image_time_s = p->image.time_s,
+                                           .revision = p->revision,
+                                           .keep_from =
+                                               r->f->has_history ? r->f->keep_from : p->revision,
+                                           .still = r->f->still};
+    struct backup_build *b;
+    int err = backup_build_open(&o, &b, r->why);
+    if (err != 0) {
+        return err;
+    }
+    backup_chain_init(&r->chain, &p->image, r->base_index);
+    r->covered_s = p->image.time_s;
+    for (size_t i = 0; err == 0 && i < p->part_count; i++) {
+        err = part_apply(r, b, p->parts[i]);
+    }
+    err = err != 0 ? err : chain_verify(r);
+    backup_chain_deinit(&r->chain);
+    if (err != 0) {
+        backup_build_close(b);
+        return err;
+    }
+    return backup_build_finish(b, out_last, r->why);
+}
+
+/* ---- the whole point ---- */
+
+static int file_sync(struct replay *r)
+{
+    struct env_disk *d = r->f->disk;
+    struct env_file *file;
+    int err = d->ops->open(d, r->path, ENV_OPEN_READ | ENV_OPEN_WRITE, FILE_MODE, &file);
+    if (err == 0) {
+        err = file->ops->sync(file);
+        file->ops->close(file);
+    }
+    return err == 0 ? 0 : fail_disk(r, err, "cannot sync");
+}
+
+/* The names give the size, except for the last piece. */
+static int free_space_check(struct replay *r)
+{
+    const struct backup_fetch *f = r->f;
+    uint64_t need = (uint64_t)(r->plan.image.of - 1) * BACKUP_PIECE_BYTES;
+    uint64_t left;
+    if (f->disk_free == NULL) {
+        return 0;
+    }
+    char *dir = env_path_dir(r->path);
+    int err = f->disk_free(dir, &left) == 0 && left < need ? ERR_NO_SPACE : 0;
+    if (err != 0) {
+        buf_printf(r->why,
+                   "%s has %" PRIu64 " MB free, and this needs at least %" PRIu64 " MB there", dir,
+                   left / MB, need / MB);
+    }
+    mem_free(dir);
+    return err;
+}
+
+/* Returns ERR_AGAIN after excluding `image`, whose rejection is in `reason`. */
+static int image_exclude(struct replay *r, const struct backup_image *image, struct buf *reason)
+{
+    log_warn("a base backup is rejected; trying the one before it",
+             LOG_STR("error", buf_cstr(reason)));
+    buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(reason) : SLICE_NULL);
+    r->target.before = *image;
+    return ERR_AGAIN;
+}
+
+/* A refusal names the nearest recovery point, which must not rest on a forged base backup. */
+static int refusal_confirm(struct replay *r, const struct backup_list *l)
+{
+    const struct backup_seen *base = backup_list_base(l, r->target);
+    char name[BACKUP_NAME_BYTES];
+    struct backup_seal seal;
+    struct buf text = BUF_INIT;
+    int err = ERR_NOT_FOUND;
+    if (base != NULL && !r->f->is_check) {
+        backup_image_name(&r->life, &base->name, name);
+        if (is_rejection(backup_fetch_object(r->f, name, &r->timeline_id, &seal, &text))) {
+            err = image_exclude(r, &base->name, &text);
+        }
+    }
+    buf_deinit(&text);
+    return err;
+}
+
+static int plan_make(struct replay *r)
+{
+    struct backup_list l;
+    int err = backup_fetch_list(r->f, r->life, r->target, &l, r->why);
+    if (err != 0) {
+        return err;
+    }
+    bool is_unresolved = r->target.kind == BACKUP_TO_TIME && r->target.revision == 0;
+    err = is_unresolved ? time_resolve(r, &l) : 0;
+    if (err == 0 && backup_plan_make(&l, r->target, &r->plan, r->why) != 0) {
+        err = refusal_confirm(r, &l);
+    }
+    backup_list_deinit(&l);
+    if (err == ERR_NOT_FOUND && r->rejected.len > 0) {
+        buf_printf(r->why, " (%s)", buf_cstr(&r->rejected));
+        err = ERR_CORRUPT;
+    }
+    return err;
+}
+
+/* ERR_AGAIN: the base backup is invalid, and r->target now excludes it. */
+static int attempt(struct replay *r, struct backup_point *out)
+{
+    int err = plan_make(r);
+    if (err != 0) {
+        return err;
+    }
+    r->done = 0;
+    err = free_space_check(r);
+    err = err != 0 ? err : image_get(r);
+    if (is_rejection(err) && !r->f->is_check) {
+        err = image_exclude(r, &r->plan.image, r->why);
+    }
+    err = err != 0 ? err : log_apply(r, &out->last_record);
+    err = err != 0 ? err : file_sync(r);
+    out->revision = r->plan.revision;
+    out->time_s = r->plan.time_s;
+    out->image = r->plan.image.revision;
+    out->life = r->life;
+    out->timeline_id = r->timeline_id;
+    out->is_chained = r->is_chained;
+    backup_plan_deinit(&r->plan);
+    return err;
+}
+
+int backup_fetch_point(struct backup_fetch *f, struct backup_life life, struct backup_target target,
+                       const char *path, struct backup_point *out, struct buf *why)
+{
+    struct replay r = {.f = f, .life = life, .target = target, .path = path, .why = why};
+    if (env_exists(f->disk, path)) {
+        buf_printf(why, "%s already exists", path);
+        return ERR_EXISTS;
+    }
+    int err = backup_fetch_timeline_id(f, life, &r.timeline_id, why);
+    r.head = mem_alloc(sizeof(*r.head));
+    err = err != 0 ? err : attempt(&r, out);
+    while (err == ERR_AGAIN) {
+        buf_clear(why);
+        err = attempt(&r, out);
+    }
+    mem_free(r.head);
+    buf_deinit(&r.rejected);
+    if (err != 0) {
+        (void)env_remove_large(f->disk, path);
+        return err;
+    }
+    if (!out->is_chained) {
+        log_warn("this recovery point uses unchained objects of version 0.2.0; their checksums are "
+                 "good, but a removed change of users or roles would go unnoticed");
+    }
+    ensure(target.kind != BACKUP_TO_REVISION || out->revision == target.at);
+    return 0;
+}

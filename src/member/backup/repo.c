@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/repo: see the header.
+ */
+#include "backup/repo.h"
+
+#include <stdio.h>
+
+#include "base/err.h"
+
+struct backup_read_job {
+    struct env_job job;
+    struct backup_repo *repo;
+    struct backup_read *read; /* NULL: canceled */
+    struct rcbuf *object;
+    char name[BACKUP_NAME_BYTES];
+    struct backup_seal seal;
+    struct buf why;
+    int err;
+};
+
+void backup_repo_drain(struct backup_repo *repo, void (*on_drained)(void *arg), void *arg)
+{
+    if (repo->job_count == 0) {
+        on_drained(arg);
+        return;
+    }
+    repo->on_drained = on_drained;
+    repo->drained_arg = arg;
+}
+
+static void verify_run(struct env_job *job)
+{
+    struct backup_read_job *j = container_of(job, struct backup_read_job, job);
+    j->err =
+        backup_seal_verify(&j->repo->trust, j->name, rcbuf_slice(j->object), &j->seal, &j->why);
+}
+
+static void result_set(struct backup_read *r, struct backup_read_job *j)
+{
+    if (j->err == 0 && j->seal.is_chained && j->seal.timeline_id != r->timeline_id) {
+        buf_append_cstr(&j->why, "it belongs to another timeline");
+        j->err = ERR_CORRUPT;
+    }
+    r->job = NULL;
+    r->seal = j->seal;
+    r->bytes = j->object->len;
+    if (j->err != 0) {
+        r->call.err = ERR_CORRUPT;
+        (void)snprintf(r->call.why, sizeof(r->call.why), "%s: %s", r->name, buf_cstr(&j->why));
+    }
+}
+
+static void verify_done(struct env_job *job)
+{
+    struct backup_read_job *j = container_of(job, struct backup_read_job, job);
+    struct backup_repo *repo = j->repo;
+    struct backup_read *r = j->read;
+    if (r != NULL) {
+        result_set(r, j);
+    }
+    rcbuf_unref(j->object);
+    buf_deinit(&j->why);
+    mem_free(j);
+    repo->job_count--;
+    if (r != NULL) {
+        r->on_done(r);
+    } else if (repo->job_count == 0 && repo->on_drained != NULL) {
+        repo->on_drained(repo->drained_arg);
+    }
+}
+
+static void on_object(struct object_call *c)
+{
+    struct backup_read *r = c->arg;
+    if (c->err != 0) {
+        c->err = c->err == ERR_TOO_LARGE ? ERR_CORRUPT : c->err;
+        r->on_done(r);
+        return;
+    }
+    struct backup_read_job *j = mem_zalloc(sizeof(*j));
+    j->job = (struct env_job){.run = verify_run, .done = verify_done};
+    j->repo = r->repo;
+    j->read = r;
+    j->object = c->bytes;
+    c->bytes = NULL;
+    memcpy(j->name, r->name, sizeof(j->name));
+    r->job = j;
+    r->repo->job_count++;
+    r->repo->env->exec->ops->submit(r->repo->env->exec, ENV_LANE_WORK, &j->job);
+}
+
+void backup_read_start(struct backup_read *r, const char *name)
+{
+    ensure(r->job == NULL && r->repo->on_drained == NULL);
+    (void)snprintf(r->name, sizeof(r->name), "%s", name);
+    r->call.on_done = on_object;
+    r->call.arg = r;
+    object_get(r->repo->store, name, &r->call);
+}
+
+void backup_read_cancel(struct backup_read *r)
+{
+    if (r->job != NULL) {
+        r->job->read = NULL;
+        r->job = NULL;
+    }
+    if (r->repo != NULL) {
+        object_cancel(r->repo->store, &r->call);
+    }
+    object_call_deinit(&r->call);
+}

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/seal: binds a backup object to its name, its timeline and its predecessor.
+ *
+ * Design      Anyone who can write to the repository can rename, copy, truncate or add objects, so
+ *             a name is only an index.  The seal in the header repeats the name and adds the chain
+ *             link.  It ends with a SHA-256 of the whole stored object and, when an authentication
+ *             key is configured, an HMAC of that checksum.  The seal is never encrypted: members
+ *             verify encrypted objects without the decryption key.
+ *
+ *             Version 0.2.0 ignores the seal and writes none.  Its objects are "unchained".
+ * Thread      any.
+ * See         docs/backup-format.md; test/unit/backup/seal_test.c, test/fuzz/backup_seal_fuzz.c
+ */
+#ifndef BACKUP_SEAL_H
+#define BACKUP_SEAL_H
+
+#include "backup/name.h"
+#include "base/hash.h"
+#include "base/rcbuf.h"
+#include "env/env.h"
+
+enum { BACKUP_AUTH_KEYS_MAX = 8, BACKUP_AUTH_KEY_BYTES_MIN = 32 };
+
+/* Which objects a reader accepts, and the key that a writer uses.  All zero: no key. */
+struct backup_trust {
+    uint8_t keys[BACKUP_AUTH_KEYS_MAX][SHA256_BYTES]; /* the first one signs; all verify */
+    size_t key_count;
+    bool allows_unauthenticated; /* the HMAC is not checked */
+    bool requires_encryption;    /* plaintext objects are rejected */
+};
+
+/* Loads authentication keys into `trust`.  `files` is a comma-separated list with one key per file;
+ * NULL or "" loads none.  Blocks on the disk.
+ * Errors: ERR_INVALID (key too short, too many files) or the disk's; `why` names the file. */
+MUST_USE int backup_trust_load(struct backup_trust *trust, struct env_disk *disk, const char *files,
+                               struct buf *why);
+
+/* Identifies the signing key to other members without revealing it.  0: there is no key. */
+uint64_t backup_trust_key_id(const struct backup_trust *trust);
+/* True if `trust` accepts what a member with this key ID writes. */
+bool backup_trust_accepts(const struct backup_trust *trust, uint64_t key_id);
+
+/* An order-independent hash of all records in the revisions (from, to] of a change log object's
+ * timeline.  Every uploader of one history computes the same value for the same revision. */
+struct backup_digest {
+    int64_t from;
+    uint64_t value;
+};
+
+/* Identifies the object that another object follows. */
+struct backup_link {
+    char name[BACKUP_NAME_BYTES]; /* "": the chain starts here */
+    uint64_t hash;       /* of a log object: its digest; of a piece: the start of its checksum */
+    uint64_t raft_index; /* of the database that it was read from */
+};
+
+struct backup_seal {
+    uint64_t timeline_id; /* backup_timeline_id of the origin object */
+    struct backup_link previous;
+    uint64_t raft_index;
+    struct backup_digest digest; /* log objects only */
+    uint64_t bytes_before;       /* pieces only: stored size of all earlier pieces */
+    /* Results of backup_seal_attach and backup_seal_verify. */
+    bool is_chained; /* false: written by 0.2.0; only raft_index may be set */
+    bool is_encrypted;
+    uint64_t hash; /* what a successor's link holds */
+};
+
+/* Replaces *object, which is packed and possibly encrypted, with its sealed form and sets the
+ * results in `seal`.  The caller keeps one reference.  Hashes the object: not for the main loop. */
+void backup_seal_attach(const struct backup_trust *trust, const char *name,
+                        struct backup_seal *seal, struct rcbuf **object);
+
+/* Verifies a piece or log object as it is stored under `name`.  Needs no decryption key.  Hashes
+ * the object: not for the main loop.  On failure the reason is appended to `why`.
+ * Errors: ERR_CORRUPT  corrupt, renamed, not authentic, or plaintext where encryption is required
+ *         ERR_ACCESS   it has an HMAC, and `trust` has neither a key nor allows_unauthenticated
+ *         ERR_VERSION  written in a newer format */
+MUST_USE int backup_seal_verify(const struct backup_trust *trust, const char *name,
+                                struct slice object, struct backup_seal *out, struct buf *why);
+
+/* ---- small JSON objects: origins and verification results ---- */
+
+/* Completes `json`, an object without its closing brace, with the name, checksum and HMAC. */
+void backup_seal_json(const struct backup_trust *trust, const char *name, struct buf *json);
+
+struct backup_json_seal {
+    bool is_sealed; /* false: written by 0.2.0 */
+    bool is_intact; /* not sealed, or name and checksum match */
+    bool has_hmac;
+    bool is_accepted; /* intact, and authentic if `trust` requires that */
+};
+
+/* Verifies what backup_seal_json wrote.  Cheap enough for the main loop. */
+struct backup_json_seal backup_seal_json_verify(const struct backup_trust *trust, const char *name,
+                                                struct slice json);
+
+#endif

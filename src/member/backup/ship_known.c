@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/ship_known: remembers which timelines this cluster wrote.
+ *
+ * Design      The IDs are kept in member/backup-timelines and exchanged with the other members.
+ *             They establish ancestry when a compaction has removed all other evidence.  They never
+ *             prove that a timeline can be continued, because a disk rollback keeps the file.  The
+ *             revision does prove it, so it is kept in memory only.
+ * Failure     Without the file the member relies on its peers and on comparing records.
+ */
+#include <inttypes.h>
+
+#include "backup/ship_internal.h"
+#include "base/err.h"
+#include "base/hex.h"
+#include "base/log.h"
+
+enum { FILE_MODE = 0600, LINE_BYTES = 17 };
+
+static char *path_make(const struct backup_ship *s)
+{
+    char *member = env_path_dir(s->o.snap_dir);
+    char *path = env_path_join(member, "backup-timelines");
+    mem_free(member);
+    return path;
+}
+
+void ship_known_load(struct backup_ship *s)
+{
+    struct buf text = BUF_INIT;
+    char *path = path_make(s);
+    int err = env_read_file(s->o.env->disk, path, (size_t)SHIP_KNOWN_MAX * LINE_BYTES, &text);
+    for (size_t i = 0; err == 0 && i < text.len / LINE_BYTES; i++) {
+        err = hex_parse(slice_make(text.data + i * LINE_BYTES, LINE_BYTES - 1), &s->known.ids[i]);
+    }
+    if (err != 0 && err != ERR_NOT_FOUND) {
+        log_warn("cannot read the list of this cluster's backup timelines; it will be rebuilt",
+                 LOG_STR("path", path), LOG_ERR(err));
+    }
+    buf_deinit(&text);
+    mem_free(path);
+}
+
+static void save_run(struct env_job *job)
+{
+    struct backup_ship *s = container_of(job, struct backup_ship, job);
+    char *path = path_make(s);
+    s->job_err = env_write_file(s->o.env->disk, path, buf_slice(&s->known.text), FILE_MODE);
+    mem_free(path);
+}
+
+static void save_done(struct env_job *job)
+{
+    struct backup_ship *s = container_of(job, struct backup_ship, job);
+    s->is_busy = false;
+    buf_deinit(&s->known.text);
+    if (s->job_err != 0) {
+        log_warn("cannot write the list of this cluster's backup timelines", LOG_ERR(s->job_err));
+    }
+    ship_next(s);
+}
+
+void ship_known_save(struct backup_ship *s)
+{
+    s->known.is_dirty = false;
+    for (size_t i = 0; i < SHIP_KNOWN_MAX && s->known.ids[i] != 0; i++) {
+        buf_printf(&s->known.text, "%016" PRIx64 "\n", s->known.ids[i]);
+    }
+    ship_job(s, save_run, save_done);
+}
+
+bool ship_is_known(const struct backup_ship *s, uint64_t id)
+{
+    for (size_t i = 0; id != 0 && i < SHIP_KNOWN_MAX; i++) {
+        if (s->known.ids[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void ship_known_add(struct backup_ship *s, uint64_t id)
+{
+    struct ship_known *k = &s->known;
+    size_t at = 0;
+    ensure(id != 0);
+    while (at < SHIP_KNOWN_MAX - 1 && k->ids[at] != id) {
+        at++;
+    }
+    k->is_dirty = k->is_dirty || k->ids[at] != id;
+    k->revision = at == 0 ? k->revision : 0;
+    memmove(&k->ids[1], &k->ids[0], at * sizeof(k->ids[0]));
+    k->ids[0] = id;
+}
+
+void ship_known_advance(struct backup_ship *s, uint64_t id, int64_t revision)
+{
+    ship_known_add(s, id);
+    s->known.revision = revision > s->known.revision ? revision : s->known.revision;
+}
+
+void backup_ship_learn(struct backup_ship *s, uint64_t timeline_id, int64_t revision,
+                       bool is_from_uploader)
+{
+    bool is_current = timeline_id == s->known.ids[0] || s->known.ids[0] == 0 ||
+                      (is_from_uploader && s->state != SHIP_GO);
+    if (timeline_id != 0 && is_current) {
+        ship_known_advance(s, timeline_id, revision);
+    }
+}

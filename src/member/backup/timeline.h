@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/timeline: chooses the timeline that a restore uses.
+ *
+ * Design      Timelines are ordered by ancestry and by the order of their creation, never by the
+ *             time of their newest object.  The newest timeline is the default only if every other
+ *             one is related to it and had ended when it began.  Otherwise the operator chooses.
+ * Thread      any.  No I/O.
+ * See         docs/backup-format.md; test/unit/backup/plan_test.c
+ */
+#ifndef BACKUP_TIMELINE_H
+#define BACKUP_TIMELINE_H
+
+#include "backup/origin.h"
+#include "backup/plan.h"
+
+/* Summary of a timeline.  Revisions and times come from object names and are not verified. */
+struct backup_end {
+    struct backup_life life;
+    int64_t revision; /* the highest one, also after a gap; 0: the timeline has no data */
+    int64_t time_s;
+    struct backup_origin origin; /* the timeline's parent and revision bump, if has_origin */
+    bool has_origin;
+    uint64_t id;                  /* backup_timeline_id, if has_origin */
+    struct backup_json_seal seal; /* of the origin object */
+    int64_t first_revision;       /* of the oldest complete base backup; 0: none */
+    int64_t first_time_s;
+};
+
+static inline bool backup_end_is_same(const struct backup_end *a, const struct backup_end *b)
+{
+    return a->revision == b->revision && a->time_s == b->time_s;
+}
+
+/* Verifies and parses the origin object of end->life.  A corrupt one leaves has_origin false. */
+void backup_end_origin_set(struct backup_end *end, const struct backup_trust *trust,
+                           struct slice object);
+/* Sets the revisions and times of `end` from a listing of its timeline. */
+void backup_end_measure(struct backup_end *end, const struct backup_list *l);
+
+/* Returns the parent of `end` among `ends`, or NULL if it has none in this repository. */
+const struct backup_end *backup_end_parent(const struct backup_end *ends, size_t count,
+                                           const struct backup_end *end);
+/* True if `end` is `ancestor` or descends from it. */
+bool backup_end_descends(const struct backup_end *ends, size_t count, const struct backup_end *end,
+                         const struct backup_end *ancestor);
+
+/* Sets *out to the index of timeline `number`, or of the default timeline if `number` is 0.
+ * `ends` are in name order.
+ * Errors: ERR_NOT_FOUND (no such timeline with data), ERR_INVALID (there is no safe default).  `why`
+ * lists the timelines. */
+MUST_USE int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t number,
+                               size_t *out, struct buf *why);
+/* Returns the index of the timeline that holds `target`: `chosen`, or one of its ancestors if the
+ * target lies before the start of `chosen`. */
+size_t backup_end_for_target(const struct backup_end *ends, size_t count, size_t chosen,
+                             struct backup_target target);
+
+/* The first revision of a restored cluster: above any that a client can have seen. */
+int64_t backup_fence(int64_t highest);
+int64_t backup_fence_behind(const struct backup_end *ends, size_t count);
+
+#endif

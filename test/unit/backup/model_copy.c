@@ -1,0 +1,301 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A copy of a repository in memory, and an attacker who can write to it.  See model.h.
+ */
+#include <stdio.h>
+
+#include "backup/log.h"
+#include "base/array.h"
+#include "base/err.h"
+#include "model.h"
+#include "object/private.h"
+#include "wire/kv.h"
+
+static struct model_copy *copy_of(struct object_store *o)
+{
+    return container_of(o, struct model_copy, store);
+}
+
+static struct model_object *object_find(const struct model_copy *c, const char *name)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        if (strcmp(c->objects[i].name, name) == 0) {
+            return &c->objects[i];
+        }
+    }
+    return NULL;
+}
+
+/* Takes over the reference to `bytes`. */
+static void object_set(struct model_copy *c, const char *name, struct rcbuf *bytes,
+                       bool is_tampered)
+{
+    struct model_object *o = object_find(c, name);
+    if (o == NULL) {
+        size_t at = c->count;
+        ARRAY_ROOM(c->objects, c->count, c->cap, 64);
+        for (; at > 0 && strcmp(c->objects[at - 1].name, name) > 0; at--) {
+            c->objects[at] = c->objects[at - 1];
+        }
+        c->count++;
+        o = &c->objects[at];
+        *o = (struct model_object){0};
+        (void)snprintf(o->name, sizeof(o->name), "%s", name);
+    }
+    rcbuf_unref(o->bytes);
+    o->bytes = bytes;
+    o->is_tampered = is_tampered;
+}
+
+/* ---- as a repository ---- */
+
+static void copy_get(struct object_store *o, const char *name, struct object_call *call)
+{
+    const struct model_object *found = object_find(copy_of(o), name);
+    if (found != NULL && found->bytes != NULL) {
+        call->bytes = rcbuf_ref(found->bytes);
+    } else {
+        (void)object_answer_fail(call, ERR_NOT_FOUND, "%s does not exist", name);
+    }
+    copy_of(o)->answered = call;
+}
+
+static void copy_list(struct object_store *o, const char *under, const char *after, bool folders,
+                      struct object_call *call)
+{
+    struct model_copy *c = copy_of(o);
+    char last[BACKUP_NAME_BYTES];
+    (void)snprintf(last, sizeof(last), "%s", after == NULL ? "" : after);
+    for (size_t i = 0; i < c->count && !call->is_more; i++) {
+        const struct model_object *object = &c->objects[i];
+        char name[BACKUP_NAME_BYTES];
+        memcpy(name, object->name, sizeof(name));
+        char *slash = strchr(name, '/');
+        if (object->bytes == NULL || object->is_hidden || slash == NULL ||
+            strncmp(name, under, strlen(under)) != 0) {
+            continue;
+        }
+        slash[1] = folders ? '\0' : slash[1];
+        if (strcmp(name, last) > 0) {
+            (void)object_answer_name(call, name, folders ? 0 : object->bytes->len);
+            memcpy(last, name, sizeof(last));
+        }
+    }
+    c->answered = call;
+}
+
+static const struct object_ops ops = {.get = copy_get, .list = copy_list};
+
+static void copy_run(void *arg)
+{
+    struct model_copy *c = arg;
+    struct object_call *call = c->answered;
+    c->answered = NULL;
+    call->on_done(call);
+}
+
+static void copy_stop(void *arg)
+{
+    (void)arg;
+}
+
+struct env_wait model_copy_wait(struct model_copy *c)
+{
+    return (struct env_wait){copy_run, copy_stop, NULL, c};
+}
+
+/* ---- copying ---- */
+
+static void on_call(struct object_call *call)
+{
+    *(bool *)call->arg = true;
+}
+
+static void call_wait(struct model_world *w, struct object_call *call)
+{
+    while (!*(bool *)call->arg) {
+        mf_wait_ms(&w->member, 0);
+    }
+    *(bool *)call->arg = false;
+    assert_int_equal(call->err, 0);
+}
+
+void model_copy_load(struct model_copy *c, struct model_world *w)
+{
+    bool is_done = false;
+    struct object_call list = {.on_done = on_call, .arg = &is_done};
+    struct object_call get = list;
+    *c = (struct model_copy){.store = {&ops, "copy:"}};
+    do {
+        object_list(w->eye, "", c->count == 0 ? NULL : c->objects[c->count - 1].name, false, &list);
+        call_wait(w, &list);
+        for (size_t i = 0; i < list.count; i++) {
+            object_get(w->eye, list.names[i].name, &get);
+            call_wait(w, &get);
+            object_set(c, list.names[i].name, rcbuf_ref(get.bytes), false);
+        }
+    } while (list.is_more);
+    object_call_deinit(&list);
+    object_call_deinit(&get);
+}
+
+void model_copy_clone(struct model_copy *c, const struct model_copy *from)
+{
+    *c = *from;
+    c->objects = mem_alloc_array(c->cap, sizeof(*c->objects));
+    for (size_t i = 0; i < c->count; i++) {
+        c->objects[i] = from->objects[i];
+        c->objects[i].bytes = rcbuf_ref(from->objects[i].bytes);
+    }
+}
+
+void model_copy_free(struct model_copy *c)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        rcbuf_unref(c->objects[i].bytes);
+    }
+    mem_free(c->objects);
+}
+
+void model_copy_apply(const struct model_copy *c, struct model_world *w)
+{
+    bool is_done = false;
+    struct object_call call = {.on_done = on_call, .arg = &is_done};
+    for (size_t i = 0; i < c->count; i++) {
+        const struct model_object *o = &c->objects[i];
+        if (o->is_tampered) {
+            object_remove(w->eye, o->name, &call);
+            call_wait(w, &call);
+        }
+        if (o->is_tampered && o->bytes != NULL) {
+            object_put(w->eye, o->name, o->bytes, &call);
+            call_wait(w, &call);
+        }
+    }
+    object_call_deinit(&call);
+}
+
+/* ---- tampering ---- */
+
+/* A valid name like `name`, with another time, revision or timeline. */
+static void name_vary(struct model_world *w, const char *name, char out[BACKUP_NAME_BYTES])
+{
+    struct backup_life life;
+    struct backup_log log;
+    struct backup_image image;
+    uint64_t how = prng_below(&w->prng, 3);
+    int64_t by = 1 + (int64_t)prng_below(&w->prng, how == 0 ? 100000 : 5);
+    if (backup_log_parse(name, &life, &log)) {
+        log.time_s += how == 0 ? by : 0;
+        log.to += how == 1 ? by : 0;
+        life.number += how == 2 ? 1 : 0;
+        backup_log_name(&life, &log, out);
+    } else if (backup_image_parse(name, &life, &image)) {
+        image.time_s += how != 1 ? 100000 : 0;
+        image.revision += how == 1 ? by : 0;
+        life.number += how == 2 ? 1 : 0;
+        backup_image_name(&life, &image, out);
+    } else {
+        (void)snprintf(out, BACKUP_NAME_BYTES, "0060%.100s", name + 4);
+    }
+}
+
+/* All pieces of a base backup under another name. */
+static void image_duplicate(struct model_copy *c, const char *name, const char *new_name)
+{
+    struct backup_life life;
+    struct backup_life new_life;
+    struct backup_image image;
+    struct backup_image new_image;
+    if (!backup_image_parse(name, &life, &image) ||
+        !backup_image_parse(new_name, &new_life, &new_image)) {
+        return;
+    }
+    for (image.piece = 1; image.piece <= image.of; image.piece++) {
+        char from[BACKUP_NAME_BYTES];
+        char to[BACKUP_NAME_BYTES];
+        new_image.piece = image.piece;
+        backup_image_name(&life, &image, from);
+        backup_image_name(&new_life, &new_image, to);
+        const struct model_object *o = object_find(c, from);
+        if (o != NULL && o->bytes != NULL) {
+            object_set(c, to, rcbuf_ref(o->bytes), true);
+        }
+    }
+}
+
+/* A well-formed successor of a log object, from an attacker who knows the format but not the
+ * authentication key.  It is plaintext.  Without any key such an object cannot be detected. */
+static void log_forge(struct model_copy *c, const struct model_object *o)
+{
+    const struct backup_trust no_key = {.allows_unauthenticated = true};
+    struct backup_trust other_key = {.key_count = o->bytes->len % 2};
+    struct backup_head *head = mem_zalloc(sizeof(*head));
+    struct backup_life life;
+    struct backup_log log;
+    struct backup_seal seal;
+    struct rcbuf *object;
+    char name[BACKUP_NAME_BYTES];
+    if (backup_log_parse(o->name, &life, &log) &&
+        backup_seal_verify(&no_key, o->name, rcbuf_slice(o->bytes), &seal, NULL) == 0) {
+        struct backup_pack *pack = backup_pack_create(1);
+        log = (struct backup_log){.from = log.to, .to = log.to + 1, .time_s = log.time_s + 1};
+        *head = (struct backup_head){.kind = BACKUP_KIND_LOG,
+                                     .cluster_id = life.cluster_id,
+                                     .from = log.from,
+                                     .to = log.to,
+                                     .index = seal.raft_index + 1000,
+                                     .has_state = true}; /* no users */
+        assert_int_equal(backup_pack_finish(pack, head, &object), 0);
+        backup_pack_destroy(pack);
+        backup_log_name(&life, &log, name);
+        seal.previous = (struct backup_link){.hash = seal.hash, .raft_index = seal.raft_index};
+        memcpy(seal.previous.name, o->name, sizeof(o->name));
+        backup_seal_attach(&other_key, name, &seal, &object);
+        object_set(c, name, object, true);
+    }
+    mem_free(head);
+}
+
+void model_copy_tamper(struct model_copy *c, struct model_world *w, bool may_hide)
+{
+    /* The newest objects matter most. */
+    size_t back = prng_below(&w->prng, prng_below(&w->prng, 2) == 0 ? c->count : c->count / 6 + 1);
+    const struct model_object o = c->objects[c->count - 1 - back];
+    char name[BACKUP_NAME_BYTES];
+    if (o.bytes == NULL || o.bytes->len == 0 || strchr(o.name, '/') == NULL) {
+        return;
+    }
+    struct rcbuf *bytes = rcbuf_from(rcbuf_slice(o.bytes));
+    size_t at = prng_below(&w->prng, bytes->len);
+    name_vary(w, o.name, name);
+    switch (prng_below(&w->prng, 9)) {
+    case 0: object_set(c, o.name, NULL, true); break;
+    case 1:
+        object_set(c, o.name, may_hide ? rcbuf_ref(bytes) : NULL, true);
+        object_find(c, o.name)->is_hidden = true;
+        break;
+    case 2:
+        bytes->len = at;
+        object_set(c, o.name, rcbuf_ref(bytes), true);
+        break;
+    case 3:
+        bytes->data[at] ^= (uint8_t)(1 << prng_below(&w->prng, 8));
+        object_set(c, o.name, rcbuf_ref(bytes), true);
+        break;
+    case 4:
+        object_set(c, o.name, NULL, true);
+        object_set(c, name, rcbuf_ref(bytes), true);
+        break;
+    case 5:
+        object_set(c, name, rcbuf_ref(bytes), true);
+        image_duplicate(c, o.name, name);
+        break;
+    case 6: object_set(c, name, rcbuf_from(SLICE_NULL), true); break;
+    default:
+        if (w->trust.key_count > 0 || w->key != NULL) {
+            log_forge(c, &o);
+        }
+    }
+    rcbuf_unref(bytes);
+}

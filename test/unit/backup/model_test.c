@@ -1,0 +1,389 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Restores by revision, time and `latest` from tampered repositories.  No result may be wrong, and
+ * the oracle must justify every refusal.  See model.h.
+ *
+ * usage: backup_model_test [WORLDS [FIRST_SEED]]
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "model.h"
+
+enum {
+    RESTORES_PER_WORLD = 80,
+    USERS_SLACK_MS = (MODEL_INTERVAL_S + 3) * 1000,
+    TEN_MINUTES_MS = 600000,
+};
+
+static uint64_t world_count = 14;
+static uint64_t first_seed = 1;
+
+static struct {
+    size_t exact[3]; /* by target kind */
+    size_t refused[3];
+    size_t tampered;
+    size_t green;
+    size_t not_green;
+} totals;
+
+struct trial {
+    struct model_world *w;
+    struct model_copy *copy;
+    uint32_t number; /* --life, or 0 */
+    struct backup_target target;
+    /* The result. */
+    int err;
+    uint32_t timeline; /* that was chosen; 0: none */
+    struct model_state got;
+    struct buf why;
+};
+
+static void trial_run(struct trial *t)
+{
+    struct sim_disk *disk = sim_disk_create();
+    struct backup_fetch f = model_fetch(t->w, &t->copy->store);
+    struct backup_end *ends;
+    struct backup_point p;
+    size_t count;
+    size_t at;
+    f.wait = model_copy_wait(t->copy);
+    f.disk = sim_disk_env(disk);
+    assert_int_equal(backup_fetch_ends(&f, &ends, &count, &t->why), 0);
+    t->err = backup_end_choose(ends, count, t->number, &at, &t->why);
+    if (t->err == 0) {
+        at = t->number == 0 ? backup_end_for_target(ends, count, at, t->target) : at;
+        t->timeline = ends[at].life.number;
+        t->err = backup_fetch_point(&f, ends[at].life, t->target, "point", &p, &t->why);
+    }
+    assert_int_equal(env_exists(f.disk, "point"), t->err == 0);
+    assert_true(t->err == 0 || t->why.len > 0);
+    if (t->err == 0) {
+        model_file_read(f.disk, "point", &t->got);
+        t->got.revision = p.revision;
+    }
+    mem_free(ends);
+    backup_fetch_deinit(&f);
+    sim_disk_destroy(disk);
+}
+
+static void trial_fail(struct trial *t, const char *what)
+{
+    for (size_t i = 0; i < t->copy->count; i++) {
+        const struct model_object *o = &t->copy->objects[i];
+        if (o->is_tampered || getenv("MODEL_VERBOSE") != NULL) {
+            print_error("%s %s\n", o->is_tampered ? "tampered" : "        ", o->name);
+        }
+    }
+    char time[BACKUP_SAID_BYTES];
+    backup_time_say(t->target.at, time);
+    fail_msg("BROKEN seed %" PRIu64 ": %s; kind %d at %" PRId64
+             " (%s), --life %u, timeline %u, got "
+             "revision %" PRId64 ": %s",
+             t->w->seed, what, t->target.kind, t->target.at, time, t->number, t->timeline,
+             t->got.revision, buf_cstr(&t->why));
+}
+
+/* ---- what the names in a copy show ---- */
+
+struct inventory {
+    bool is_tampered;         /* anything in this timeline */
+    bool is_origin_tampered;  /* in any timeline, or there is a new one */
+    int64_t tampered_highest; /* revision of a tampered object */
+    int64_t intact_highest;   /* revision of an untouched log object */
+    int64_t base;             /* the newest base backup at or below the revision; 0: none */
+    int64_t reach;            /* the log continues from it up to here */
+};
+
+static struct inventory inventory_of(const struct model_copy *c, uint32_t timeline,
+                                     int64_t revision)
+{
+    struct inventory inv = {0};
+    for (size_t i = 0; i < c->count; i++) {
+        const struct model_object *o = &c->objects[i];
+        uint32_t number = (uint32_t)strtoul(o->name, NULL, 10);
+        struct backup_life life;
+        struct backup_image image = {0};
+        struct backup_log log = {0};
+        bool is_image = backup_image_parse(o->name, &life, &image);
+        bool is_log = !is_image && backup_log_parse(o->name, &life, &log);
+        inv.is_origin_tampered |= o->is_tampered && strstr(o->name, "/origin") != NULL;
+        if (number != timeline) {
+            continue;
+        }
+        int64_t at = is_image ? image.revision : log.to;
+        inv.is_tampered |= o->is_tampered;
+        if (o->is_tampered) {
+            inv.tampered_highest = at > inv.tampered_highest ? at : inv.tampered_highest;
+        } else if (is_image && image.piece == image.of && at <= revision) {
+            inv.base = inv.reach = at;
+        } else if (is_log) {
+            inv.intact_highest = at;
+            inv.reach = inv.base != 0 && log.from <= inv.reach && at > inv.reach ? at : inv.reach;
+        }
+    }
+    return inv;
+}
+
+static bool is_tampered(const struct model_copy *c)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        if (c->objects[i].is_tampered) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- judging a result ---- */
+
+static int64_t end_ms(const struct model_world *w, size_t i)
+{
+    return i + 1 < w->state_count ? w->states[i + 1].begin_ms : INT64_MAX / 2;
+}
+
+static bool overlaps(const struct model_world *w, size_t i, int64_t from_ms, int64_t to_ms)
+{
+    return w->states[i].begin_ms <= to_ms && end_ms(w, i) >= from_ms;
+}
+
+static bool had_users(const struct model_world *w, uint64_t users, int64_t from_ms, int64_t to_ms)
+{
+    for (size_t i = 0; i < w->state_count; i++) {
+        if (w->states[i].users == users &&
+            overlaps(w, i, from_ms - USERS_SLACK_MS, to_ms + USERS_SLACK_MS)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Guarantees 1 and 3: the timeline had this state, at the requested time. */
+static void result_judge(struct trial *t)
+{
+    const struct model_world *w = t->w;
+    int64_t at_ms = t->target.at * 1000;
+    bool is_timed = t->target.kind == BACKUP_TO_TIME;
+    bool has_keys = false;
+    bool has_users = false;
+    for (size_t i = 0; i < w->state_count; i++) {
+        const struct model_state *s = &w->states[i];
+        if (s->revision == t->got.revision && s->keys == t->got.keys &&
+            (s->timelines >> t->timeline & 1) != 0 &&
+            (!is_timed || overlaps(w, i, at_ms - 3000, at_ms + 1000))) {
+            has_keys = true;
+            has_users |= is_timed ? had_users(w, t->got.users, at_ms, at_ms)
+                                  : had_users(w, t->got.users, s->begin_ms, end_ms(w, i));
+        }
+    }
+    if (!has_keys || (t->target.kind == BACKUP_TO_REVISION && t->got.revision != t->target.at)) {
+        trial_fail(t, "wrong data");
+    }
+    if (!has_users) {
+        trial_fail(t, "wrong users");
+    }
+}
+
+/* `latest` may only miss objects at the very end that were removed. */
+static void latest_judge(struct trial *t)
+{
+    const struct model_state *now = &t->w->states[t->w->state_count - 1];
+    uint32_t own = model_timeline(t->w);
+    struct inventory inv = inventory_of(t->copy, t->timeline, INT64_MAX);
+    if (t->got.revision < inv.intact_highest) {
+        trial_fail(t, "an older point than the newest");
+    }
+    if (t->number == 0 && t->timeline != own && inventory_of(t->copy, own, 0).intact_highest > 0) {
+        trial_fail(t, "an older timeline");
+    }
+    if (t->number == 0 && t->w->is_unrelated && !is_tampered(t->copy) && t->timeline > 1) {
+        trial_fail(t, "one of two unrelated timelines");
+    }
+    if (t->timeline == own && inv.tampered_highest < now->revision &&
+        (t->got.keys != now->keys || t->got.users != now->users)) {
+        trial_fail(t, "not the current state");
+    }
+}
+
+/* ---- justifying a refusal ---- */
+
+static bool is_marked(const struct model_world *w, int64_t time_s)
+{
+    for (size_t i = 0; i < w->unmarked_count; i++) {
+        if (time_s >= w->unmarked[i].begin_s && time_s <= w->unmarked[i].end_s) {
+            return false;
+        }
+    }
+    return !w->had_skew;
+}
+
+/* The state at a time, if it was uploaded and the repository must have marks for it. */
+static const struct model_state *marked_state(const struct trial *t)
+{
+    const struct model_world *w = t->w;
+    int64_t at_ms = t->target.at * 1000;
+    if (!is_marked(w, t->target.at) || at_ms > model_now_ms(w) - 20000) {
+        return NULL;
+    }
+    for (size_t i = 0; i < w->state_count; i++) {
+        if (overlaps(w, i, at_ms, at_ms)) {
+            return &w->states[i];
+        }
+    }
+    return NULL;
+}
+
+static bool refusal_is_justified(struct trial *t)
+{
+    const struct model_world *w = t->w;
+    if (t->timeline == 0) {
+        struct inventory inv = inventory_of(t->copy, t->number, INT64_MAX);
+        return t->number == 0 ? w->may_be_unrelated || w->had_skew || is_tampered(t->copy)
+                              : inv.is_tampered || inv.intact_highest == 0;
+    }
+    int64_t revision = t->target.kind == BACKUP_LATEST ? INT64_MAX : t->target.at;
+    if (t->target.kind == BACKUP_TO_TIME) {
+        const struct model_state *s = marked_state(t);
+        /* An abandoned branch is only restored if its timeline is named. */
+        if (s == NULL || (s->timelines >> t->timeline & 1) == 0) {
+            return true;
+        }
+        revision = s->revision;
+    }
+    struct inventory inv = inventory_of(t->copy, t->timeline, revision);
+    if (inv.is_origin_tampered || (inv.is_tampered && inv.tampered_highest >= inv.base) ||
+        (inv.is_tampered && t->target.kind == BACKUP_TO_TIME)) {
+        return true;
+    }
+    if (w->had_interruption && strstr(buf_cstr(&t->why), "users and roles") != NULL) {
+        return true;
+    }
+    /* A child's first base backup may have the revision of a time before the child began. */
+    if (t->target.kind == BACKUP_TO_TIME && t->timeline > 1 && t->number != 0) {
+        return true;
+    }
+    return inv.base == 0 || inv.reach < (revision == INT64_MAX ? inv.intact_highest : revision);
+}
+
+static void trial_judge(struct trial *t)
+{
+    trial_run(t);
+    totals.tampered += is_tampered(t->copy) ? 1 : 0;
+    if (t->err != 0) {
+        totals.refused[t->target.kind]++;
+        if (!refusal_is_justified(t)) {
+            trial_fail(t, "unjustified refusal");
+        }
+        return;
+    }
+    totals.exact[t->target.kind]++;
+    result_judge(t);
+    if (t->target.kind == BACKUP_LATEST) {
+        latest_judge(t);
+    }
+}
+
+/* ---- trials ---- */
+
+static void trial_draw(struct model_world *w, const struct model_copy *original)
+{
+    struct model_copy copy;
+    struct trial t = {.w = w, .copy = &copy};
+    const struct model_state *s = &w->states[prng_below(&w->prng, w->state_count)];
+    int64_t begin_s = w->states[0].begin_ms / 1000 - 5;
+    uint64_t span_s = (uint64_t)(model_now_ms(w) / 1000 - begin_s) + 5;
+    model_copy_clone(&copy, original);
+    for (uint64_t n = prng_below(&w->prng, 3) * prng_below(&w->prng, 3); n > 0; n--) {
+        model_copy_tamper(&copy, w, true);
+    }
+    t.target.kind = (enum backup_target_kind)prng_below(&w->prng, 3);
+    t.target.at = t.target.kind == BACKUP_TO_REVISION ? s->revision
+                  : prng_below(&w->prng, 2) == 0
+                      ? s->begin_ms / 1000 + (int64_t)prng_below(&w->prng, 4)
+                      : begin_s + (int64_t)prng_below(&w->prng, span_s);
+    if (prng_below(&w->prng, 2) == 0) {
+        bool is_own = t.target.kind != BACKUP_LATEST && s->timelines != 0;
+        t.number = is_own ? (uint32_t)__builtin_ctzll(s->timelines)
+                          : 1 + (uint32_t)prng_below(&w->prng, model_timeline(w));
+    }
+    trial_judge(&t);
+    buf_deinit(&t.why);
+    model_copy_free(&copy);
+}
+
+/* Guarantee 6: ten minutes after any damage, a green status means that `latest` is right. */
+static void status_judge(struct model_world *w)
+{
+    struct assembly_backup_status *status = mem_alloc(sizeof(*status));
+    struct model_copy copy;
+    struct trial t = {.w = w, .copy = &copy, .target = {.kind = BACKUP_LATEST}};
+    model_copy_load(&copy, w);
+    for (uint64_t n = 1 + prng_below(&w->prng, 4); n > 0; n--) {
+        model_copy_tamper(&copy, w, false);
+    }
+    model_copy_apply(&copy, w);
+    model_copy_free(&copy);
+    if (prng_below(&w->prng, 2) == 0) {
+        model_write(w);
+    }
+    model_wait_ms(w, TEN_MINUTES_MS);
+    assert_true(assembly_backup_evaluate(&w->uploaders[0].backup, status));
+    bool is_green = status->status.severity <= BACKUP_NOTE;
+    totals.green += is_green ? 1 : 0;
+    totals.not_green += is_green ? 0 : 1;
+    model_copy_load(&copy, w);
+    trial_run(&t);
+    const struct model_state *now = &w->states[w->state_count - 1];
+    if (is_green && (t.err != 0 || t.got.keys != now->keys || t.got.users != now->users)) {
+        trial_fail(&t, "the status is green, but `latest` is not the current state");
+    }
+    buf_deinit(&t.why);
+    model_copy_free(&copy);
+    mem_free(status);
+}
+
+static void restores_are_exact_or_refused(void **state)
+{
+    (void)state;
+    for (uint64_t seed = first_seed; seed < first_seed + world_count; seed++) {
+        struct model_world *w = model_world_run(seed);
+        struct model_copy original;
+        model_copy_load(&original, w);
+        for (int i = 0; i < RESTORES_PER_WORLD; i++) {
+            trial_draw(w, &original);
+        }
+        model_copy_free(&original);
+        status_judge(w);
+        status_judge(w);
+        model_world_free(w);
+    }
+    print_message("%" PRIu64 " restores, %zu from a tampered repository; none wrong\n"
+                  "exact / refused with a reason: latest %zu / %zu, revision %zu / %zu, time %zu / "
+                  "%zu\nstatus after damage: %zu green and restorable, %zu not green\n",
+                  world_count * RESTORES_PER_WORLD, totals.tampered, totals.exact[0],
+                  totals.refused[0], totals.exact[1], totals.refused[1], totals.exact[2],
+                  totals.refused[2], totals.green, totals.not_green);
+    for (size_t kind = 0; world_count >= 10 && kind < 3; kind++) {
+        assert_true(totals.exact[kind] > 5 * world_count && totals.refused[kind] > 0);
+    }
+}
+
+static void discard(void *arg, const struct log_line *line)
+{
+    (void)arg;
+    (void)line;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(restores_are_exact_or_refused)};
+    world_count = argc > 1 ? strtoull(argv[1], NULL, 10) : world_count;
+    first_seed = argc > 2 ? strtoull(argv[2], NULL, 10) : first_seed;
+    if (getenv("MODEL_VERBOSE") == NULL) {
+        log_sink_set(discard, NULL);
+    }
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
