@@ -41,7 +41,7 @@ def test_checked_by_itself_and_damage_is_found(t):
     c.ctl('put', 'a', '1')
     result = wait_for(lambda: list(store.glob('*/check/*')), lambda: logs(c), 2)
     assert [r.name.split('-')[-1] for r in result] == ['equal'], result
-    assert result[0].stat().st_size == 0
+    assert b'"seal"' in result[0].read_bytes()
     wait_for(lambda: metric(c, 'cairn_backup_checked_timestamp_seconds') > 0, lambda: logs(c), 2)
     assert metric(c, 'cairn_backup_check_failed') == 0
     assert not [f for m in c.members for f in m.data_dir.rglob('tmp*')]
@@ -82,7 +82,7 @@ def test_without_the_key_only_damage_is_found(t):
     b[len(b) // 2] ^= 4
     last.write_bytes(b)
     _, err, rc = utl(t, 'check', url, ok=False)
-    assert rc == 1 and last.name in err and 'it is not what was written there' in err, err
+    assert rc == 1 and last.name in err and 'checksum mismatch' in err, err
 
 
 def test_a_removed_image_is_replaced(t):
@@ -95,7 +95,7 @@ def test_a_removed_image_is_replaced(t):
     for f in first:
         shutil.rmtree(f)
     new = wait_for(lambda: [f for f in store.glob('*/image/*') if f not in first], lambda: logs(c), 4)
-    assert 'something that was in the backup is gone' in logs(c)
+    assert 'is missing or invalid' in logs(c)
     assert new
     wait_for_revision(t, url, c.json('put', 'a', '2')['header']['revision'])
 

@@ -66,7 +66,7 @@ def test_only_the_key_reads_it(t):
     b[-40] ^= 4  # content: the front has the other reader's copy of the key
     last.write_bytes(b)
     _, err, rc = utl(t, 'get', t.dir / 'none.db', url, '--key', rsa_key, ok=False)
-    assert rc != 0 and 'damaged' in err and last.name in err, err
+    assert rc != 0 and 'corrupt' in err and last.name in err, err
 
 
 def test_restored_with_the_key(t):

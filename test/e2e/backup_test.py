@@ -166,7 +166,7 @@ def test_any_point(t):
     status = json.loads(t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(file), '-w', 'json'])[0])
     assert status['revision'] == rev, status
     err = utl(t, 'get', t.dir / 'x.db', url, '--to', last + 100, '--life', '1', ok=False)
-    assert err[2] != 0 and 'its newest point is revision' in err[1], err
+    assert err[2] != 0 and 'its newest recovery point is revision' in err[1], err
     assert not (t.dir / 'x.db').exists()
 
 

@@ -108,6 +108,7 @@ def test_one_machine_without_its_mount(t):
     m1, m2, _ = c.members
     (t.dir / 'mount').mkdir()
     m1.args = ['--backup-to', f'file://{t.dir}/mount']
+    m1.log_path.unlink()  # the first cluster's election is in it
     m1.start()
     wait_for(m1, 'pre-candidate')
     for setting in ('latest', 'ask'):

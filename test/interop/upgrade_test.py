@@ -9,7 +9,9 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'e2e'))
 
+from backup_encrypt_test import key_pair  # noqa: E402
 from cairn_test import HANG_S, Skip, main  # noqa: E402
 from cluster import Cluster  # noqa: E402
 
@@ -68,6 +70,29 @@ def test_upgrade_and_back(t):
 
 def test_upgrade_and_back_over_tls(t):
     roll(t, is_tls=True)
+
+
+def test_uploaders_of_both_versions_take_turns(t):
+    """Each version restores what both wrote, with and without encryption."""
+    older = os.environ.get('CAIRN_OLDER')
+    if older is None:
+        raise Skip('CAIRN_OLDER names no program')
+    programs = [pathlib.Path(older), t.bin('cairn')]
+    cert, key = key_pair(t, 'backup', ['rsa:2048'])
+    for name, encrypt, decrypt in (('plain', [], []), ('encrypted', ['--backup-encrypt-to', str(cert)], ['--key', str(key)])):
+        repository = t.dir / name
+        repository.mkdir()
+        s = t.server(name=name, args=['--backup-to', f'file://{repository}', '--backup-interval', '1s', *encrypt])
+        for n, binary in enumerate(programs * 2):
+            s.binary = str(binary)
+            revision = s.start().json('put', f'k{n}', 'value')['header']['revision']
+            s.ctl('backup', 'wait')
+            s.stop()
+            for reader in programs:
+                file = t.dir / f'{name}-{n}-{programs.index(reader)}.db'
+                out = t.run([str(reader.with_name('cairnutl')), 'backup', 'get', str(file), f'file://{repository}', *decrypt])[0]
+                assert f'revision {revision} of' in out, out
+        assert len(list(repository.glob('0*'))) == 1
 
 
 if __name__ == '__main__':

@@ -1,0 +1,347 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A restore returns exactly what was asked for, or fails (docs/backup-format.md, Guarantees).
+
+Real processes and a file repository. Every test checks the restored data, or that the restore left nothing behind.
+"""
+import itertools
+import pathlib
+import shutil
+import signal
+import sys
+import tarfile
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+from backup_encrypt_test import key_pair  # noqa: E402
+from backup_test import utl  # noqa: E402
+from cairn_test import ROOT, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+numbers = itertools.count()
+
+
+def repository(t, name='repository'):
+    path = t.dir / name
+    path.mkdir()
+    return path, f'file://{path}'
+
+
+def server(t, url, *args, **kw):
+    return t.server(args=['--backup-to', url, '--backup-interval', '1s', *args], **kw)
+
+
+def put(s, *keys):
+    """Writes the keys, waits until they are backed up, and returns the revision."""
+    for key in keys:
+        revision = s.json('put', key, 'value')['header']['revision']
+    s.ctl('backup', 'wait')
+    return revision
+
+
+def restored(t, url, *args):
+    """A server on the restored data. Its attribute `output` is what the restore printed."""
+    n = next(numbers)
+    file, s = t.dir / f'point{n}.db', t.server(name=f'restored{n}')
+    out, err, _ = utl(t, 'get', file, url, *args)
+    snapshot_restore(t, file, s)
+    s.output = out + err
+    return s.start()
+
+
+def snapshot_restore(t, file, s):
+    peer = f'http://127.0.0.1:{s.peer_port}'
+    t.run([str(t.bin('cairnutl')), 'snapshot', 'restore', str(file), '--data-dir', str(s.data_dir), '--name', s.name,
+           '--initial-cluster', f'{s.name}={peer}', '--initial-advertise-peer-urls', peer])
+
+
+def keys(s, *args):
+    return sorted(s.ctl('get', '', '--prefix', '--keys-only', *args)[0].split())
+
+
+def refused(t, url, *args):
+    """The error of a restore that must fail."""
+    before = set(t.dir.iterdir())
+    _, err, rc = utl(t, 'restore', url, '--name', 'default', '--data-dir', t.dir / 'refused', *args, ok=False)
+    assert rc != 0 and set(t.dir.iterdir()) == before, (rc, err)
+    return err
+
+
+def logs(path, timeline=1, with_records=True):
+    """(file, from, to) of the log objects."""
+    found = [(f, int(f.name.split('-')[1]), int(f.name.split('-')[0])) for f in sorted(path.glob(f'{timeline:04}-*/log/*.zst'))]
+    return [entry for entry in found if (entry[1] < entry[2]) == with_records]
+
+
+def contents(path):
+    return {f: f.read_bytes() for f in path.rglob('*') if f.is_file()}
+
+
+def status_shows(s, text):
+    def probe():
+        out, err, rc = s.ctl('backup', 'status', ok=False)
+        return text in out + err and rc != 0
+    until(f'backup status shows "{text}"', probe)
+
+
+def rfc3339(seconds):
+    return time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(seconds))
+
+
+def quiet_second():
+    """A time with at least 2 s before and after it in which the caller writes nothing."""
+    time.sleep(3.5)
+    at = rfc3339(time.time() - 0.5)
+    time.sleep(2)
+    return at
+
+
+def test_a_missing_log_object_fails_the_restore(t):
+    path, url = repository(t)
+    s = server(t, url).start()
+    s.ctl('backup', 'wait')
+    first = put(s, 'a')
+    put(s, 'b')
+    s.ctl('user', 'add', 'ann', '--no-password')
+    count = len(logs(path, with_records=False))
+    until('the user is uploaded', lambda: len(logs(path, with_records=False)) > count + 1)
+    last = put(s, 'c')
+    s.stop()
+    for file, _, _ in logs(path, with_records=False)[count:count + 1]:  # no revision is missing, but a user may be
+        saved = file.read_bytes()
+        file.unlink()
+        assert file.name in refused(t, url)
+        file.write_bytes(saved)
+    next(f for f, start, _ in logs(path) if start == first).unlink()
+    for target in ('latest', last):
+        err = refused(t, url, '--to', target)
+        assert f'gap from revision {first + 1}' in err and f'restore revision {first} explicitly' in err, err
+    r = restored(t, url, '--to', first)
+    assert keys(r) == ['a'] and f'revision {first} of' in r.output, r.output
+
+
+def test_a_late_mount_does_not_mix_two_clusters(t):
+    """The second cluster has the same ID, and its newest records even equal the first one's."""
+    path, url = repository(t)
+    s = server(t, url).start()
+    put(s, 'old', *[f'same{i}' for i in range(5)])
+    s.stop()
+    real = path.rename(t.dir / 'unmounted')
+    before = contents(next(real.glob('0001-*')))
+    path.mkdir()
+    shutil.rmtree(s.data_dir)
+    s.start()
+    put(s, 'new', *[f'same{i}' for i in range(5)])
+    path.rename(t.dir / 'mount-point')
+    real.rename(path)
+    s.ctl('put', 'later', 'value')
+    status_shows(s, 'unrelated')
+    s.stop()
+    assert list(contents(next(path.glob('0001-*'))).values()) == list(before.values())
+    assert '--life 1' in refused(t, url) and '--life 2' in refused(t, url)
+    same = [f'same{i}' for i in range(5)]
+    assert keys(restored(t, url, '--life', '1')) == ['old', *same]
+    assert keys(restored(t, url, '--life', '2')) == ['later', 'new', *same]
+
+
+def test_two_running_clusters_with_one_id(t):
+    _, url = repository(t)
+    a, b = (server(t, url, '--restore=none', '--initial-advertise-peer-urls', 'http://127.0.0.1:1', '--initial-cluster', 'default=http://127.0.0.1:1',
+                   data_dir=t.dir / name) for name in 'ab')
+    put(a.start(), 'a1')
+    b.start().ctl('put', 'b1', 'value')
+    b.ctl('put', 'b2', 'value')
+    status_shows(b, 'unrelated')
+    put(a, 'a2')
+    a.stop()
+    b.stop()
+    assert 'unrelated' in refused(t, url)
+    assert keys(restored(t, url, '--life', '1')) == ['a1', 'a2']
+    assert keys(restored(t, url, '--life', '2')) == ['b1', 'b2']
+
+
+def test_a_drill_makes_latest_ambiguous(t):
+    _, url = repository(t)
+    s = server(t, url).start()
+    first = put(s, 'a')
+    drill = server(t, url, name='drill')
+    utl(t, 'restore', url, '--name', 'drill', '--data-dir', drill.data_dir, '--initial-cluster', f'drill=http://127.0.0.1:{drill.peer_port}')
+    put(drill.start(), 'drill')
+    drill.stop()
+    time.sleep(1)  # names have whole seconds
+    s.ctl('put', 'b', 'value')
+    s.stop()
+    assert 'restore drill' in refused(t, url) and 'restore drill' in refused(t, url, '--to', first)
+    assert keys(restored(t, url, '--life', '1')) == ['a', 'b']
+
+
+def test_users_after_a_snapshot_restore_with_the_same_token(t):
+    _, url = repository(t)
+    s = server(t, url, '--bcrypt-cost', '4').start()
+    for user in ('root', 'former'):
+        s.ctl('user', 'add', f'{user}:secret')
+    s.ctl('user', 'grant-role', 'root', 'root')
+    put(s, *[f'k{i}' for i in range(20)])
+    s.ctl('snapshot', 'save', 'saved.db')
+    s.stop()
+    shutil.rmtree(s.data_dir)
+    snapshot_restore(t, t.dir / 'saved.db', s)
+    s.start()
+    s.ctl('user', 'delete', 'former')
+    s.ctl('auth', 'enable')
+    s.ctl('--user', 'root:secret', 'put', 'after', 'value')
+    s.ctl('--user', 'root:secret', 'backup', 'wait')
+    s.stop()
+    r = restored(t, url)
+    assert r.ctl('get', 'after', ok=False)[2] != 0
+    assert r.ctl('--user', 'root:secret', 'user', 'list')[0].split() == ['root']
+
+
+def uploader(c):
+    def probe():
+        return [m for m in c.members if any(line.startswith('cairn_backup_is_shipping') and line.endswith(' 1')
+                                            for line in m.get('/metrics')[1].splitlines())]
+    return until('a member uploads', probe)[0]
+
+
+def test_times_inside_an_outage_and_a_pause(t):
+    path, url = repository(t)
+    c = Cluster(t, args=['--backup-to', url, '--backup-interval', '1s']).start()
+    put(c, 'a')
+    paused = uploader(c)
+    others = [m for m in c.members if m is not paused]
+    paused.process.send_signal(signal.SIGSTOP)
+    c.wait(others)
+    c.ctl('put', 'b', 'value', members=others)
+    in_pause = quiet_second()
+    c.ctl('put', 'c', 'value', members=others)
+    paused.process.send_signal(signal.SIGCONT)
+    c.wait()
+    put(c, 'd')
+    away = path.rename(t.dir / 'away')
+    c.ctl('put', 'e', 'value')
+    c.ctl('user', 'add', 'before', '--no-password')
+    in_outage = quiet_second()
+    c.ctl('put', 'f', 'value')
+    uploader(c).kill()  # its marks are lost with it
+    alive = [m for m in c.members if m.is_running()]
+    c.wait(alive)
+    away.rename(path)
+    until('the backup catches up', lambda: c.ctl('backup', 'wait', members=alive, ok=False)[2] == 0, 120)
+    assert keys(restored(t, url, '--to', in_pause)) == ['a', 'b']
+    r = restored(t, url, '--to', in_outage)
+    assert keys(r) == ['a', 'b', 'c', 'd', 'e'] and r.ctl('user', 'list')[0].split() == ['before']
+    assert 'newest recovery point' in refused(t, url, '--to', rfc3339(time.time() + 3600))
+
+
+def test_copied_and_empty_base_backups_are_rejected(t):
+    path, url = repository(t)
+    s = server(t, url).start()
+    s.ctl('backup', 'wait')
+    revision = put(s, 'a', 'b')
+    s.stop()
+    timeline = next(path.glob('0001-*'))
+    oldest = sorted(timeline.glob('image/*'))[0]
+    copy = path / ('0002' + timeline.name[4:])
+    shutil.copytree(oldest, copy / 'image' / (oldest.name[:20] + '20990101T000000Z' + oldest.name[36:]))
+    shutil.copy(timeline / 'origin', copy)
+    assert 'unrelated' in refused(t, url)
+    assert 'renamed or copied' in refused(t, url, '--life', '2')
+    shutil.rmtree(copy)
+    real = contents(timeline)
+    for i in range(4):
+        fake = timeline / 'image' / f'{revision + 100 + i:019}-2020010{i + 1}T000000Z-00000000'
+        fake.mkdir()
+        (fake / '00001-of-00001.zst').touch()
+    s.start()
+    status_shows(s, 'cannot be restored')
+    s.stop()
+    assert real.items() <= contents(timeline).items()
+    assert f'restore revision {revision} explicitly' in refused(t, url)
+    assert keys(restored(t, url, '--to', revision)) == ['a', 'b']
+
+
+def forged_log(t, s, path, *args):
+    """Lets a copy of the stopped server write to a copy of the repository, and plants its log objects."""
+    shutil.copytree(path, t.dir / 'attacker')
+    shutil.copytree(s.data_dir, t.dir / 'attacker.etcd')
+    attacker = server(t, f'file://{t.dir}/attacker', *args, data_dir=t.dir / 'attacker.etcd').start()
+    put(attacker, 'forged')
+    attacker.stop()
+    for file in (t.dir / 'attacker').glob('0001-*/log/*'):
+        planted = path / file.relative_to(t.dir / 'attacker')
+        if not planted.exists():
+            shutil.copy(file, planted)
+    assert logs(path)[-1][0].read_bytes()[:1] == b'\x50'
+
+
+def test_a_plaintext_object_in_an_encrypted_backup_is_rejected(t):
+    path, url = repository(t)
+    cert, key = key_pair(t, 'backup', ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256'])
+    s = server(t, url, '--backup-encrypt-to', str(cert)).start()
+    revision = put(s, 'a')
+    s.stop()
+    forged_log(t, s, path)
+    assert '--allow-plaintext' in refused(t, url, '--backup-key', key)
+    for args in (('--backup-key', key), ()):
+        _, err, rc = utl(t, 'check', url, *args, ok=False)
+        assert rc != 0 and 'plaintext' in err, err
+    assert keys(restored(t, url, '--backup-key', key, '--to', revision)) == ['a']
+    assert keys(restored(t, url, '--backup-key', key, '--allow-plaintext')) == ['a', 'forged']
+
+
+def test_authentication_keys(t):
+    path, url = repository(t)
+    old, new = t.dir / 'old.key', t.dir / 'new.key'
+    old.write_text('1' * 64 + '\n')
+    new.write_text('2' * 64 + '\n')
+    s = server(t, url, '--backup-auth-key-file', str(old)).start()
+    put(s, 'a')
+    until('the member verifies its backup', lambda: list(path.glob('0001-*/check/*-equal')))
+    s.stop()
+    s.args[-1] = f'{new},{old}'  # rotation
+    s.start()
+    revision = put(s, 'b')
+    s.stop()
+    both = ('--backup-auth-key-file', f'{new},{old}')
+    assert len(list(path.glob('0*'))) == 1
+    assert keys(restored(t, url, *both)) == ['a', 'b']
+    assert '--allow-unauthenticated' in refused(t, url)
+    assert 'authentication failed' in refused(t, url, '--backup-auth-key-file', new)
+    assert keys(restored(t, url, '--allow-unauthenticated')) == ['a', 'b']
+    forged_log(t, s, path)
+    assert 'authentication failed' in refused(t, url, *both)
+    assert keys(restored(t, url, *both, '--to', revision)) == ['a', 'b']
+    s.start()
+    status_shows(s, 'authentication failed')
+    s.stop()
+    s.args[-1] = str(t.dir / 'missing.key')
+    assert s.start(wait=False).process.wait(60) != 0 and 'missing.key' in s.log()
+
+
+def test_a_member_with_another_key_is_reported(t):
+    _, url = repository(t)
+    c = Cluster(t, args=['--backup-to', url])
+    for m, key in zip(c.members, 'aab'):
+        (t.dir / key).write_text(key * 32)
+        m.args = ['--backup-auth-key-file', str(t.dir / key)]
+    status_shows(c.start(), 'signs with a key that this one lacks')
+
+
+def test_a_repository_of_0_2_0_is_restored_and_continued(t):
+    """test/data/backup-0.2.0.tar.gz: the repository and data directory of a 0.2.0 member that wrote a, b and c."""
+    with tarfile.open(ROOT / 'test' / 'data' / 'backup-0.2.0.tar.gz') as tar:
+        tar.extractall(t.dir)
+    url = f'file://{t.dir}/repository'
+    r = restored(t, url)
+    assert keys(r) == ['a', 'b', 'c'] and 'unchained' in r.output, r.output
+    s = server(t, url, data_dir=t.dir / 'default.etcd').start()
+    put(s, 'd')
+    s.stop()
+    assert len(list((t.dir / 'repository').glob('0*'))) == 1
+    assert keys(restored(t, url)) == ['a', 'b', 'c', 'd']
+
+
+if __name__ == '__main__':
+    main(globals())
