@@ -10,6 +10,7 @@
  */
 #include <nghttp2/nghttp2.h>
 
+#include "hpack_diff.h"
 #include "http/hpack.h"
 
 enum { SET_BOUND = 255, BOUND_UNIT = 32 };
@@ -54,20 +55,6 @@ static bool inflate(nghttp2_hd_inflater *inflater, struct slice block, struct bu
         }
     }
     return nghttp2_hd_inflate_end_headers(inflater) == 0;
-}
-
-/* RFC 7541 5.1 lets a decoder limit the length of an integer.  We read four continuation bytes and
- * nghttp2 reads five, so only an integer that is padded with zeros can differ. */
-static bool has_padded_integer(struct slice block)
-{
-    size_t run = 0;
-    for (size_t i = 0; i < block.len; i++) {
-        if (run >= 4 && block.data[i] == 0) {
-            return true;
-        }
-        run = block.data[i] >= 0x80 ? run + 1 : 0;
-    }
-    return false;
 }
 
 /* Returns false if the connection would end here. */

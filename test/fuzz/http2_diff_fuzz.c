@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "base/bytes.h"
+#include "hpack_diff.h"
 #include "http/h2_private.h"
 
 enum {
@@ -47,8 +48,8 @@ struct run {
 
     /* For allowed_difference. */
     struct h2_frame frame; /* for a header block, its HEADERS frame */
-    struct slice payload;
-    bool was_open; /* our session knew the stream before this frame */
+    struct buf payload;    /* with that of its CONTINUATION frames */
+    bool was_open;         /* our session knew the stream before this frame */
     bool was_idle;
     bool has_connect; /* any request so far */
 };
@@ -262,10 +263,13 @@ static bool allowed_difference(struct run *r)
             return r->ours.has_odd_authority ||
                    (r->was_open ? r->ours.has_length : !r->ours.has_authority);
         }
-        return is_error(&r->ours) && (r->has_connect || r->theirs.has_odd_target);
+        return is_error(&r->ours) && (r->has_connect || r->theirs.has_odd_target ||
+                                      has_padded_integer(buf_slice(&r->payload)) ||
+                                      r->session->continuations > H2_CONTINUATIONS_MAX);
     case H2_SETTINGS: /* an acknowledgment too many is not defined as an error */
-        return (r->frame.flags & H2_FLAG_ACK) != 0 ? is_ours_lenient && r->frame.len == 0
-                                                   : has_extension_or_repeat(r->payload);
+        return (r->frame.flags & H2_FLAG_ACK) != 0
+                   ? is_ours_lenient && r->frame.len == 0
+                   : has_extension_or_repeat(buf_slice(&r->payload));
     case H2_GOAWAY: return is_ours_lenient && r->frame.len >= 8; /* its stream ID is not used */
     default: return false;
     }
@@ -334,10 +338,11 @@ static void send_frame(struct run *r, struct h2_frame f, struct slice payload)
         outcome_clear(&r->ours);
         outcome_clear(&r->theirs);
         r->frame = f;
-        r->payload = payload;
+        buf_clear(&r->payload);
         r->was_open = r->streams[f.id] != NULL;
         r->was_idle = f.id > r->session->last_id;
     }
+    buf_append_slice(&r->payload, payload);
     feed(r, buf_slice(&bytes));
     buf_deinit(&bytes);
 }
@@ -384,6 +389,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     nghttp2_session_del(r.reference);
     h2_session_destroy(r.session);
     pool_destroy(pool);
+    buf_deinit(&r.payload);
     outcome_clear(&r.ours);
     outcome_clear(&r.theirs);
     return 0;

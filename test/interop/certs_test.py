@@ -20,6 +20,10 @@ CASES = (r'plain|key-(secp256k1|ed25519|ed448|rsa1024)|signed-(ec|rsa)-sha1|root
          r'file-(text-around|key-locked|key-of-another|ca-one-bad|empty-ca)')
 
 
+# Cases in which Cairn is known to differ from Go. Only etcd is checked with them here.
+DIFFERENT = set(re.findall(r'^\w+ (\S+)$', (HERE.parent / 'data' / 'tls' / 'differences.txt').read_text(), re.M))
+
+
 def make(t):
     """The generator's program and its files."""
     try:
@@ -103,7 +107,7 @@ def check(t, program, binary, name, verdicts):
         good = why in got.replace('\\"', '"')
     else:
         got = row.answers(verdicts.get('host', '127.0.0.1'))
-        # The time in a text is that of the question.
+        # Both sides of the comparison come from Go's client. The time in a text is that of the request.
         good = {k: re.sub(r'time \S+', 'time', v) for k, v in got.items()} == \
             {k: re.sub(r'time \S+', 'time', v) for k, v in expected(verdicts).items()}
     if not good:
@@ -116,7 +120,8 @@ def test_real_etcd(t):
     make(t)
     cases = {n: v for n, v in unpack(t).items() if re.fullmatch(os.environ.get('CAIRN_CERTS', CASES), n)}
     assert cases
-    bad = [(n, p) for n, v in cases.items() for p, binary in programs.items() if not check(t, p, binary, n, v)]
+    bad = [(n, p) for n, v in cases.items() for p, binary in programs.items()
+           if (p == 'etcd' or n not in DIFFERENT) and not check(t, p, binary, n, v)]
     print(f'{len(cases)} cases with each program')
     assert not bad, bad
 
