@@ -83,13 +83,14 @@ def test_cluster(t):
     """`make cluster` in a shell that exports what it has printed before; a second one says that the ports are taken."""
     start = f'{sys.executable} {ROOT}/tools/cluster.py --bin build/bin --dir cluster.etcd'
     said = shell(t, [
-        'export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCD_NAME=other',
+        'export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCD_NAME=other ETCD_BACKUP_TO=file://$PWD/new/backup',
         f'{start} > first & until grep -q "members are up" first; do kill -0 $! || break; sleep 0.1; done',
         f'{start} 2>&1',
         'kill -TERM $!; wait $!; cat first'])
     text, rc = said[2]
     assert rc == 1 and '127.0.0.1:2379 is in use' in text, (rc, text)
     assert 'three members are up' in said[3][0], said
+    assert list(t.dir.glob('**/new/backup'))
 
 
 def test_verbs(t):

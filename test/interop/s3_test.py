@@ -80,7 +80,9 @@ class RealStore(Store):
             self.t.processes.append(subprocess.Popen(command, stdout=log, stderr=log, cwd=self.t.dir, env={**os.environ, **env}))
 
     def wait_ready(self):
-        until('the server stores objects', lambda: self.ask('put ready x', 'remove ready') == ['ok', 'ok'], 3 * HANG_S)
+        # SeaweedFS accepts one object, and then blocks for 15 s while it creates volumes.
+        lines = ['put ready x', 'remove ready'] * 2
+        until('the server stores objects', lambda: self.ask(*lines) == ['ok'] * len(lines), 3 * HANG_S)
         return self
 
 
