@@ -112,6 +112,19 @@ def test_one_member_has_a_mistyped_path(t):
     until('no repository', lambda: problems(m3) == {('not-configured', 'm3')})
 
 
+def test_the_share_is_unmounted(t):
+    """The empty mount point accepts uploads.  The status is not green until it holds a base backup."""
+    c, url = cluster(t, interval_s=1, size=1)
+    m = c.start().members[0]
+    m.ctl('put', 'a', '1')
+    m.ctl('backup', 'wait')
+    (t.dir / 'store').rename(t.dir / 'unmounted')
+    (t.dir / 'store').mkdir()
+    until('it is logged', lambda: status(m) and 'repository was replaced or emptied' in m.log(), secs=30)
+    until('a good status', lambda: status(m)[0] == 0)
+    m.ctl('backup', 'get', 'point.db', url)
+
+
 def test_one_member_can_read_but_not_write(t):
     s3 = TinyS3(t)
     c = Cluster(t, args=['--backup-to', s3.url, '--backup-interval', '1s'])

@@ -18,7 +18,8 @@ static struct core *core_of(void *arg)
 static uint64_t turn(void *arg)
 {
     const struct assembly_backup *b = arg;
-    return b->turn.now;
+    /* Another number makes the uploader read the repository again, which it must after a swap. */
+    return b->turn.now == 0 ? 0 : b->turn.now + ((uint64_t)b->survey.swaps << 32);
 }
 
 static struct mvcc_store *store(void *arg)

@@ -66,6 +66,11 @@ static void own_report(const struct assembly_backup *b, struct backup_report *r)
     r->location = b->store->location != NULL ? slice_cstr(b->store->location) : r->url;
     assembly_turn_word(&b->turn, &r->word);
     if (st.is_shipping) {
+        /* The uploader notices a swap only with its next tick. */
+        if (b->survey.swaps > 0 &&
+            env_mono_ms(b->survey.env) - b->survey.swap_ms < st.uploading_ms) {
+            r->word.has_point = false;
+        }
         add_uploader_problems(b, &st, r);
     } else if (r->word.is_failing && !b->survey.is_failing) {
         /* It passes the access check, but has just handed over because its uploads failed. */

@@ -221,6 +221,20 @@ static void about_put(struct backup_survey *s)
     buf_deinit(&text);
 }
 
+static void id_take(struct backup_survey *s, struct slice about)
+{
+    uint64_t old = s->store_id;
+    if (backup_about_parse(about, &s->store_id) != 0) {
+        s->store_id = 1; /* there is something, the same for everybody */
+    }
+    if (old != 0 && old != s->store_id) {
+        s->swaps++;
+        s->swap_ms = env_mono_ms(s->env);
+        log_error("the backup repository was replaced or emptied; check the mount or the bucket",
+                  LOG_STR("store", s->store->url));
+    }
+}
+
 static void on_about(struct object_call *c)
 {
     struct backup_survey *s = c->arg;
@@ -231,9 +245,7 @@ static void on_about(struct object_call *c)
     } else if (c->err != 0) {
         failed(s);
     } else {
-        if (backup_about_parse(rcbuf_slice(c->bytes), &s->store_id) != 0) {
-            s->store_id = 1; /* there is something, the same for everybody */
-        }
+        id_take(s, rcbuf_slice(c->bytes));
         lives_list(s);
     }
 }

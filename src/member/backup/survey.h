@@ -33,8 +33,10 @@ struct backup_survey {
     struct object_store *store;
     uint64_t cluster_id;
     /* Out. */
-    uint64_t store_id;            /* 0: not seen yet */
-    bool is_failing;              /* the last look did not succeed */
+    uint64_t store_id; /* 0: not seen yet */
+    uint32_t swaps;    /* how often store_id changed: something was mounted, unmounted or emptied */
+    uint64_t swap_ms;  /* when it last did; monotonic */
+    bool is_failing;   /* the last look did not succeed */
     char error[OBJECT_WHY_BYTES]; /* why, in the repository's words */
     unsigned probes_stored;       /* in a row; more than one: the repository overwrites objects */
     bool has_looked;              /* once, to the end */
