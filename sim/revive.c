@@ -62,6 +62,7 @@ struct machine {
     uint64_t starts_ms; /* the next process or member starts then */
     uint64_t misled_ms; /* until then it is partitioned from all others; 0: it is not */
     bool is_unmounted;  /* its next start sees an empty repository */
+    bool has_staged;    /* has begun a staged directory on this disk */
     bool was_refused;   /* while the restored cluster was running */
 };
 
@@ -105,6 +106,9 @@ static void restore_check(struct day *d, const struct machine *m)
     for (unsigned i = 0; i < d->count; i++) {
         if (d->machines[i].disk == DISK_OLD) {
             run_fail(d->r, "B6: %s starts, and %s of the old cluster has its disk", m->slot->name,
+                     d->machines[i].slot->name);
+        } else if (members_running(d) == 0 && !d->machines[i].has_staged) {
+            run_fail(d->r, "B5: %s starts without waiting for %s", m->slot->name,
                      d->machines[i].slot->name);
         }
     }
@@ -171,7 +175,12 @@ static void machine_poll(struct day *d, struct machine *m)
                                           m->misled_ms != 0 ? d->others : "");
         m->is_unmounted = false;
     }
-    if (m->process != NULL && revive_process_poll(m->process)) {
+    if (m->process == NULL) {
+        return;
+    }
+    m->has_staged =
+        m->has_staged || env_exists(m->process->options.beside.disk, "d/" RESTORE_BESIDE_DIR);
+    if (revive_process_poll(m->process)) {
         process_exited(d, m);
     }
 }
@@ -207,6 +216,7 @@ static void disk_lose(struct day *d, struct machine *m)
     sim_host_disk_set(m->slot->host, sim_disk_create());
     m->disk = DISK_EMPTY;
     m->was_refused = false;
+    m->has_staged = false;
     m->is_unmounted = run_chance(d->r, 20);
 }
 

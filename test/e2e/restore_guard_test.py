@@ -147,7 +147,6 @@ def test_a_point_that_was_restored_before(t):
     until('the time is inside the backup', lambda: newest(t, url)[0][1] >= first + 9)
     lose([m])
     start(c, ETCD_RESTORE=f'1:{when}')
-    assert re.search(rf'restored\W+revision\W+{revision}\W.*age-seconds', m.log()), m.log()[-3000:]
     wait_for_revision(t, url, put(c, 'a', '2'), life=1)
     lose([m])
     for point in (f'1:{when}', f'1:{revision}', '1:latest'):
@@ -161,10 +160,36 @@ def test_a_point_that_was_restored_before(t):
     (t.dir / 'origin').rename(origin)
     settings = {'ETCD_RESTORE': f'1:{when}', 'ETCD_RESTORE_ABANDON': '2'}
     start(c, **settings)
+    assert re.search(rf'restored\W+revision\W+{revision}\W.*age-seconds', m.log()), m.log()[-3000:]
     assert get(c, 'a') == '1'
     wait_for_revision(t, url, put(c, 'a', '3'), life=2)
     lose([m])
     assert 'timeline 3' in refused(m, **settings)  # the confirmation is valid once
+
+
+def test_a_drill_does_not_block_the_real_restore(t):
+    c, url = cluster(t, size=1)
+    c.start()
+    wait_for_revision(t, url, put(c, 'a', '1'))
+    drill = Cluster(t.part('drill'), size=1, args=c.args)
+    utl(t, 'restore', url, '--name', 'm1', '--data-dir', drill.members[0].data_dir, '--initial-cluster', drill.initial_cluster())
+    drill.start()
+    wait_for_revision(t, url, put(drill, 'a', 'drill'), life=1)
+    lose(drill.members)
+    drill_end = newest(t, url)[1][1]
+    until('production outlives the drill', lambda: newest(t, url)[0][1] > drill_end + 1)
+    wait_for_revision(t, url, put(c, 'a', '2'))
+    lose(c.members)
+    refused(c.members[0], ETCD_RESTORE='latest')
+    start(c, ETCD_RESTORE='1:latest')
+    assert get(c, 'a') == '2'
+
+
+def test_relative_times_are_refused(t):
+    """Each machine would resolve them to another point."""
+    c, _, _ = lost_cluster(t)
+    for point in ('-1s', '10m', '1:-1s'):
+        assert '--restore: ' in refused(c.members[0], ETCD_RESTORE=point)
 
 
 # ---- restoring twice ----

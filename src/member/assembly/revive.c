@@ -17,6 +17,7 @@ enum {
     LOOK_MS = 5000,        /* between two listings of the repository */
     TELL_MS = 10000,       /* between two progress messages */
     FIRST_CALL_MS = 15000, /* timeout of the first listing: a network file system may hang */
+    PUBLISH_MS = 3000,     /* for a cluster that has just elected its first leader to serve */
     /* A running cluster uploads at least every 3 intervals. */
     QUIET_INTERVALS = 8,
     QUIET_MAX_MS = 600000,
@@ -156,13 +157,19 @@ static enum rollcall_way first(struct revive *v)
         .store_url = v->fetch.store == NULL ? "" : v->fetch.store->url,
         .store_why = buf_cstr(&detail),
         .newest = buf_cstr(&newest),
-        .restoring_url = restoring_peer(v),
         .cluster_id = flags_cluster_id(v),
         .is_existing = v->o.is_existing,
         .name = v->member->name,
         .peer_urls = buf_cstr(&urls),
     };
     revive_living(v, &s.living);
+    if (s.living.url != NULL && !s.living.is_serving && store != ROLLCALL_STORE_EMPTY) {
+        /* A new cluster can begin to upload just before its members publish their client URLs. */
+        revive_pause(v, PUBLISH_MS);
+        revive_ask(v);
+        revive_living(v, &s.living);
+    }
+    s.restoring_url = restoring_peer(v);
     enum rollcall_way way = rollcall_first(&s, v->why);
     buf_deinit(&detail);
     buf_deinit(&newest);

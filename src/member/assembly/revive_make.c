@@ -287,7 +287,7 @@ static int point_fetch(struct revive *v, size_t from, struct backup_target targe
 {
     char time[BACKUP_SAID_BYTES];
     backup_time_say(v->made_from.time_s, time);
-    log_warn("no data here and the cluster is gone: restoring it from the backup",
+    log_warn("this member has no data; restoring it from the backup",
              LOG_STR("store", v->fetch.store->url), LOG_STR("asked", v->o.restore),
              LOG_STR("newest", time), LOG_I64("newest-revision", v->made_from.revision));
     return backup_fetch_point(&v->fetch, v->ends[from].life, target, file, out, v->why);

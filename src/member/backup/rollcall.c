@@ -42,9 +42,7 @@ static enum rollcall_way first_among_living(const struct rollcall_start *s, stru
     bool is_added = is_known && !l->is_named;
     bool is_beginning = is_known && !l->is_published && l->cluster_id == s->cluster_id;
     bool is_stranger = !is_known && s->is_existing; /* the checks of a join have better words */
-    /* A new cluster's first upload may be in progress, which makes the repository UNUSABLE. */
-    bool may_found = s->setting == ROLLCALL_ASK && s->store == ROLLCALL_STORE_UNUSABLE;
-    if (is_added || is_stranger || (is_beginning && (l->is_serving || may_found))) {
+    if (is_added || is_stranger || (is_beginning && l->is_serving)) {
         return ROLLCALL_START;
     }
     if (is_beginning) {
@@ -54,9 +52,8 @@ static enum rollcall_way first_among_living(const struct rollcall_start *s, stru
             "member, remove its data directory, and check its ETCD_RESTORE and its "
             "repository. To create a new cluster, start once with ETCD_RESTORE=none",
             l->url,
-            s->setting == ROLLCALL_RESTORE    ? "is set to restore a backup"
-            : s->store == ROLLCALL_STORE_FULL ? "sees a backup"
-                                              : "cannot read the backup repository");
+            s->setting == ROLLCALL_RESTORE ? "is set to restore a backup"
+                                           : "does not see an empty backup repository");
         return ROLLCALL_STOP;
     }
     say_disk_lost(s, why);
