@@ -185,6 +185,31 @@ def test_a_drill_does_not_block_the_real_restore(t):
     assert get(c, 'a') == '2'
 
 
+def test_the_old_cluster_uploads_to_a_later_timeline(t):
+    c, url = cluster(t, size=1)
+    old = c.members[0]
+    c.start()
+    wait_for_revision(t, url, put(c, 'a', '1'))
+    old.stop()
+    shutil.copytree(old.data_dir, t.dir / 'copy')
+    c.start()
+    wait_for_revision(t, url, put(c, 'a', '2'))
+    lose([old])
+    (t.dir / 'copy').rename(old.data_dir)  # rolled back, so it starts timeline 2
+    c.start()
+    wait_for_revision(t, url, 2, life=1)
+    new = Cluster(t.part('new'), size=1, args=c.args)
+    m = new.members[0]
+    m.env = {'ETCD_RESTORE': '1:latest', 'ETCD_RESTORE_ABANDON': '2'}
+    m.start()
+    # The third message comes after 20 s, and the quiet period is 8 s.
+    until('it waits or starts', lambda: m.log().count('the old cluster may still write') >= 3 or 'ready to serve' in m.log())
+    assert 'ready to serve' not in m.log()
+    old.kill()
+    new.wait()
+    assert get(new, 'a') == '2'
+
+
 def test_relative_times_are_refused(t):
     """Each machine would resolve them to another point."""
     c, _, _ = lost_cluster(t)

@@ -231,6 +231,21 @@ static void success_report(const struct revive *v)
 
 /* ---- waiting for the peers ---- */
 
+/* Returns the timeline that the old cluster would upload to now, or NULL.  A running cluster starts
+ * a new one when it cannot prove that it continues the previous one. */
+static const struct backup_end *old_cluster_end(const struct revive *v)
+{
+    const struct backup_end *found = NULL;
+    for (size_t i = 0; i < v->end_count; i++) {
+        const struct backup_end *e = &v->ends[i];
+        if (found == NULL ? e->life.number == v->page.life
+                          : e->life.cluster_id == found->life.cluster_id && e->revision > 0) {
+            found = e;
+        }
+    }
+    return found;
+}
+
 /* Checks whether the old cluster still uploads.  Returns true if `latest` is a newer point now. */
 static bool is_outdated(struct revive *v)
 {
@@ -245,23 +260,23 @@ static bool is_outdated(struct revive *v)
         v->seen_ms = v->looked_ms = now;
     }
     buf_deinit(&why);
-    for (size_t i = 0; i < v->end_count; i++) {
-        const struct backup_end *e = &v->ends[i];
-        if (e->life.number != v->page.life) {
-            continue;
-        }
-        if (v->seen_ms == 0 || !backup_end_is_same(e, &v->seen)) {
-            v->seen = *e;
-            v->seen_ms = v->looked_ms;
-        }
-        return v->target.kind == BACKUP_LATEST && !v->o.is_clone &&
-               rollcall_is_outdated(&v->page.plan, &v->made_from, e);
+    const struct backup_end *e = old_cluster_end(v);
+    if (e == NULL) {
+        /* Probably unmounted.  An empty directory does not show that the old cluster has stopped. */
+        log_warn("the restored timeline is missing from the repository; the restore waits for it",
+                 LOG_STR("store", v->fetch.store->url), LOG_U64("timeline", v->page.life));
+        v->seen_ms = v->looked_ms;
+        return false;
     }
-    /* Probably unmounted.  An empty directory does not show that the old cluster has stopped. */
-    log_warn("the restored timeline is missing from the repository; the restore waits for it",
-             LOG_STR("store", v->fetch.store->url), LOG_U64("timeline", v->page.life));
-    v->seen_ms = v->looked_ms;
-    return false;
+    if (v->seen_ms == 0 || !backup_end_is_same(e, &v->seen)) {
+        v->seen = *e;
+        v->seen_ms = v->looked_ms;
+    }
+    if (v->target.kind != BACKUP_LATEST || v->o.is_clone) {
+        return false;
+    }
+    return e->life.number == v->page.life ? rollcall_is_outdated(&v->page.plan, &v->made_from, e)
+                                          : v->life == 0;
 }
 
 /* The result points into `others` and into the last poll. */
