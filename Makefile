@@ -20,7 +20,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format bench whole instructions size drill failover swarm fuzz interop install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format bench whole instructions size drill failover swarm fuzz fuzz-cost interop install image dist deb asan tsan cov cov-sim clean
 
 all: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -158,6 +158,11 @@ failover: all
 fuzz:
 	@tools/deps.sh build fuzz
 	@tools/fuzz.sh "$(T)" $(SECS)
+
+## fuzz-cost  the cost fuzz targets (test/fuzz/cost.h), SECS seconds each
+fuzz-cost:
+	@tools/deps.sh build fuzz
+	@for t in cost_grpc cost_http1 cost_http2 cost_proxy; do tools/fuzz.sh $$t $(SECS) || exit 1; done
 
 ## interop  hand-over, side by side and differential fuzz with real etcd 3.5, 3.6, 3.7 (Go needed)
 interop: all

@@ -31,7 +31,8 @@ endif
 
 if get_option('fuzz')
   # The libraries must report their branches, or libFuzzer mutates blindly.
-  add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
+  # no-prune also reports the comparisons of loop conditions, which test/fuzz/cost.c counts as work.
+  add_project_arguments('-fsanitize=fuzzer-no-link', '-fsanitize-coverage=no-prune', language: 'c')
   add_project_link_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 

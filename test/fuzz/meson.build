@@ -34,6 +34,19 @@ if get_option('fuzz')
         c_args: ['-fsanitize=fuzzer'], link_args: ['-fsanitize=fuzzer'])
     endif
   endforeach
+  # Cost fuzzing (cost.h). The linker routes these functions through the counters in cost_meter.c.
+  cost_link_args = ['-fsanitize=fuzzer']
+  foreach name : ['cmp1', 'cmp2', 'cmp4', 'cmp8', 'const_cmp1', 'const_cmp2', 'const_cmp4', 'const_cmp8']
+    cost_link_args += '-Wl,--wrap=__sanitizer_cov_trace_' + name
+  endforeach
+  foreach name : ['__asan_memcpy', '__asan_memmove', 'memchr', 'inflate', 'hpack_decode', 'net_http_respond']
+    cost_link_args += '-Wl,--wrap=' + name
+  endforeach
+  foreach name : ['cost_grpc', 'cost_http1', 'cost_http2', 'cost_proxy']
+    executable(name + '_fuzz', [name + '_fuzz.c', 'cost.c', 'cost_input.c', 'cost_meter.c'],
+      include_directories: inc, dependencies: [assembly_dep, proxy_dep, sim_dep, zlib_dep],
+      c_args: ['-fsanitize=fuzzer'], link_args: cost_link_args)
+  endforeach
   # The fake stands before the real backend's library in the link, so its functions are taken.
   foreach name : ['mvcc_index', 'mvcc_restore']
     executable(name + '_fuzz', [name + '_fuzz.c', '../lib/fake_backend.c'],

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * test/fuzz/cost_grpc: the cost of gRPC calls on the client port (cost.h).
+ */
+#include "cost.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (size > 0) {
+        cost_run_grpc(COST_CLIENT, slice_make(data, size));
+    }
+    return 0;
+}
