@@ -147,6 +147,8 @@ static void open_empty_ends(const struct service_call *sc, struct wire_op *ops, 
 
 /* ---- txn ---- */
 
+enum { TXN_LARGE_BYTES = 64 << 10 };
+
 /* Anything but a few operations on single keys, which is what Kubernetes sends. */
 static bool are_ops_wide(const struct wire_op *ops, size_t count)
 {
@@ -254,17 +256,50 @@ static void txn_write(struct service_call *sc, struct slice msg, int refusal)
 /* Decoded, an operation of two bytes has a hundred: hundreds of thousands of them are counted first. */
 static bool is_too_wide(const struct service *s, struct slice msg)
 {
-    enum { LARGE = 64 << 10, FIELDS = 4 };
+    enum { FIELDS = 4 };
     size_t counts[FIELDS] = {0};
     struct wire_scan scan;
     bool is_wide = false;
-    if (msg.len < LARGE) {
+    if (msg.len < TXN_LARGE_BYTES) {
         return false;
     }
     for (wire_scan_init(&scan, msg); wire_scan_next(&scan) && !is_wide;) {
         is_wide = scan.field < FIELDS && ++counts[scan.field] > s->o.txn_ops_max;
     }
     return is_wide;
+}
+
+static void txn_start(struct service_call *sc)
+{
+    struct service *s = sc->service;
+    struct slice msg = rcbuf_slice(sc->msg);
+    if (!sc->has_arena) {
+        arena_init(&sc->arena, SERVICE_ARENA_BYTES);
+        sc->has_arena = true;
+    }
+    int err = wire_txn_req_decode(msg, &sc->arena, &sc->txn);
+    if (err != 0) {
+        service_malformed(sc->call, err);
+        service_call_end(sc);
+        return;
+    }
+    err = mvcc_txn_validate(&sc->txn, service_rules(s), s->o.txn_ops_max, &sc->arena);
+    if (err == 0 && mvcc_txn_is_read_only(&sc->txn)) {
+        txn_read(sc);
+    } else {
+        txn_write(sc, msg, err);
+    }
+}
+
+static void txn_on_caller_confirmed(struct service_call *sc)
+{
+    sc->on_reply = service_answer;
+    if (sc->req.err != 0) {
+        service_answer(sc);
+        return;
+    }
+    service_call_becomes(sc, CORE_PROPOSE);
+    txn_start(sc);
 }
 
 static void txn_on_message(struct grpc_call *call, struct slice msg)
@@ -275,23 +310,16 @@ static void txn_on_message(struct grpc_call *call, struct slice msg)
         return;
     }
     struct service_call *sc = service_call_begin(s, call, CORE_PROPOSE, service_answer);
-    if (!sc->has_arena) {
-        arena_init(&sc->arena, SERVICE_ARENA_BYTES);
-        sc->has_arena = true;
-    }
-    struct slice kept = service_call_keep(sc, msg);
-    int err = wire_txn_req_decode(kept, &sc->arena, &sc->txn);
-    if (err != 0) {
-        service_malformed(call, err);
-        service_call_end(sc);
+    (void)service_call_keep(sc, msg);
+    if (msg.len < TXN_LARGE_BYTES || service_permit(call, SERVICE_KNOWN) == 0) {
+        txn_start(sc);
         return;
     }
-    err = mvcc_txn_validate(&sc->txn, service_rules(s), s->o.txn_ops_max, &sc->arena);
-    if (err == 0 && mvcc_txn_is_read_only(&sc->txn)) {
-        txn_read(sc);
-    } else {
-        txn_write(sc, kept, err);
-    }
+    /* 2 KiB of gzip can hold a Txn that takes 100 ms to decode. The barrier rejects an unknown caller
+     * at a read index, before that. */
+    service_call_becomes(sc, CORE_BARRIER);
+    sc->on_reply = txn_on_caller_confirmed;
+    service_call_ask(sc);
 }
 
 /* ---- ranges ---- */

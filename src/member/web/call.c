@@ -294,7 +294,7 @@ static bool call_open(struct web_call *c)
 
 static struct slice input(const struct web_call *c)
 {
-    return slice_make(c->in.data + c->in_at, c->in.len - c->in_at);
+    return c->in.len > 0 ? slice_skip(buf_slice(&c->in), c->in_at) : SLICE_NULL;
 }
 
 /* False: it was answered, because it is too much. */

@@ -479,7 +479,7 @@ int json_to_proto(enum json_form form, const struct json_message *m, struct slic
                   struct buf *out, struct buf *why)
 {
     if (form == JSON_FORM_OLD) {
-        return json_old_message(m, value, 0, out, why);
+        return json_old_message(m, value, out, why);
     }
     struct reader r = {.base = value.data, .rest = value, .why = why, .text = BUF_INIT};
     bool ok = read_message(&r, m, out);

@@ -20,7 +20,7 @@ void json_put_bytes(struct buf *out, const struct json_field *f, struct slice s)
 /* What stands behind mark gets its length in front. */
 void json_put_length_at(struct buf *out, size_t mark);
 
-int json_old_message(const struct json_message *m, struct slice value, int depth, struct buf *out,
+int json_old_message(const struct json_message *m, struct slice value, struct buf *out,
                      struct buf *why);
 
 #endif

@@ -217,24 +217,36 @@ static int put_string(const struct json_field *f, struct slice raw, struct buf *
 
 /* ---- messages ---- */
 
-static int put_nested(const struct json_field *f, struct slice raw, int depth, struct buf *out,
-                      struct buf *why)
+/* Every level of nesting scans its text again, so the total is limited to a multiple of the input. */
+enum { RESCAN_FACTOR = 16, RESCAN_FREE_BYTES = 1 << 20 };
+
+struct nesting {
+    int depth;
+    size_t *budget; /* bytes that may still be scanned */
+};
+
+static int put_message(const struct json_message *m, struct slice value, struct nesting at,
+                       struct buf *out, struct buf *why);
+
+static int put_nested(const struct json_field *f, struct slice raw, struct nesting at,
+                      struct buf *out, struct buf *why)
 {
     json_put_tag(out, f, PB_BYTES);
     size_t mark = out->len;
-    int err = json_old_message(json_message_at(f->ref), raw, depth + 1, out, why);
+    at.depth++;
+    int err = put_message(json_message_at(f->ref), raw, at, out, why);
     if (err == 0) {
         json_put_length_at(out, mark);
     }
     return err;
 }
 
-static int put_value(const struct json_field *f, struct slice raw, int depth, struct buf *out,
-                     struct buf *why)
+static int put_value(const struct json_field *f, struct slice raw, struct nesting at,
+                     struct buf *out, struct buf *why)
 {
     uint64_t v = 0;
     if (f->type == JSON_TYPE_MESSAGE) {
-        return put_nested(f, raw, depth, out, why);
+        return put_nested(f, raw, at, out, why);
     }
     if (f->type == JSON_TYPE_STRING || f->type == JSON_TYPE_BYTES) {
         return put_string(f, raw, out, why);
@@ -246,8 +258,8 @@ static int put_value(const struct json_field *f, struct slice raw, int depth, st
     return err;
 }
 
-static int put_list(const struct json_field *f, struct slice raw, int depth, struct buf *out,
-                    struct buf *why)
+static int put_list(const struct json_field *f, struct slice raw, struct nesting at,
+                    struct buf *out, struct buf *why)
 {
     if (raw.data[0] != '[') {
         return fail_type(raw, "[]json.RawMessage", why);
@@ -256,27 +268,28 @@ static int put_list(const struct json_field *f, struct slice raw, int depth, str
     int err = 0;
     while (err == 0 && rest.len > 0 && rest.data[0] != ']') {
         size_t len = json_value_length(rest);
-        err = put_value(f, slice_make(rest.data, len), depth, out, why);
+        err = put_value(f, slice_make(rest.data, len), at, out, why);
         rest = skip_comma(slice_skip(rest, len));
     }
     return err;
 }
 
-int json_old_message(const struct json_message *m, struct slice value, int depth, struct buf *out,
-                     struct buf *why)
+static int put_message(const struct json_message *m, struct slice value, struct nesting at,
+                       struct buf *out, struct buf *why)
 {
     struct raw_fields raw;
     int err = 0;
     if (is_null(value)) {
         return 0;
     }
-    if (depth == JSON_IN_DEPTH_MAX) {
+    if (at.depth == JSON_IN_DEPTH_MAX || value.len > *at.budget) {
         buf_append_cstr(why, "exceeded max depth");
         return ERR_MALFORMED;
     }
     if (value.data[0] != '{') {
         return fail_type(value, "map[string]json.RawMessage", why);
     }
+    *at.budget -= value.len;
     raw_take(m, value, &raw);
     for (size_t i = 0; err == 0 && i < m->count; i++) {
         const struct json_field *f = &m->fields[i];
@@ -284,8 +297,15 @@ int json_old_message(const struct json_message *m, struct slice value, int depth
         if (v.len == 0 || is_null(v)) {
             continue;
         }
-        err = f->card == JSON_REPEATED ? put_list(f, v, depth, out, why)
-                                       : put_value(f, v, depth, out, why);
+        err =
+            f->card == JSON_REPEATED ? put_list(f, v, at, out, why) : put_value(f, v, at, out, why);
     }
     return err;
+}
+
+int json_old_message(const struct json_message *m, struct slice value, struct buf *out,
+                     struct buf *why)
+{
+    size_t budget = RESCAN_FACTOR * value.len + RESCAN_FREE_BYTES;
+    return put_message(m, value, (struct nesting){.budget = &budget}, out, why);
 }

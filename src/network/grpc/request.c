@@ -625,7 +625,8 @@ void grpc_request_process_held(struct grpc_call *call)
     }
     struct buf held = call->held; /* a response from inside parse would free it */
     buf_init(&call->held);
-    struct slice rest = parse(call, slice_skip(buf_slice(&held), call->held_at));
+    struct slice rest = held.len > 0 ? slice_skip(buf_slice(&held), call->held_at) : SLICE_NULL;
+    rest = parse(call, rest);
     call->held = held;
     if (rest.len > 0) {
         call->held_at = held.len - rest.len; /* no copy: a call may pause after every message */

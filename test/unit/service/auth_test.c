@@ -187,6 +187,23 @@ static void a_lagging_member_confirms_before_it_rejects(void **state)
     buf_deinit(&txn);
 }
 
+static void a_large_anonymous_txn_is_not_decoded(void **state)
+{
+    (void)state;
+    struct buf msg = BUF_INIT;
+    memset(buf_extend(&msg, 70000), 0xff, 70000);
+    ask("/etcdserverpb.KV/Txn", &msg);
+    struct core_request *r = fake_take(CORE_BARRIER);
+    assert_non_null(core_read_of(r)->caller);
+    answered(r, ERR_RPC_USER_EMPTY);
+    expect(&sb.r, GRPC_INVALID_ARGUMENT, "etcdserver: user name is empty");
+    ask("/etcdserverpb.KV/Txn", &msg);
+    auth_disable(fake.auth);
+    answered(fake_take(CORE_BARRIER), 0);
+    assert_int_equal(sb.r.code, GRPC_INTERNAL); /* now it is decoded, and malformed */
+    buf_deinit(&msg);
+}
+
 static void a_client_may_leave_while_its_rejection_is_confirmed(void **state)
 {
     (void)state;
@@ -462,6 +479,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_write_goes_in_the_callers_name),
         TEST(a_lagging_member_confirms_before_it_rejects),
+        TEST(a_large_anonymous_txn_is_not_decoded),
         TEST(a_client_may_leave_while_its_rejection_is_confirmed),
         TEST(a_read_brings_its_caller),
         TEST(what_this_member_answers_itself),

@@ -214,6 +214,32 @@ static void depth_has_a_bound(void **state)
     }
 }
 
+/* The old form scans its text once per level, so a large value may not be nested deeply. */
+static void rescanning_has_a_bound(void **state)
+{
+    (void)state;
+    static const struct {
+        int levels, err;
+    } cases[] = {{5, 0}, {30, ERR_MALFORMED}};
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct buf in = BUF_INIT, out = BUF_INIT, why = BUF_INIT;
+        for (int k = 0; k < cases[i].levels; k++) {
+            buf_append_cstr(&in, "{\"success\":[{\"request_txn\":");
+        }
+        buf_append_cstr(&in, "{\"success\":[{\"request_put\":{\"value\":\"");
+        memset(buf_extend(&in, 1 << 20), 'A', 1 << 20);
+        buf_append_cstr(&in, "\"}}]}");
+        for (int k = 0; k < cases[i].levels; k++) {
+            buf_append_cstr(&in, "}]}");
+        }
+        const struct json_message *m = json_message_at(JSON_MSG_TXN_REQUEST);
+        assert_int_equal(json_to_proto(JSON_FORM_OLD, m, buf_slice(&in), &out, &why), cases[i].err);
+        buf_deinit(&in);
+        buf_deinit(&out);
+        buf_deinit(&why);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -221,6 +247,7 @@ int main(void)
         cmocka_unit_test(what_the_new_form_refuses),
         cmocka_unit_test(what_the_old_form_refuses),
         cmocka_unit_test(depth_has_a_bound),
+        cmocka_unit_test(rescanning_has_a_bound),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
