@@ -28,8 +28,11 @@ run_one() {
     mkdir -p "build-fuzz/corpus/$name"
     seeds="test/fuzz/corpus/${name%_fuzz}"
     [ -d "$seeds" ] || seeds=""
+    # A whole member has so many coverage features that entropic scheduling takes 90 % of the time.
+    options=""
+    [[ $name != cost_* ]] || options="-entropic=0 -print_funcs=0"
     # shellcheck disable=SC2086
-    timeout $((secs + 120)) "build-fuzz/test/fuzz/$name" -max_total_time="$secs" -max_len=65536 \
+    timeout $((secs + 120)) "build-fuzz/test/fuzz/$name" $options -max_total_time="$secs" -max_len=65536 \
         -rss_limit_mb=2048 -artifact_prefix="build-fuzz/corpus/$name-" "build-fuzz/corpus/$name" $seeds \
         >"build-fuzz/$name.log" 2>&1 && return 0
     echo "FAILED $name"
