@@ -118,7 +118,7 @@ static void frame_message(struct slice msg, bool is_gzip, struct buf *out)
 {
     buf_clear(out);
     struct buf packed = BUF_INIT;
-    is_gzip = is_gzip && grpc_gzip(&packed, msg);
+    is_gzip = is_gzip && msg.len <= GRPC_GZIP_MAX && grpc_gzip(&packed, msg);
     msg = is_gzip ? buf_slice(&packed) : msg;
     buf_append_byte(out, is_gzip);
     store_be32(buf_extend(out, 4), (uint32_t)msg.len);
