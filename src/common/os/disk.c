@@ -15,6 +15,7 @@
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -554,7 +555,15 @@ static int disk_share(struct env_disk *d, const char *path, const char *like)
 static int disk_room(struct env_disk *d, const char *path, uint64_t *out_bytes)
 {
     (void)d;
-    return os_disk_free(path, out_bytes);
+    struct statvfs st;
+    if (statvfs(path, &st) != 0) {
+        return os_fail();
+    }
+    if (st.f_blocks == 0) {
+        return ERR_UNSUPPORTED; /* ramfs and some FUSE file systems report no size */
+    }
+    *out_bytes = (uint64_t)(geteuid() == 0 ? st.f_bfree : st.f_bavail) * st.f_frsize;
+    return 0;
 }
 
 static const char *disk_last_text(struct env_disk *d)

@@ -31,7 +31,8 @@
 
 enum {
     ZERO_BYTES = ENV_WAY_STEP_MOST,
-    LITTLE_PART = 4, /* so much of a segment is kept for the log's own needs */
+    EXHAUSTED_PART = 64, /* with less of a segment free on the disk, all writes stop */
+    LITTLE_PART = 4,     /* so much of a segment is kept for the log's own needs */
 };
 
 #define REUSED_NAME "reused.tmp" /* an old segment while it is zeroed */
@@ -40,6 +41,12 @@ static int header_write(struct wal *w, struct env_file *f);
 static int publish(struct wal *w, struct wal_name name);
 
 /* ---- spare ---- */
+
+void wal_keep_free_set(struct wal *w, uint64_t bytes)
+{
+    ensure_lane(LANE_LOG);
+    w->keep_free_bytes = bytes;
+}
 
 bool wal_spare_begin(struct wal *w, struct wal_spare_job *job)
 {
@@ -54,6 +61,7 @@ bool wal_spare_begin(struct wal *w, struct wal_spare_job *job)
         .dir = w->dir,
         .path = env_path_join(w->dir, name),
         .bytes = w->segment_bytes,
+        .keep_free_bytes = w->keep_free_bytes,
         .zero = w->zero_spares,
         .is_closing = &w->is_closing,
         /* Not the first: the snapshot record that a start has found may not be durable yet. */
@@ -135,6 +143,21 @@ static struct env_file *spare_of_old(const struct wal_spare_job *job)
     return f;
 }
 
+/* The free space is checked first: a failing fallocate briefly takes all of it from the database. */
+static int spare_allocate(struct wal_spare_job *job, struct env_file *f)
+{
+    const struct env_disk_ops *ops = job->disk->ops;
+    uint64_t little = job->bytes / EXHAUSTED_PART, free_bytes;
+    if (ops->room != NULL && ops->room(job->disk, job->dir, &free_bytes) == 0 &&
+        free_bytes < job->bytes + job->keep_free_bytes) {
+        job->is_out = free_bytes < little;
+        return ERR_NO_SPACE;
+    }
+    int err = f->ops->preallocate(f, job->bytes);
+    job->is_out = err == ERR_NO_SPACE && f->ops->preallocate(f, little) != 0;
+    return err;
+}
+
 static void spare_new(struct wal_spare_job *job)
 {
     struct env_file *f;
@@ -149,8 +172,7 @@ static void spare_new(struct wal_spare_job *job)
         err = f->ops->truncate(f, 0); /* a crash may have left records of a cut in it */
     }
     if (err == 0) {
-        err = f->ops->preallocate(f, job->bytes);
-        job->is_out = err == ERR_NO_SPACE && f->ops->preallocate(f, job->bytes / LITTLE_PART) != 0;
+        err = spare_allocate(job, f);
     }
     if (err == 0 && job->zero) {
         err = zero_fill(job, job->path, f);
@@ -197,9 +219,12 @@ int wal_spare_end(struct wal *w, struct wal_spare_job *job)
             w->is_short_of_space = true;
             w->is_out_of_space = job->is_out;
         }
+    }
+    if (err != 0 && err != w->spare_err) { /* it is retried every second */
         log_error("failed to preallocate space when creating a new WAL",
                   LOG_U64("size", w->segment_bytes), LOG_ERR(err));
     }
+    w->spare_err = err;
     job->file = NULL;
     job->path = NULL;
     return err;
@@ -222,7 +247,9 @@ void wal_spare_drop(struct wal *w)
         return;
     }
     ensure(w->spare_path != NULL);
-    (void)w->disk->ops->unlink(w->disk, w->spare_path);
+    if (!wal_is_unlinked(w->spare, w->spare_path, NULL)) { /* else the name is another file's */
+        (void)w->disk->ops->unlink(w->disk, w->spare_path);
+    }
     w->spare->ops->close(w->spare);
     mem_free(w->spare_path);
     w->spare = NULL;
@@ -236,6 +263,9 @@ static int spare_need(struct wal *w)
 {
     struct wal_spare_job job;
     ensure(w->failed == 0);
+    if (w->spare != NULL && wal_is_unlinked(w->spare, w->spare_path, NULL)) {
+        wal_spare_drop(w);
+    }
     if (w->spare != NULL || !wal_spare_begin(w, &job)) {
         return w->spare != NULL ? 0 : ERR_BUSY;
     }
@@ -248,7 +278,11 @@ int wal_cut(struct wal *w)
 {
     ensure(w->failed == 0);
     ensure(w->mode == WAL_MODE_APPEND);
-    int err = spare_need(w);
+    int err = wal_verify_active(w); /* after the cut it would go unnoticed */
+    if (err != 0) {
+        return wal_fail(w, err, "the active segment was removed or replaced");
+    }
+    err = spare_need(w);
     if (err == ERR_NO_SPACE || err == ERR_BUSY) {
         return 0; /* put off: the next append tries again */
     }

@@ -51,12 +51,19 @@ struct wal {
     struct buf out; /* records that wait for a write; kept warm */
     bool is_dirty;
     bool needs_sync;
+    struct {
+        uint64_t offset;
+        uint8_t bytes[24]; /* length, type and checksum of its first record */
+        size_t len;        /* 0: nothing was written since the WAL was opened */
+    } last_write;
 
     struct env_file *spare;
     char *spare_path;
     unsigned spare_number; /* of files made so far: names alternate */
     bool spare_is_under_way;
     _Atomic bool is_closing;
+    int spare_err;            /* of the last attempt */
+    uint64_t keep_free_bytes; /* wal_keep_free_set */
     bool is_short_of_space;
     bool is_out_of_space; /* implies it */
 
@@ -74,6 +81,8 @@ MUST_USE COLD int wal_fail(struct wal *w, int err, const char *what);
 void wal_segment_push(struct wal *w, struct wal_source s);
 void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap);
 MUST_USE int wal_cut(struct wal *w);
+/* True if `path` no longer names the open file; *out_err (may be NULL) is then as of check_path. */
+bool wal_is_unlinked(struct env_file *f, const char *path, int *out_err);
 void wal_spare_drop(struct wal *w);
 /* The segment that wal_purge would remove first is named `to` instead, durably: locked, and the
  * caller's to write and to close.  NULL: there is none, or it cannot be had. */

@@ -130,6 +130,9 @@ int wal_write_out(struct wal *w, struct env_file *f)
     if (err != 0) {
         return wal_fail(w, err, "write failed");
     }
+    w->last_write.offset = w->offset;
+    w->last_write.len = (size_t)u64_min(len, sizeof(w->last_write.bytes));
+    memcpy(w->last_write.bytes, w->out.data, w->last_write.len);
     w->bytes_written += len;
     w->offset += len;
     w->is_dirty = true;

@@ -131,6 +131,13 @@ MUST_USE int wal_append_snapshot(struct wal *w, const struct raft_snapshot_meta 
 /* Records appended from now on (the level rose). */
 void wal_emission_set(struct wal *w, enum raftpb_emission emission);
 
+/* Checks that a restart would find the active segment. Costs two stat calls and one small read. Log lane.
+ * Returns 0, ERR_NOT_FOUND (removed or renamed), ERR_EXISTS (replaced by another file) or ERR_MISMATCH
+ * (truncated or overwritten in place). An I/O error during the check returns 0. */
+MUST_USE int wal_verify_active(struct wal *w);
+/* True if an older segment that a restart still needs was removed or replaced. Log lane. */
+bool wal_has_lost_segment(const struct wal *w);
+
 /* ---- the spare: next segment, made ahead ---- */
 
 struct wal_spare_job {
@@ -138,6 +145,7 @@ struct wal_spare_job {
     const char *dir; /* the wal's */
     char *path;
     uint64_t bytes;
+    uint64_t keep_free_bytes;
     bool zero;
     const _Atomic bool *is_closing; /* the wal's; see wal_prepare_close */
     unsigned kept;
@@ -146,6 +154,8 @@ struct wal_spare_job {
     bool is_out; /* out: nor was there room for a part of it */
 };
 
+/* A new spare must leave this many bytes free on the disk, or it fails with ERR_NO_SPACE. Log lane. */
+void wal_keep_free_set(struct wal *w, uint64_t bytes);
 /* Log lane: false when a spare is there or under way, or the wal failed. */
 bool wal_spare_begin(struct wal *w, struct wal_spare_job *job);
 /* Any thread: takes an old segment or makes a file; locks, preallocates (and zeroes) it. */

@@ -146,12 +146,34 @@ static void on_mend_ended(void *arg)
     end_maybe(a);
 }
 
+/* Uploads the last changes. */
+static void backup_stop(void *arg)
+{
+    struct assembly *a = arg;
+    if (!a->is_backup_stopping) {
+        a->is_backup_stopping = true;
+        assembly_backup_stop(&a->backup, on_backup_ended, a);
+    }
+}
+
+/* The data files are lost. Without its transport the member counts as down for the others. */
+static void on_fenced(void *arg)
+{
+    struct assembly *a = arg;
+    if (a->stage < ASSEMBLY_LEAVING) {
+        assembly_backup_leave(&a->backup);
+        assembly_doors_hold(a, false);
+        service_fence(a->parts.service);
+    }
+    peer_transport_stop(a->parts.transport);
+}
+
 /* Only now: leadership was handed over through them, and everything is in the database. */
 static void on_driver_stopped(void *arg)
 {
     struct assembly *a = arg;
     advance(a, ASSEMBLY_PARTING);
-    assembly_backup_stop(&a->backup, on_backup_ended, a);
+    backup_stop(a);
     assembly_mend_stop(&a->mend, on_mend_ended, a);
     assembly_compare_stop(&a->compare, on_compare_ended);
     assembly_peers_stop(a, on_peers_ended);
@@ -215,6 +237,8 @@ static int open_driver(struct assembly *a, char *text)
     dc.on_ready = on_ready;
     dc.on_fatal = on_fatal;
     dc.on_stopped = on_driver_stopped;
+    dc.on_fenced = on_fenced;
+    dc.on_fenced_flushed = backup_stop;
     assembly_hooks_set(&dc);
     dc.arg = a;
     return driver_open(&dc, &a->parts.driver, text);

@@ -195,7 +195,7 @@ void assembly_backup_start(struct assembly_backup *b)
 
 void assembly_backup_leave(struct assembly_backup *b)
 {
-    if (b->ship != NULL) {
+    if (b->ship != NULL && !b->is_leaving) {
         b->is_leaving = true;
         assembly_turn_leave(&b->turn);
         assembly_prove_stop(&b->prove); /* while the others can still be reached */

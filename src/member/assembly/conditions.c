@@ -40,7 +40,12 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
         condition_raise(set, CONDITION_DISK_STALLED, "no write has completed for %" PRIu64 " s",
                         stalled_ms / 1000);
     }
+    if (core_is_commit_blocked(core)) {
+        condition_raise(set, CONDITION_DISK_FULL,
+                        "commits fail, so deleting keys cannot help; free space on the disk");
+    }
     condition_raise_if(set, CONDITION_DISK_FULL, core_disk_is_full(core));
+    condition_raise_if(set, CONDITION_WAL_SEGMENT_MISSING, stats->has_lost_wal_segment);
     if (driver_is_damaged(driver)) {
         condition_raise(set, CONDITION_CORRUPT_PAGES_UNREPAIRED,
                         "use another member and restart this one");
@@ -81,6 +86,10 @@ void assembly_conditions(void *arg, struct condition_set *set)
 {
     const struct assembly *a = arg;
     struct driver *driver = a->parts.driver;
+    if (driver_lost_files(driver) != NULL) { /* the rest of its state is frozen or a consequence */
+        condition_raise(set, CONDITION_DATA_FILES_LOST, "%s", driver_lost_files(driver));
+        return;
+    }
     collect_alarms(driver_core(driver), set);
     collect_raft(driver_core(driver), set);
     collect_storage(driver, set);

@@ -33,6 +33,7 @@ struct assembly {
     bool has_failed;
     bool is_clients_ended;
     bool is_peers_ended;
+    bool is_backup_stopping;
     bool is_backup_ended;
     bool is_mend_ended;
     bool is_compare_ended;

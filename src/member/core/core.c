@@ -40,6 +40,7 @@ static void parts_init(struct core *c)
     core_queue_init(c);
     core_proposals_init(c);
     core_quota_init(c);
+    core_disk_init(c);
     core_reads_init(c);
     core_tasks_init(c);
     core_leases_init(c);
@@ -117,12 +118,16 @@ int core_bootstrap(struct core *c, const struct raft_entry *entries, size_t coun
 
 static void on_tick(struct core *c)
 {
+    if (c->is_fenced) {
+        return; /* nothing waits, and it must not hand over or probe the disk */
+    }
     if (!c->is_stopping) { /* it ignores heartbeats by then, and must not start an election */
         replica_tick(c->replica);
     }
     core_proposals_expire(c);
     core_quota_tick(c);
     core_fill_tick(c);
+    core_disk_tick(c);
     core_reads_expire(c);
     core_cluster_tick(c);
     core_leases_tick(c);
@@ -259,7 +264,7 @@ static int contradicted(struct core *c)
 
 static int on_message(struct core *c, const struct raft_message *m)
 {
-    if (c->fatal != 0) {
+    if (c->fatal != 0 || c->is_fenced) {
         return ERR_DROPPED; /* it takes part in nothing any more */
     }
     /* A stop ends when the WAL and the database are idle, which new entries would prevent. Passing
@@ -289,7 +294,9 @@ static int on_snapshot(struct core *c, const struct raft_message *m, struct slic
 static void on_appended(struct core *c, struct replica_append *a, int err)
 {
     if (err != 0) {
-        core_fail(c, err, "writing the WAL");
+        if (!c->is_fenced) {
+            core_fail(c, err, "writing the WAL");
+        }
         replica_append_failed(c->replica, a);
         return;
     }
@@ -314,7 +321,7 @@ static void on_saved(struct core *c, struct replica_save *save, int err)
     if (err == ERR_AGAIN) {
         c->save_again_ms = c->now_ms + CORE_SAVE_AGAIN_MS;
         replica_save_soon(c->replica, false);
-    } else if (err != 0) {
+    } else if (err != 0 && !c->is_fenced) {
         core_fail(c, err, "saving a raft snapshot");
     }
     replica_saved(c->replica, save, err);
@@ -325,7 +332,7 @@ static void on_no_space(struct core *c, bool is_short, bool is_out)
 {
     ensure(is_short != c->is_short_of_space || is_out != c->is_out_of_space); /* changes only */
     ensure(is_short || !is_out);
-    if (is_short && !c->is_short_of_space) {
+    if (is_short && !core_disk_is_full(c)) {
         replica_hand_over_for(c->replica, "the disk of this leader is full");
     }
     c->is_short_of_space = is_short;
@@ -371,6 +378,8 @@ int core_step(struct core *c, const struct core_event *ev)
     case CORE_EV_NO_SPACE: on_no_space(c, ev->is_short, ev->is_out); break;
     case CORE_EV_PEER_GONE: replica_peer_gone(c->replica, ev->peer); break;
     case CORE_EV_DIVERGED: core_integrity_diverged(c); break;
+    case CORE_EV_DISK_SPACE: core_disk_reported(c, &ev->disk); break;
+    case CORE_EV_FENCE: core_fence(c); break;
     case CORE_EV_LEAVE: core_leave(c); break;
     case CORE_EV_STOP: core_stop(c); break;
     }
@@ -511,11 +520,11 @@ void core_status(const struct core *c, struct core_status *out)
     *out = (struct core_status){
         .committed = machine_committed(c->machine),
         .applied = machine_applied(c->machine),
-        .leader = replica_leader(c->replica),
-        .is_replacing_leader = replica_is_replacing_leader(c->replica),
+        .leader = c->is_fenced ? 0 : replica_leader(c->replica),
+        .is_replacing_leader = !c->is_fenced && replica_is_replacing_leader(c->replica),
         .rev = machine_rev(c->machine),
         .compact_rev = mvcc_compact_rev(machine_store(c->machine)),
-        .db_size = backend_size_bytes(machine_backend(c->machine)),
+        .db_size = backend_reported_size_bytes(machine_backend(c->machine)),
         .db_size_in_use = backend_size_in_use_bytes(machine_backend(c->machine)),
         .db_used = core_used_bytes(c),
         .quota = c->config.quota_bytes,
@@ -525,6 +534,7 @@ void core_status(const struct core *c, struct core_status *out)
     };
     ensure(out->applied <= out->committed);
     replica_status(c->replica, &out->raft);
+    out->raft.role = c->is_fenced ? RAFT_FOLLOWER : out->raft.role;
     core_proposals_status(c, out);
     core_reads_status(c, out);
     core_leases_status(c, out);

@@ -128,6 +128,8 @@ enum core_event_type {
     CORE_EV_MESSAGE,         /* message: from a peer */
     CORE_EV_NO_SPACE,        /* is_short: the WAL has no spare segment left (or has one again);
                               * is_out: nor room for small requests */
+    CORE_EV_DISK_SPACE,      /* disk: after each commit, and periodically */
+    CORE_EV_FENCE,           /* the data files are lost: stop at once, but keep serving CORE_VIEW */
     CORE_EV_LEAVE,           /* hand over leadership, and serve on; a stop follows */
     CORE_EV_STOP,            /* nobody new comes: finish what was accepted, commit everything */
     CORE_EV_SNAPSHOT,        /* message: a MsgSnap whose database is there; v2_json */
@@ -147,6 +149,12 @@ struct core_version {
     struct semver version;
 };
 
+struct core_disk_report {
+    uint64_t free_bytes;    /* of the database's disk; UINT64_MAX: unknown */
+    bool is_wal_short;      /* the next WAL segment does not fit */
+    bool is_commit_blocked; /* a commit has failed with ENOSPC repeatedly */
+};
+
 struct core_event {
     enum core_event_type type;
     uint64_t now_ms; /* env_mono_ms */
@@ -161,6 +169,7 @@ struct core_event {
             struct slice v2_json;
         };
         struct epoch *installed;
+        struct core_disk_report disk;
         struct {
             uint64_t peer;
             raft_index least;
@@ -261,8 +270,12 @@ bool core_leads(const struct core *c);
 /* For how long nothing has become durable that should have; 0: the disk works.  Never less than two
  * election time-outs; also known when nobody writes (LIMIT_DISK_IDLE_MS). */
 uint64_t core_disk_hangs_ms(const struct core *c);
-/* The log has no room to grow: writes are refused with ERR_RPC_DISK_FULL until it has. */
+/* The WAL or the database cannot grow: writes that add data are rejected with ERR_RPC_DISK_FULL. */
 bool core_disk_is_full(const struct core *c);
+/* The disk is so full that commits fail. Deleting and compacting cannot free space in this state. */
+bool core_is_commit_blocked(const struct core *c);
+/* The free bytes that the database needs in order to delete and compact (disk_space.c). */
+uint64_t core_disk_reserve_bytes(const struct core *c);
 /* Returns true once a majority has contradicted this member's stored data. The member then serves no
  * keys and sends no snapshots until its database is replaced at a restart. */
 bool core_is_diverged(const struct core *c);

@@ -70,7 +70,7 @@ int core_enter(struct core *c, struct core_request *r)
     }
     r->deadline_ms = c->now_ms + core_request_timeout_ms(c);
     if (c->is_stopping || c->fatal != 0) {
-        return ERR_RPC_STOPPED;
+        return core_stop_admit(c, r);
     }
     bool has_room = c->desk.count <= LIMIT_PENDING_REQUESTS && c->desk.bytes <= LIMIT_PENDING_BYTES;
     return has_room && !r->has_most ? 0 : ERR_RPC_TOO_MANY_REQUESTS;

@@ -228,7 +228,7 @@ static void turn(void *arg)
         take(d, &u);
         carry_out(d, &u);
         env_spent(d->env, "answers to requests");
-        if (u.became_ready && !d->is_leaving) {
+        if (u.became_ready && !d->is_leaving && !d->is_fenced) {
             d->config.on_ready(d->config.arg);
         }
         if (u.fatal != 0) {
@@ -247,14 +247,21 @@ static void turn(void *arg)
     env_spent(d->env, "compaction");
     pace_turned(&d->pace, driver_now_ns(d) - begin_ns);
     set_wake(d, u.wake_ms);
-    if (u.is_stopped && d->is_stopping && !d->log.is_running && !d->spare.is_running &&
-        !d->purge.is_running && d->watch.read == NULL && d->scrub.view == NULL) {
+    if (u.is_stopped && d->is_fenced && !d->is_leaving && !d->files.is_flushed &&
+        d->config.on_fenced_flushed != NULL) {
+        d->files.is_flushed = true;
+        d->config.on_fenced_flushed(d->config.arg);
+    }
+    if (u.is_stopped && d->is_stopping && d->files.backend == NULL && !d->log.is_running &&
+        !d->spare.is_running && !d->purge.is_running && d->watch.read == NULL &&
+        d->scrub.view == NULL) {
         struct env_exec *x = d->env->exec;
         x->ops->timer_stop(x, &d->tick); /* no turn may be pending when it is closed */
         x->ops->timer_stop(x, &d->wake);
         x->ops->timer_stop(x, &d->late);
         driver_watch_end(d);
         driver_scrub_end(d);
+        driver_files_end(d);
         d->is_stopping = false;
         d->config.on_stopped(d->config.arg);
     }
@@ -366,6 +373,7 @@ void driver_start(struct driver *d)
     x->ops->timer_start(x, &d->tick, d->config.heartbeat_ms);
     driver_spare_start(d);
     driver_scrub_start(d);
+    driver_files_start(d);
     driver_schedule(d);
 }
 
@@ -483,6 +491,7 @@ void driver_close(struct driver *d)
     x->ops->timer_stop(x, &d->late);
     driver_watch_end(d);
     driver_scrub_end(d);
+    driver_files_end(d);
     driver_scrub_deinit(d);
     watch_hub_destroy(d->watch.hub);
     driver_commit_drop(d);

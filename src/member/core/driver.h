@@ -127,6 +127,10 @@ struct driver_config {
     void (*on_epoch_changed)(void *arg);
     /* The cluster has removed this member: say so and stop. */
     void (*on_removed)(void *arg);
+    /* The data files are lost (driver_lost_files): only CORE_VIEW is served from now on. At most once. */
+    void (*on_fenced)(void *arg);
+    /* Follows on_fenced, unless the member stops first: all applied entries are in the open database file. */
+    void (*on_fenced_flushed)(void *arg);
     void *arg;
 };
 
@@ -203,9 +207,13 @@ struct driver_stats {
     uint64_t scrubbed_ms;  /* env_mono_ms when all of the database file had been read; 0: not yet */
     uint64_t slow_applies;
     uint64_t late_heartbeats;  /* a leader's turn came later than two heartbeats after the last */
+    bool has_lost_wal_segment; /* wal_has_lost_segment */
     int wal_preallocation_err; /* of the last attempt to create the next WAL segment */
 };
 const struct driver_stats *driver_stats(const struct driver *d);
+/* NULL, or a description of the removed or replaced file that has fenced this member. Valid until
+ * driver_close. */
+const char *driver_lost_files(const struct driver *d);
 /* In the last seconds it came to its work less than half of the time. */
 bool driver_starves(const struct driver *d);
 /* Pages of the database are lost, and none has come back for half a minute: it needs a person. */

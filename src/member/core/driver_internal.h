@@ -20,6 +20,11 @@ struct log_job {
     struct replica_save *save;
     enum raftpb_emission emission; /* in: of what is written */
     bool has_spare;                /* the spare job ended: give it back first */
+    bool is_fenced;                /* in: write nothing */
+    bool checks_all;               /* in: verify the older segments too */
+    uint64_t keep_free_bytes;      /* in: wal_keep_free_set */
+    int lost_err;                  /* out: of wal_verify_active */
+    bool has_lost_segment;         /* out, with checks_all */
     int append_err;
     int save_err;
     uint64_t write_ns;
@@ -47,12 +52,27 @@ struct commit_job {
     struct backend_batch *batch;
     uint64_t ns;
     int err;
-    bool is_short;     /* the disk has no room for the file; told once */
-    uint64_t retry_ms; /* not 0: the batch waits until then, and no job has it */
+    bool is_short;       /* the disk has no room for the file; told once */
+    unsigned failures;   /* with ENOSPC, of this batch */
+    uint64_t free_bytes; /* of the disk, after the commit */
+    uint64_t retry_ms;   /* not 0: the batch waits until then, and no job has it */
+};
+
+/* files.c */
+struct files_job {
+    struct env_job job;
+    struct env_timer timer;
+    struct backend *backend; /* NULL: the job is not running */
+    int err;
+    uint64_t free_bytes;
+    bool wants_wal_check;
+    bool is_flushed; /* on_fenced_flushed was called */
+    char lost[DRIVER_TEXT_BYTES];
 };
 
 struct purge_job {
     struct env_job job;
+    unsigned wals_kept;
     bool is_running;
     bool is_wanted;
 };
@@ -134,6 +154,7 @@ struct driver {
     struct spare_job spare;
     struct commit_job commit;
     struct purge_job purge;
+    struct files_job files;
     struct install_job install;
     struct scrub_job scrub;
     struct watch_work watch;
@@ -144,6 +165,7 @@ struct driver {
     struct env_timer late; /* what the log lane is to write, and nobody waits for */
     bool is_scheduled;
     bool is_failed;
+    bool is_fenced;
     bool is_leaving; /* it may come to no more clients */
     bool is_stopping;
     bool is_closed;
@@ -208,6 +230,14 @@ void driver_stages_applied(struct driver *d, uint64_t begin_ns, uint64_t end_ns)
 void driver_stages_answer(struct driver *d, const struct core_request *r);
 void driver_stages_answered(struct driver *d);
 void driver_stages_end(struct driver *d);
+/* files.c */
+void driver_files_start(struct driver *d);
+void driver_files_end(struct driver *d);
+/* Fences the member, because the file `what` in `dir` has failed its check with `err`. Later calls do nothing. */
+void driver_fence(struct driver *d, const char *what, const char *dir, int err);
+/* Of the database's disk; UINT64_MAX: unknown. Backend lane. */
+uint64_t driver_free_bytes(const struct driver *d);
+void driver_disk_report(struct driver *d, uint64_t free_bytes);
 /* database.c: once the directories are known. */
 void driver_database_options(struct driver *d);
 /* compaction.c: another database is there, no turn of it has been taken. */

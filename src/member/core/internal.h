@@ -213,6 +213,14 @@ struct core_cluster {
     bool removed_told;
 };
 
+struct core_disk_space {
+    struct core_disk_report report; /* the latest */
+    uint64_t capacity_bytes;        /* size of the database plus free space; UINT64_MAX: unknown */
+    uint64_t next_save_ms;          /* no forced raft snapshot before */
+    bool is_in_reserve;
+    bool wants_transfer; /* of leadership, at the next tick */
+};
+
 struct core_stop {
     bool is_asked;    /* nobody new comes */
     uint64_t end_ms;  /* at the latest; 0: it serves */
@@ -239,6 +247,7 @@ struct core {
     uint64_t now_ms;
     uint64_t save_again_ms; /* no raft snapshot before */
     bool is_stopping;
+    bool is_fenced;         /* implies is_stopping (stop.c) */
     bool is_short_of_space; /* what needs space is refused */
     bool is_out_of_space;   /* and all the rest */
     int fatal;
@@ -248,6 +257,7 @@ struct core {
     struct core_queue queue;         /* queue.c */
     struct core_proposals proposals; /* propose.c */
     struct core_quota quota;         /* quota.c */
+    struct core_disk_space space;    /* disk_space.c */
     struct core_fill fill;           /* fill.c */
     struct core_reads reads;         /* read.c */
     struct core_tasks tasks;         /* task.c */
@@ -469,6 +479,17 @@ void core_stop_step(struct core *c);
 void core_stop_failed(struct core *c);
 /* It is to stop, and has not yet. */
 bool core_finishes(const struct core *c);
+void core_fence(struct core *c);
+/* 0, or the error for a request that arrives while the member stops or is fenced. */
+int core_stop_admit(const struct core *c, const struct core_request *r);
+
+/* ---- disk_space.c ---- */
+
+void core_disk_init(struct core *c);
+void core_disk_reported(struct core *c, const struct core_disk_report *report);
+void core_disk_tick(struct core *c);
+/* 0, ERR_RPC_DISK_FULL or ERR_RPC_DELETE_NEEDS_SPACE. */
+int core_disk_admit(const struct core *c, const struct core_proposal *p);
 
 /* ---- send.c ---- */
 

@@ -132,16 +132,9 @@ static void way_tell(const struct driver *d, uint64_t bytes, uint64_t sync_ns)
     }
 }
 
-static void log_run(struct env_job *job)
+static void log_write_and_save(struct driver *d)
 {
-    ensure_lane(LANE_LOG);
-    struct driver *d = container_of(job, struct driver, log.job);
     struct log_job *l = &d->log;
-    ensure(l->is_running);
-    l->spare_err = 0;
-    if (l->has_spare) {
-        l->spare_err = wal_spare_end(d->wal, &d->spare.spare);
-    }
     bool must_sync = false;
     wal_emission_set(d->wal, l->emission);
     uint64_t t0 = driver_now_ns(d), bytes_before = wal_bytes_written(d->wal);
@@ -173,6 +166,27 @@ static void log_run(struct env_job *job)
         l->save_err = log_save(d, l->save);
         l->save_ns = driver_now_ns(d) - t2;
     }
+}
+
+/* The WAL is verified before every write, so no request that arrives after a removal is acknowledged. It is
+ * verified again after an error, which a removal during the job would cause. */
+static void log_run(struct env_job *job)
+{
+    ensure_lane(LANE_LOG);
+    struct driver *d = container_of(job, struct driver, log.job);
+    struct log_job *l = &d->log;
+    ensure(l->is_running);
+    l->spare_err = l->has_spare ? wal_spare_end(d->wal, &d->spare.spare) : 0;
+    wal_keep_free_set(d->wal, l->keep_free_bytes);
+    l->lost_err = l->is_fenced ? 0 : wal_verify_active(d->wal);
+    if (l->is_fenced || l->lost_err != 0) {
+        l->append_err = l->save_err = ERR_CLOSED;
+        l->did_sync = false;
+    } else {
+        log_write_and_save(d);
+        l->lost_err = l->save_err != 0 ? wal_verify_active(d->wal) : 0;
+    }
+    l->has_lost_segment = l->checks_all && wal_has_lost_segment(d->wal);
     l->wants_spare = l->may_spare && l->append_err == 0 && (!d->spare.is_running || l->has_spare) &&
                      wal_spare_begin(d->wal, &d->spare.spare);
     l->is_short = wal_is_short_of_space(d->wal);
@@ -233,6 +247,9 @@ static void log_done(struct env_job *job)
     struct driver *d = container_of(job, struct driver, log.job);
     struct log_job *l = &d->log;
     ensure(l->is_running);
+    if (l->lost_err != 0) {
+        driver_fence(d, "the active WAL segment", d->wal_dir, l->lost_err);
+    }
     l->is_running = false;
     if (l->has_spare) {
         l->has_spare = false;
@@ -243,7 +260,10 @@ static void log_done(struct env_job *job)
             d->spare_retry_ms = env_mono_ms(d->env) + SPARE_RETRY_MS;
         }
     }
-    if (l->append_err != 0) {
+    if (l->checks_all) {
+        d->stats.has_lost_wal_segment = l->has_lost_segment;
+    }
+    if (l->append_err != 0 && !d->is_fenced) {
         l->has_failed = true;
         log_error("failed to write the WAL", LOG_STR("dir", d->wal_dir), LOG_ERR(l->append_err),
                   LOG_STR("detail", wal_error(d->wal)));
@@ -297,7 +317,7 @@ static bool has_log_work(const struct driver *d)
             return true;
         }
     }
-    return d->save != NULL || d->spare.is_made || d->wants_log_job;
+    return d->save != NULL || d->spare.is_made || d->wants_log_job || d->files.wants_wal_check;
 }
 
 void driver_log_late(struct env_timer *t)
@@ -339,7 +359,10 @@ void driver_log_start(struct driver *d)
     d->save = NULL;
     l->has_spare = d->spare.is_made;
     l->may_spare = !d->is_failed && env_mono_ms(d->env) >= d->spare_retry_ms;
-    d->wants_log_job = false;
+    l->is_fenced = d->is_fenced;
+    l->checks_all = d->files.wants_wal_check;
+    l->keep_free_bytes = d->is_log_apart ? 0 : core_disk_reserve_bytes(d->core);
+    d->wants_log_job = d->files.wants_wal_check = false;
     l->emission = d->level.rules->emission;
     l->is_running = true;
     l->job.run = log_run;
@@ -378,7 +401,8 @@ static void spare_submit(struct driver *d)
 void driver_spare_retry(struct driver *d)
 {
     bool is_missing = d->is_log_short || d->stats.wal_preallocation_err != 0;
-    if (is_missing && !d->spare.is_running && env_mono_ms(d->env) >= d->spare_retry_ms) {
+    if (is_missing && !d->is_fenced && !d->spare.is_running &&
+        env_mono_ms(d->env) >= d->spare_retry_ms) {
         d->wants_log_job = true;
         driver_log_start(d);
     }
@@ -401,6 +425,7 @@ static void commit_run(struct env_job *job)
     uint64_t t0 = driver_now_ns(d);
     d->commit.err = backend_batch_commit(d->commit.batch);
     d->commit.ns = driver_now_ns(d) - t0;
+    d->commit.free_bytes = driver_free_bytes(d);
 }
 
 /* What is in the log is safe there; the batch stays as it is until the disk takes it. */
@@ -413,6 +438,10 @@ static void commit_wait(struct driver *d)
     d->commit.is_short = true;
     d->commit.retry_ms = env_mono_ms(d->env) + COMMIT_RETRY_MS;
     space_look(d);
+    if (d->commit.failures++ == 0) {
+        purge_start(d);
+    }
+    driver_disk_report(d, d->commit.free_bytes);
 }
 
 static void commit_done(struct env_job *job)
@@ -440,6 +469,8 @@ static void commit_done(struct env_job *job)
         .type = CORE_EV_COMMITTED, .batch = d->commit.batch, .err = d->commit.err};
     d->commit.batch = NULL;
     driver_step(d, &ev);
+    d->commit.failures = 0;
+    driver_disk_report(d, d->commit.free_bytes);
     pace_filled(&d->pace, core_quota_percent(d->core));
     driver_space_told(d);
 }
@@ -812,7 +843,7 @@ static void purge_run(struct env_job *job)
     ensure_lane(LANE_WORK);
     struct driver *d = container_of(job, struct driver, purge.job);
     struct env_disk *disk = d->env->disk;
-    int err = wal_purge(disk, d->wal_dir, d->config.max_wals);
+    int err = wal_purge(disk, d->wal_dir, d->purge.wals_kept);
     if (err == 0) {
         err = snap_purge(disk, d->snap_dir, d->config.max_snapshots);
     }
@@ -835,10 +866,16 @@ static void purge_done(struct env_job *job)
 
 static void purge_start(struct driver *d)
 {
+    if (d->is_fenced) {
+        return;
+    }
     if (d->purge.is_running) {
         d->purge.is_wanted = true;
         return;
     }
+    /* On a full disk only the segments that a restart needs stay. --max-wals=0 keeps all of them. */
+    bool is_short = d->is_log_short || (d->commit.is_short && !d->is_log_apart);
+    d->purge.wals_kept = is_short && d->config.max_wals > 0 ? 1 : d->config.max_wals;
     d->purge.is_wanted = false;
     d->purge.is_running = true;
     d->purge.job.run = purge_run;

@@ -1,6 +1,6 @@
 core_lib = static_library('cairn_core',
   files('apply.c', 'boot.c', 'boot_defrag.c', 'cluster.c', 'compaction.c', 'core.c', 'database.c', 'desk.c',
-    'driver.c', 'fill.c', 'integrity.c', 'jobs.c', 'lease.c', 'marks.c', 'propose.c', 'query.c', 'queue.c', 'quota.c',
+    'disk_space.c', 'driver.c', 'files.c', 'fill.c', 'integrity.c', 'jobs.c', 'lease.c', 'marks.c', 'propose.c', 'query.c', 'queue.c', 'quota.c',
     'quota_file.c', 'read.c', 'reconfig.c', 'repair.c', 'request.c', 'salvage.c', 'scrub.c', 'send.c', 'snapshot.c',
     'space.c', 'stages.c', 'stop.c', 'task.c', 'transfer.c', 'v2_check.c', 'version.c', 'watch.c'),
   include_directories: inc, dependencies: [machine_dep, replica_dep, wal_dep, snap_dep, env_dep])

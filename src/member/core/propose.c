@@ -54,8 +54,9 @@ static int admit(const struct core *c, const struct core_proposal *p, size_t ent
         return ERR_RPC_NO_SPACE;
     }
     /* As with the quota, deletes and compactions go on, as long as there is room for themselves. */
-    if (c->is_out_of_space || (c->is_short_of_space && p->quota_cost > 0)) {
-        return ERR_RPC_DISK_FULL;
+    int err = core_disk_admit(c, p);
+    if (err != 0) {
+        return err;
     }
     if (entry_bytes > c->config.request_bytes_max) {
         return ERR_RPC_REQUEST_TOO_LARGE;

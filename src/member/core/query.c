@@ -19,17 +19,12 @@ uint64_t core_member_id(const struct core *c)
 
 bool core_leads(const struct core *c)
 {
-    return replica_leads(c->replica);
+    return replica_leads(c->replica) && !c->is_fenced;
 }
 
 uint64_t core_disk_hangs_ms(const struct core *c)
 {
     return replica_disk_hangs_ms(c->replica);
-}
-
-bool core_disk_is_full(const struct core *c)
-{
-    return c->is_short_of_space;
 }
 
 void core_shrink(struct core *c)

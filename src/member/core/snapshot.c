@@ -118,8 +118,8 @@ bool core_epoch_take(struct core *c)
 
 void core_snapshot_maybe(struct core *c)
 {
-    if (replica_wants_save(c->replica, machine_applied(c->machine)) && !c->is_short_of_space &&
-        c->now_ms >= c->save_again_ms && !core_is_log_held(c)) {
+    if (replica_wants_save(c->replica, machine_applied(c->machine)) && !c->is_out_of_space &&
+        !core_is_commit_blocked(c) && c->now_ms >= c->save_again_ms && !core_is_log_held(c)) {
         ensure(!machine_is_frozen(c->machine));
         struct buf json = BUF_INIT;
         v2store_encode(&json, core_members(c), apply_cluster_version(machine_state(c->machine)));

@@ -12,6 +12,10 @@
  *
  *             Behind a hand-over the member stays for some ticks: others that do not know the new
  *             leader yet send it writes, which it sends on.
+ *
+ *             A member whose data files are lost is fenced (files.c): it jumps to is_stopping, takes no
+ *             further part in Raft and commits what it has applied to the open database file. It then
+ *             serves views of that file, for `snapshot save`, until it is stopped.
  * Invariants  W1 it only goes forward. W2 it is over within a request's time-out, and at once when
  *             there is no quorum that could finish anything.
  */
@@ -44,7 +48,7 @@ bool core_finishes(const struct core *c)
 /* What is left is answered; nothing new begins. */
 static void stop_now(struct core *c)
 {
-    ensure(core_finishes(c)); /* once */
+    ensure(!c->is_stopping); /* once */
     c->is_stopping = true;
     replica_end(c->replica);
     machine_end(c->machine);
@@ -56,12 +60,38 @@ static void stop_now(struct core *c)
     core_tasks_stop(c);
 }
 
+void core_fence(struct core *c)
+{
+    c->is_fenced = true;
+    if (!c->is_stopping) {
+        replica_leave_stop(c->replica);
+        stop_now(c);
+    }
+    if (machine_is_frozen(c->machine)) { /* the leader has a newer copy, so ours is not the last */
+        core_fail(c, ERR_NOT_FOUND,
+                  "the data files were lost while a snapshot was being installed");
+    }
+}
+
+int core_stop_admit(const struct core *c, const struct core_request *r)
+{
+    if (!c->is_fenced || c->stop.is_asked || c->fatal != 0) {
+        return ERR_RPC_STOPPED;
+    }
+    if (r->kind != CORE_VIEW) {
+        return ERR_RPC_DATA_FILES_LOST;
+    }
+    return core_is_crowded(c) ? ERR_RPC_TOO_MANY_REQUESTS : 0;
+}
+
 void core_stop_failed(struct core *c)
 {
     ensure(c->fatal != 0);
     if (core_finishes(c)) {
         replica_leave_stop(c->replica);
         stop_now(c);
+    } else if (c->is_fenced) {
+        core_tasks_stop(c);
     }
 }
 

@@ -136,9 +136,18 @@ static void run_defrag(struct core *c, struct core_defrag *d)
     }
 }
 
+/* It would wait for a commit that cannot succeed until another program frees disk space. */
+static bool is_blocked(struct core *c, const struct core_request *r)
+{
+    return core_is_commit_blocked(c) && r->kind != CORE_SET_QUOTA &&
+           (r->kind == CORE_DEFRAG || !machine_is_in_file(c->machine, r->wait));
+}
+
 static void run(struct core *c, struct core_request *r)
 {
-    if (r->kind == CORE_HASH_KV) {
+    if (is_blocked(c, r)) {
+        core_task_cancel(c, r, ERR_RPC_DISK_FULL);
+    } else if (r->kind == CORE_HASH_KV) {
         run_hash_kv(c, core_hash_of(r));
     } else if (r->kind == CORE_DEFRAG) {
         run_defrag(c, core_defrag_of(r));
@@ -242,6 +251,9 @@ void core_wait_physical(struct core *c, struct core_proposal *p, int err)
 /* physical=true: answered when the removal is in the file. */
 static void physical_replies(struct core *c)
 {
+    if (core_is_commit_blocked(c)) {
+        core_answer_all(c, &c->tasks.physical, ERR_RPC_DISK_FULL);
+    }
     LIST_FOREACH (&c->tasks.physical, n) {
         struct core_proposal *p = core_proposal_of(LIST_ENTRY(n, struct core_request, node));
         ensure(p->req.stage == CORE_STAGE_PHYSICAL);

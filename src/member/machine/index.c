@@ -76,7 +76,9 @@ static bool is_behind_compaction(const struct machine *m)
 
 static bool needs_file(const struct machine *m)
 {
-    if (m->now_ms < m->index.retry_ms || backend_used_bytes(m->epoch->backend) < bytes_min(m)) {
+    if (m->now_ms < m->index.retry_ms ||
+        backend_is_disk_low(m->epoch->backend) || /* the compaction needs the space */
+        backend_used_bytes(m->epoch->backend) < bytes_min(m)) {
         return false;
     }
     return is_behind_compaction(m) || named_rev(m) == 0 ||

@@ -54,6 +54,18 @@ static void reject_diverged(struct service *s, struct grpc_call *call)
     }
 }
 
+/* A fenced member hands out its data as a snapshot and explains its state. */
+static bool is_for_fenced(const struct grpc_method *m)
+{
+    static const char maintenance[] = "etcdserverpb.Maintenance";
+    return is_method(m, maintenance, "Status") || is_method(m, maintenance, "Snapshot") ||
+           is_method(m, "etcdserverpb.Auth", "Authenticate") ||
+           is_method(m, "etcdserverpb.Cluster", "MemberList") ||
+           is_method(m, UPGRADE_SERVICE, "Status") || is_method(m, BACKUP_SERVICE, "Status") ||
+           strcmp(m->service, CONDITIONS_SERVICE) == 0 ||
+           strcmp(m->service, "grpc.health.v1.Health") == 0;
+}
+
 static int check_metadata(const struct service *s, struct grpc_call *call)
 {
     struct slice version = grpc_call_metadata(call, "client-api-version");
@@ -79,7 +91,9 @@ bool service_admit(void *arg, struct grpc_call *call, struct slice msg)
         reject_diverged(s, call);
         return false;
     }
-    if (semver_is_none(core_cluster_version(s->core))) {
+    if (s->is_fenced && !is_for_fenced(grpc_call_method(call))) {
+        err = ERR_RPC_DATA_FILES_LOST;
+    } else if (semver_is_none(core_cluster_version(s->core))) {
         err = ERR_RPC_NOT_CAPABLE;
     } else if (core_is_learner(s->core) && !is_for_learners(grpc_call_method(call), msg)) {
         err = ERR_RPC_NOT_SUPPORTED_FOR_LEARNER;

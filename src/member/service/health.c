@@ -16,7 +16,8 @@ struct health_watch {
 
 static int status_now(const struct service *s)
 {
-    return s->o.stops_on_defrag && s->defrags > 0 ? HEALTH_NOT_SERVING : HEALTH_SERVING;
+    return s->is_fenced || (s->o.stops_on_defrag && s->defrags > 0) ? HEALTH_NOT_SERVING
+                                                                    : HEALTH_SERVING;
 }
 
 static void append_status(struct buf *out, int status)
@@ -93,6 +94,14 @@ void health_defrag(struct service *s, bool begins)
         log_info("grpc service status changed", LOG_STR("service", ""),
                  LOG_STR("status", "SERVING"));
     }
+}
+
+void service_fence(struct service *s)
+{
+    s->is_fenced = true;
+    tell_watches(s);
+    service_stop(s);
+    logins_start(s); /* `snapshot save` may need a token */
 }
 
 /* HealthListResponse{1: map<string, HealthCheckResponse>} */

@@ -88,6 +88,7 @@ struct service {
     struct sessions *sessions;
     struct list health_watches; /* of "" */
     unsigned defrags;
+    bool is_fenced;              /* service_fence */
     size_t jobs;                 /* of the work lane, that read for calls */
     size_t open_calls;           /* begun, not ended */
     void (*on_ended)(void *arg); /* service_end has been called */

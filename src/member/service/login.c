@@ -249,6 +249,27 @@ static void to_core(struct login *l, enum core_kind kind)
     l->is_in_core = true;
 }
 
+static void login_finish(struct login *l);
+
+/* A fenced member cannot propose, but `snapshot save` needs a token. Only this member knows the token. */
+static void login_locally(struct login *l, struct slice prefix)
+{
+    struct core *core = l->service->core;
+    struct buf token = BUF_INIT;
+    int err = auth_revision(core_auth(core)) != l->revision
+                  ? ERR_RPC_AUTH_OLD_REVISION
+                  : auth_login(core_auth(core), buf_slice(&l->name), prefix,
+                               core_applied_index(core) - 1, env_mono_ms(env_of(l)), &token);
+    wire_append_bytes(&l->response, 2, buf_slice(&token));
+    buf_deinit(&token);
+    l->req.header_rev = core_rev(core);
+    if (err != 0) {
+        finish_err(l, err);
+    } else {
+        login_finish(l);
+    }
+}
+
 /* InternalAuthenticateRequest{1: name, 3: random part of a simple token}; in nobody's name. */
 static void propose_login(struct login *l)
 {
@@ -257,9 +278,14 @@ static void propose_login(struct login *l)
     if (tokens != NULL) {
         auth_tokens_prefix(tokens, env_of(l)->rand, &prefix);
     }
+    buf_clear(&l->response);
+    if (l->service->is_fenced) {
+        login_locally(l, buf_slice(&prefix));
+        buf_deinit(&prefix);
+        return;
+    }
     wire_append_bytes(&body, 1, buf_slice(&l->name));
     wire_append_bytes(&body, 3, buf_slice(&prefix));
-    buf_clear(&l->response);
     to_core(l, CORE_PROPOSE);
     l->proposal.which = WIRE_INTERNAL_AUTHENTICATE;
     l->proposal.body = buf_slice(&body);
@@ -326,21 +352,26 @@ static void check_password(struct login *l)
     work(l, LOGIN_VERIFY);
 }
 
-static void login_applied(struct login *l)
+/* Responds with the simple token, or signs a JWT first. */
+static void login_finish(struct login *l)
 {
-    struct auth_store *auth = core_auth(l->service->core);
     struct env_clock *clock = env_of(l)->clock;
-    if (auth_revision(auth) != l->revision) {
-        check_password(l); /* he may have another password by now, or be gone */
-        return;
-    }
-    l->tokens = auth_store_tokens(auth);
+    l->tokens = auth_store_tokens(core_auth(l->service->core));
     if (l->tokens == NULL || auth_tokens_kind(l->tokens) != AUTH_TOKEN_JWT) {
         finish(l);
         return;
     }
     l->wall_ms = clock->ops->wall_ns(clock) / 1000000;
     work(l, LOGIN_SIGN);
+}
+
+static void login_applied(struct login *l)
+{
+    if (auth_revision(core_auth(l->service->core)) != l->revision) {
+        check_password(l); /* the user may have another password by now, or be gone */
+    } else {
+        login_finish(l);
+    }
 }
 
 /* ---- what comes back ---- */
@@ -466,6 +497,10 @@ void authenticate_on_message(struct grpc_call *call, struct slice msg)
     struct login *l = login_begin(call);
     buf_append_slice(&l->name, r.text[1]);
     buf_append_slice(&l->password, r.text[2]);
+    if (l->service->is_fenced) {
+        check_password(l);
+        return;
+    }
     to_core(l, CORE_BARRIER);
     driver_submit(l->service->driver, &l->req);
 }
@@ -556,6 +591,7 @@ static void on_tick(struct env_timer *t)
 
 void logins_start(struct service *s)
 {
+    s->logins->is_stopped = false;
     on_tick(&s->logins->tick);
 }
 

@@ -465,6 +465,10 @@ static void on_probe_reply(struct core_request *r)
 void service_probe(struct service *s, bool is_serializable, void (*on_done)(void *arg, int err),
                    void *arg)
 {
+    if (s->is_fenced && is_serializable) { /* /livez must pass: a restart would destroy the data */
+        on_done(arg, 0);
+        return;
+    }
     struct probe *p = mem_zalloc(sizeof(*p));
     core_request_init(&p->read.req, CORE_RANGE);
     p->range = (struct wire_range_req){

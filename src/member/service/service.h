@@ -101,6 +101,9 @@ bool service_admit(void *arg, struct grpc_call *call, struct slice msg);
 void service_start(struct service *s);
 /* No new question is asked and the open ones are given up; before driver_stop. */
 void service_stop(struct service *s);
+/* The data files are lost (driver_config.on_fenced). Ends all streams as service_stop does, and rejects every
+ * later call except those that `snapshot save` and `doctor` need. Only before service_stop, which must still follow. */
+void service_fence(struct service *s);
 /* After the last call: jobs that read for calls that are gone still use the driver, and it may
  * owe them replies.  on_ended once, perhaps from inside this or a turn of the driver; behind that, driver and
  * service may go. */

@@ -125,7 +125,12 @@ static void on_timer(struct env_timer *timer)
     if (assembly_stage(t->member) >= ASSEMBLY_LEAVING) {
         return;
     }
-    if (st.leader != 0) {
+    if (driver_lost_files(assembly_parts(t->member)->driver) != NULL) {
+        struct buf status = BUF_INIT;
+        buf_append_cstr(&status,
+                        "data files lost; run `cairnctl snapshot save` before stopping it");
+        set_status(t, &status);
+    } else if (st.leader != 0) {
         tell_leader(t, st.leader);
     } else {
         tell_waiting(t, env_mono_ms(t->env));

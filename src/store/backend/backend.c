@@ -290,7 +290,7 @@ bool backend_upkeep_waits(const struct backend *b)
     const struct tail *t = &b->tail;
     uint64_t ops_max = (uint64_t)b->batch_ops * LIMIT_TAIL_BATCHES / LIMIT_TAIL_UPKEEP_PART;
     return b->has_deferred || t->ops.end - t->ops.first > ops_max ||
-           t->leaves - t->leaves_dropped >= LIMIT_TAIL_LEAVES_BYTES;
+           t->leaves - t->leaves_dropped >= b->space.leaves_bytes_max;
 }
 
 size_t backend_tail_bytes(const struct backend *b)
@@ -353,6 +353,19 @@ void backend_committed_index_init(struct backend *b, uint64_t index, uint64_t te
 uint64_t backend_size_bytes(const struct backend *b)
 {
     return bolt_db_size_bytes(b->file->db);
+}
+
+uint64_t backend_reported_size_bytes(const struct backend *b)
+{
+    enum { SLACK_BYTES = 32 << 20 };
+    uint64_t size = backend_size_bytes(b), file = bolt_db_file_bytes(b->file->db);
+    return file > size + SLACK_BYTES ? file : size;
+}
+
+int backend_check_file(struct backend *b)
+{
+    ensure_lane(LANE_BACKEND);
+    return bolt_db_check_file(b->file->db);
 }
 
 uint64_t backend_size_in_use_bytes(const struct backend *b)

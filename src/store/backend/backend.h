@@ -252,6 +252,16 @@ MUST_USE int backend_lost_mend(struct backend *b, const struct bolt_lost *l,
 bool backend_has_deferred_removals(const struct backend *b);
 /* hwm * page size, and the part of it that is in use. */
 uint64_t backend_size_bytes(const struct backend *b);
+/* The dbSize of Status: backend_size_bytes as in etcd, or the length of the file if that is more than
+ * 32 MiB larger. Main loop. */
+uint64_t backend_reported_size_bytes(const struct backend *b);
+/* As bolt_db_check_file. Backend lane. */
+MUST_USE int backend_check_file(struct backend *b);
+/* Reports the state of the disk. While `is_low`, the file shrinks to its contents without the usual delay.
+ * `available_bytes` (free pages plus free disk space) bounds the pages that one commit of a compaction
+ * rewrites. Main loop. */
+void backend_disk_space_set(struct backend *b, bool is_low, uint64_t available_bytes);
+bool backend_is_disk_low(const struct backend *b);
 uint64_t backend_size_in_use_bytes(const struct backend *b);
 /* What its contents take: the newest state in the file, and what waits to go there.  Neither free
  * pages nor those that are only kept for who reads an older state.  Cheap. */

@@ -66,10 +66,12 @@ struct space {
     bool has_damage;     /* the next way over the file is for them, too */
     uint64_t look_ms;    /* the same, of what is to be seen */
     uint64_t squeezes_asked;
-    bool is_alone;           /* the last one that was asked for */
-    uint64_t squeezes_begun; /* of those asked */
-    uint64_t squeezes_done;  /* of those begun */
-    int squeeze_err;         /* of the last one that was done */
+    bool is_alone;             /* the last one that was asked for */
+    uint64_t squeezes_begun;   /* of those asked */
+    uint64_t squeezes_done;    /* of those begun */
+    int squeeze_err;           /* of the last one that was done */
+    bool is_disk_low;          /* backend_disk_space_set */
+    uint64_t leaves_bytes_max; /* that one commit of a compaction may rewrite */
     struct backend_sweeps told;
 };
 

@@ -38,8 +38,10 @@ enum {
     IDLE_COMMITS = 3, /* that gave little back: old copies are free after one, cut after two */
     LITTLE_PAGES = 64,
     WRITERS_MS = 2 * PACE_STEP_MS,
-    MEND_AGAIN_MS = 10000,    /* between two sweeps for what is damaged */
-    SQUEEZED_BYTES = 1 << 20, /* so much, and a tenth, may be left: no further way for it */
+    LOW_DISK_AGAIN_MS = 2000,    /* between two sweeps while the disk is nearly full */
+    UNUSED_END_BYTES = 96 << 20, /* of the file after its last page: a commit cuts that much off */
+    MEND_AGAIN_MS = 10000,       /* between two sweeps for what is damaged */
+    SQUEEZED_BYTES = 1 << 20,    /* so much, and a tenth, may be left: no further way for it */
 };
 
 static uint64_t contents_of(const struct bolt_numbers *n)
@@ -86,6 +88,9 @@ static uint64_t room_of(const struct space *s)
 {
     uint64_t newest = s->uses[s->slot % SPACE_SLOTS];
     uint64_t most = 0;
+    if (s->is_disk_low) {
+        return use_of(&s->now) + use_of(&s->now) / 20 + SQUEEZED_BYTES / s->now.page_size;
+    }
     for (unsigned i = 1; i < SPACE_SLOTS; i++) {
         uint64_t use = s->uses[(s->slot + i) % SPACE_SLOTS];
         most = use > most ? use : most;
@@ -105,6 +110,10 @@ static void end(struct space *s, int err)
     ensure(s->stage != SPACE_RESTS);
     s->stage = SPACE_RESTS;
     s->next_ms = s->now_ms + s->memory_ms / SPACE_SLOTS;
+    if (s->is_disk_low &&
+        s->now.size_bytes < t->from_bytes) { /* a futile sweep is not repeated soon */
+        s->next_ms = u64_min(s->next_ms, s->now_ms + LOW_DISK_AGAIN_MS);
+    }
     t->count++;
     t->err = err;
     t->to_bytes = s->now.size_bytes;
@@ -145,7 +154,13 @@ static bool is_too_large(const struct space *s, uint64_t *out_target)
         return s->now.hwm > (s->passes == 0 ? *out_target : enough);
     }
     *out_target = room;
-    return room != UINT64_MAX && s->now.hwm > room + room / 20 + s->spare_pages;
+    if (room == UINT64_MAX) {
+        return false;
+    }
+    /* Commits cut the file in steps. On an idle member only a sweep makes them. */
+    uint64_t file_pages = s->now.file_bytes / s->now.page_size;
+    return s->now.hwm > room + room / 20 + s->spare_pages ||
+           file_pages > room + UNUSED_END_BYTES / s->now.page_size;
 }
 
 static void pass(struct space *s)
@@ -333,7 +348,25 @@ void space_init(struct backend *b, const struct backend_options *o)
     s->memory_ms = o->space_memory_ms != 0 ? o->space_memory_ms : LIMIT_SPACE_MEMORY_MS;
     s->spare_pages = spare / s->now.page_size;
     ensure(s->memory_ms >= SPACE_SLOTS);
+    s->leaves_bytes_max = LIMIT_TAIL_LEAVES_BYTES;
     bolt_sweep_init(&s->sweep, 0);
+}
+
+void backend_disk_space_set(struct backend *b, bool is_low, uint64_t available_bytes)
+{
+    ensure_lane(LANE_LOOP);
+    struct space *s = &b->space;
+    if (is_low && !s->is_disk_low) {
+        s->next_ms = 0;
+    }
+    s->is_disk_low = is_low;
+    /* The old copies of rewritten leaves become free only after the next commit. */
+    s->leaves_bytes_max = u64_min(available_bytes / 4 + 1, LIMIT_TAIL_LEAVES_BYTES);
+}
+
+bool backend_is_disk_low(const struct backend *b)
+{
+    return b->space.is_disk_low;
 }
 
 void space_deinit(struct backend *b)

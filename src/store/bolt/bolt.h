@@ -158,6 +158,11 @@ void bolt_db_numbers(struct bolt_db *db, struct bolt_numbers *out);
 /* Memory is short: pages that nobody uses go, some thousands a call.  Any thread. */
 void bolt_db_shrink(struct bolt_db *db);
 uint64_t bolt_db_size_bytes(struct bolt_db *db);
+/* The length of the file, which includes unused space after the last page. Any thread. */
+uint64_t bolt_db_file_bytes(struct bolt_db *db);
+/* Checks that the path still names the open file. Not while a commit runs. Returns 0, ERR_NOT_FOUND (removed
+ * or renamed), ERR_EXISTS (replaced) or ERR_TRUNCATED. An I/O error during the check returns 0. */
+MUST_USE int bolt_db_check_file(struct bolt_db *db);
 
 /* Page runs that the disk did not give back as they were written, since opening. */
 struct bolt_damage {

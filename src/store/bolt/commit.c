@@ -240,7 +240,7 @@ int tx_write_out(struct bolt_tx *tx)
 /* What the file keeps behind its pages: growing again a little must cost no sync. */
 static uint64_t kept_size(uint64_t need)
 {
-    uint64_t spare = need / 4 < GROW_STEP_BYTES ? need / 4 : GROW_STEP_BYTES;
+    uint64_t spare = u64_min(need / 4, GROW_STEP_BYTES / 2);
     return grown_size(need + spare);
 }
 

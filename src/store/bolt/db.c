@@ -352,6 +352,28 @@ uint64_t bolt_db_size_bytes(struct bolt_db *db)
     return hwm * db->page_size;
 }
 
+uint64_t bolt_db_file_bytes(struct bolt_db *db)
+{
+    (void)pthread_mutex_lock(&db->mutex);
+    uint64_t bytes = db->file_bytes;
+    (void)pthread_mutex_unlock(&db->mutex);
+    return bytes;
+}
+
+int bolt_db_check_file(struct bolt_db *db)
+{
+    struct env_file *f = db->file;
+    uint64_t size;
+    if (f->ops->check_path == NULL) {
+        return 0;
+    }
+    int err = f->ops->check_path(f, db->path);
+    if (err == ERR_NOT_FOUND || err == ERR_EXISTS) {
+        return err;
+    }
+    return f->ops->size(f, &size) == 0 && size < bolt_db_file_bytes(db) ? ERR_TRUNCATED : 0;
+}
+
 struct bolt_damage bolt_db_damage(const struct bolt_db *db)
 {
     const struct damage *d = &db->damage;

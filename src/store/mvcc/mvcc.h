@@ -169,6 +169,8 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s);
  * MVCC_NO_CHANGE every other put does. */
 #define MVCC_NO_CHANGE INT64_MIN
 bool mvcc_put_grows(const struct mvcc_store *s, const struct wire_put_req *req, int64_t spare);
+/* Estimates the bytes that the tombstones of this delete would add to the file. O(log keys). Main loop. */
+uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
 
 /* Walks all invariants; aborts on a broken one. Tests and the simulator. */
 void mvcc_check(const struct mvcc_store *s);

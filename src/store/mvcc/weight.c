@@ -115,6 +115,16 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s)
 
 /* ---- what would take more ---- */
 
+uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
+{
+    /* The index sums whole records. A key is at most as long as its record, and seldom longer than this. */
+    enum { KEY_BYTES = 96, OVERHEAD_BYTES = 40 };
+    struct keyrange range = keyrange_make(req->key, req->range_end);
+    struct keysum sum = write_range_sum(s, &range);
+    uint64_t keys = sum.count * KEY_BYTES;
+    return (sum.bytes < keys ? sum.bytes : keys) + sum.count * OVERHEAD_BYTES;
+}
+
 /* kube-apiserver writes the revision here before it compacts, and the first time makes the key. */
 static bool is_kube_compaction(const struct wire_put_req *req)
 {
