@@ -66,7 +66,8 @@ const SHOWN_ELSEWHERE = ['no_leader', 'alarm_nospace', 'alarm_corrupt'];
 
 // The active warnings and critical conditions of one member (src/member/health/conditions.def).
 function conditionsOf(families) {
-  return (families.get('cairn_condition') || []).filter((r) => r.value > 0 && r.labels.severity !== 'note')
+  return (families.get('cairn_condition') || []).filter((r) => r.value > 0 && r.labels.severity !== 'note'
+    && r.labels.condition !== 'backup_problem') // the backup card shows its causes
     .map((r) => r.labels);
 }
 

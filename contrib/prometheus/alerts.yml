@@ -77,13 +77,13 @@ groups:
           description: "At the end idle clients are put off. Raise LimitNOFILE, or find who opens so many connections."
 
   # One alert for each row of Cairn's table of conditions. The labels carry the texts, so a new row needs no new rule.
-  # The excluded conditions have a rule of their own in this file, which also works for etcd or Cairn 0.2.0.
+  # The excluded conditions have a rule of their own in this file.
   - name: conditions
     rules:
       - alert: cairnCondition
         expr: >-
           cairn_condition{severity=~"warning|critical",
-            condition!~"no_leader|disk_stalled|corrupt_pages_.*"} == 1
+            condition!~"no_leader|backup_problem|disk_stalled|corrupt_pages_.*"} == 1
         for: 1m
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }}: {{ $labels.summary }}"

@@ -35,7 +35,7 @@ def test_the_table_is_complete(t):
 
 def test_every_condition_has_an_alert(t):
     rules = (ROOT / 'contrib/prometheus/alerts.yml').read_text()
-    own_rules = {'no_leader': 'etcdNoLeader', 'disk_stalled': 'cairnDiskStalled',
+    own_rules = {'no_leader': 'etcdNoLeader', 'backup_problem': 'cairnBackupProblem', 'disk_stalled': 'cairnDiskStalled',
                  'corrupt_pages_found': 'cairnDiskDamages', 'corrupt_pages_unrepaired': 'cairnDatabaseLost'}
     excluded = re.search(r'condition!~"(.*?)"', rules)[1]
     for name in TABLE:
@@ -114,6 +114,11 @@ def test_expired_certificate(t):
 def test_memory_limit(t):
     s = t.server(args=['--memory-limit', '100000']).start()
     expect_condition(s, 'memory_limit_exceeded')
+
+
+def test_backup_problem(t):
+    s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s', '--restore=none']).start()
+    expect_condition(s, 'backup_problem')
 
 
 def test_wal_preallocation(t):

@@ -82,18 +82,31 @@ static void collect_peers(const struct assembly *a, struct condition_set *set)
     }
 }
 
+/* The backup has its own table of causes (backup/problems.def). The detail is the most severe one. */
+static void collect_backup(const struct assembly *a, struct condition_set *set)
+{
+    struct assembly_backup_status *s = mem_alloc(sizeof(*s));
+    if (assembly_backup_evaluate(&a->backup, s) && s->status.severity >= BACKUP_WARNING) {
+        condition_raise(set, CONDITION_BACKUP_PROBLEM, "%s",
+                        backup_problems[s->status.findings[0].id].summary);
+    }
+    mem_free(s);
+}
+
 void assembly_conditions(void *arg, struct condition_set *set)
 {
     const struct assembly *a = arg;
     struct driver *driver = a->parts.driver;
     if (driver_lost_files(driver) != NULL) { /* the rest of its state is frozen or a consequence */
         condition_raise(set, CONDITION_DATA_FILES_LOST, "%s", driver_lost_files(driver));
+        condition_raise_if(set, CONDITION_DATA_DIVERGED, core_is_diverged(driver_core(driver)));
         return;
     }
     collect_alarms(driver_core(driver), set);
     collect_raft(driver_core(driver), set);
     collect_storage(driver, set);
     collect_peers(a, set);
+    collect_backup(a, set);
     condition_raise_if(set, CONDITION_DATA_DISPUTED, a->compare.is_disputed);
     condition_raise_if(set, CONDITION_CPU_STARVED, driver_starves(driver));
     if (a->config.events->on_conditions != NULL) {

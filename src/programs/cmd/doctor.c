@@ -55,12 +55,15 @@ static bool is_covered(const struct doctor_findings *f, const struct doctor_chec
     return false;
 }
 
-static void add_conditions(struct doctor_findings *f, const struct doctor_member *m)
+static void add_conditions(struct doctor_findings *f, const struct doctor_state *s,
+                           const struct doctor_member *m)
 {
     for (size_t i = 0; i < m->condition_count; i++) {
         const struct doctor_check *condition = &m->conditions[i];
         const struct doctor_member *about = condition->is_cluster_wide ? NULL : m;
-        if (!is_covered(f, condition, about)) {
+        /* `reported` has the backup's problems in detail, after a fresh check of the repository. */
+        bool is_reported = s->reported != NULL && strcmp(condition->name, "backup_problem") == 0;
+        if (!is_reported && !is_covered(f, condition, about)) {
             add(f, (struct doctor_finding){condition, about, 1});
         }
     }
@@ -97,7 +100,7 @@ void doctor_judge(const struct doctor_state *s, struct doctor_findings *out)
         }
     }
     for (size_t k = 0; k < s->count; k++) {
-        add_conditions(out, &s->members[k]);
+        add_conditions(out, s, &s->members[k]);
     }
     sort(out);
 }
