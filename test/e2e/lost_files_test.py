@@ -108,7 +108,7 @@ def test_truncated_database(t):
 def test_removal_under_load(t):
     """Segment cuts and raft snapshots fail without the directory. That must not end the process."""
     s = t.server(args=['--snapshot-count', '100']).start()
-    load = subprocess.Popen([str(t.build / 'test/bench/cairn_load'), '--endpoints', s.endpoint, '--op', 'put', '--count',
+    load = subprocess.Popen([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', s.endpoint, '--op', 'put', '--count',
                              '300000'], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     t.processes.append(load)
     until('some load', lambda: s.log().count('saved snapshot to disk') >= 2)
@@ -173,7 +173,9 @@ def test_a_fenced_leader_does_not_vote(t):
     until('a new leader', lambda: first.ctl('--command-timeout=1s', 'put', 'a', '1', ok=False)[2] == 0)
     expect_rejected(leader, 'get', 'a', '--consistency=s')
     assert 'etcd_server_is_leader 0' in leader.get('/metrics')[1]
-    assert f'{leader.name}: the data files of this member' in first.ctl('doctor', ok=False)[0]
+    for endpoint in (first, leader):
+        out = endpoint.ctl('doctor', ok=False)[0]
+        assert f'{leader.name}: the data files of this member' in out and f'{leader.name}: knows no leader' not in out, out
     second.kill()
     expect_condition(first, 'no_leader')
     expect_rejected(first, 'put', 'a', '2')

@@ -199,7 +199,16 @@ static void list_on_message(struct grpc_call *call, struct slice msg)
         service_malformed(call, err);
         return;
     }
+    /* The core of a fenced member takes no reads, but `doctor` needs the members. */
+    bool is_direct = service_of(call)->is_fenced && is_linearizable == 0;
+    if (is_direct && !service_permitted(call, SERVICE_KNOWN)) {
+        return;
+    }
     struct service_call *sc = service_call_begin(service_of(call), call, CORE_BARRIER, list_reply);
+    if (is_direct) {
+        list_reply(sc);
+        return;
+    }
     sc->read.is_serializable = is_linearizable == 0;
     service_call_ask(sc);
 }

@@ -3,6 +3,7 @@
  * cmd/doctor_checks: the table of doctor's checks, and what each of them measures.
  */
 #include <math.h>
+#include <string.h>
 
 #include "cmd/doctor.h"
 
@@ -58,6 +59,11 @@ static double is_unstarted(const struct doctor_state *s, const struct doctor_mem
 static double is_leaderless(const struct doctor_state *s, const struct doctor_member *m)
 {
     (void)s;
+    for (size_t i = 0; i < m->condition_count; i++) {
+        if (strcmp(m->conditions[i].name, "data_files_lost") == 0) {
+            return 0; /* it has left the cluster on purpose; the network is not the cause */
+        }
+    }
     return yes_if(m->has_status && m->leader == 0);
 }
 
