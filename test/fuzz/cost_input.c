@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "cost.h"
+#include "grpc/frame.h"
 #include "grpc/gzip.h"
 #include "wire/kv.h"
 
