@@ -103,6 +103,13 @@ static bool is_close(const struct backup_mark *before, int64_t time_s)
     return time_s - before->time_s <= BACKUP_TIME_PRECISION_S;
 }
 
+/* Nothing changed between two marks, however far apart they are. */
+static bool is_unchanged(const struct backup_mark *a, const struct backup_mark *b)
+{
+    return a->revision == b->revision &&
+           (a->auth_version == b->auth_version || a->auth_version == 0 || b->auth_version == 0);
+}
+
 static void bracket_add(struct backup_time_search *s, const struct backup_located_mark *m,
                         int64_t end)
 {
@@ -136,7 +143,7 @@ void backup_time_search_add(struct backup_time_search *s, const struct backup_lo
             s->before = m;
         }
         if (is_chained && next != NULL && next->time_s > s->time_s &&
-            (is_close(&m.mark, s->time_s) || next->revision == m.mark.revision)) {
+            (is_close(&m.mark, s->time_s) || is_unchanged(&m.mark, next))) {
             bracket_add(s, &m, next->revision);
         }
     }
@@ -192,7 +199,7 @@ static bool neighbors_are_usable(const struct backup_time_search *s, const struc
         return s->after.is_set || s->before.object.time_s >= s->time_s;
     }
     /* Version 0.2.0 did not confirm its marks, and kept a wrong time until the clock caught up. */
-    return s->after.is_set && after->revision == before->revision &&
+    return s->after.is_set && is_unchanged(before, after) &&
            (s->after.is_chained || after->time_s - before->time_s <= UNCHAINED_IDLE_S) &&
            !is_overtaken(l, before->revision, after->time_s);
 }

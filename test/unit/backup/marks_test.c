@@ -3,7 +3,7 @@
  * backup/marks: which revision a time resolves to, as a table.
  *
  * "10-20@105 100=10 103=20" is a log object of the revisions (10, 20] named second 105, with two
- * marks.  A leading '~' makes it an object of version 0.2.0.
+ * marks.  "/3" after a mark is its auth version.  A leading '~' makes it an object of version 0.2.0.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,6 +28,7 @@ static const struct row {
     {"at the end", {"10-20@104 100=10 103=20"}, 104, 20},
     {"after the end", {"10-20@104 100=10 103=20"}, 105, REFUSED},
     {"idle", {"10-10@900 100=10 900=10"}, 500, 10},
+    {"a user changed while no marks were taken", {"10-10@900 100=10/1 900=10/3"}, 500, REFUSED},
     {"marks are missing", {"10-20@200 100=10 200=20"}, 150, REFUSED},
     {"within the precision", {"10-20@200 100=10 200=20"}, 102, 10},
     {"down, without writes", {"5-10@100 100=10", "10-20@900 899=10 900=20"}, 500, 10},
@@ -74,6 +75,7 @@ static void object_parse(const char *text, struct backup_log *log, struct backup
     for (head->mark_count = 0; *at != '\0'; head->mark_count++) {
         head->marks[head->mark_count].time_s = strtoll(at, &at, 10);
         head->marks[head->mark_count].revision = strtoll(at + 1, &at, 10);
+        head->marks[head->mark_count].auth_version = *at == '/' ? strtoull(at + 1, &at, 10) : 0;
     }
 }
 
