@@ -518,6 +518,7 @@ struct work_job {
     uint64_t ns;
     struct env_timer again; /* FETCH: a lost page was met; LOG_READ: it failed again */
     unsigned tries;
+    const struct epoch *epoch; /* that the job reads; its view keeps it open */
 };
 
 struct view_records {
@@ -665,7 +666,14 @@ static void work_timed(struct driver *d, const struct work_job *w)
 static void work_again(struct env_timer *t)
 {
     struct work_job *w = container_of(t, struct work_job, again);
+    struct core_job *job = w->core_job;
     w->tries++;
+    /* A corrupt page that a commit has replaced is never repaired. The values that a committed entry
+     * needs are in the newest view too. */
+    if (job->kind == CORE_JOB_FETCH && job->request == NULL && w->epoch == w->driver->epoch) {
+        backend_view_unpin(job->view);
+        job->view = backend_view_pin(w->epoch->backend);
+    }
     w->driver->env->exec->ops->submit(w->driver->env->exec, ENV_LANE_WORK, &w->job);
 }
 
@@ -704,6 +712,7 @@ void driver_job_start(struct driver *d, struct core_job *job)
     struct work_job *w = mem_zalloc(sizeof(*w));
     w->driver = d;
     w->core_job = job;
+    w->epoch = d->epoch;
     w->quota_flag_bytes = d->config.quota_bytes;
     if (job->kind == CORE_JOB_LOG_READ) {
         w->cursor = cursor_of(d, job->read.to)->at;
