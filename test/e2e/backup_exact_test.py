@@ -50,10 +50,10 @@ def restored(t, url, *args):
     return s.start()
 
 
-def snapshot_restore(t, file, s):
+def snapshot_restore(t, file, s, *args):
     peer = f'http://127.0.0.1:{s.peer_port}'
     t.run([str(t.bin('cairnutl')), 'snapshot', 'restore', str(file), '--data-dir', str(s.data_dir), '--name', s.name,
-           '--initial-cluster', f'{s.name}={peer}', '--initial-advertise-peer-urls', peer])
+           '--initial-cluster', f'{s.name}={peer}', '--initial-advertise-peer-urls', peer, *args])
 
 
 def keys(s, *args):
@@ -122,9 +122,10 @@ def test_a_missing_log_object_fails_the_restore(t):
 
 
 def test_a_late_mount_does_not_mix_two_clusters(t):
-    """The second cluster has the same ID, and its newest records even equal the first one's."""
+    """The second cluster has the same ID, and its first and newest records even equal the first one's."""
     path, url = repository(t)
     s = server(t, url).start()
+    put(s, 'bootstrap')
     put(s, 'old', *[f'same{i}' for i in range(5)])
     s.stop()
     real = path.rename(t.dir / 'unmounted')
@@ -132,6 +133,7 @@ def test_a_late_mount_does_not_mix_two_clusters(t):
     path.mkdir()
     shutil.rmtree(s.data_dir)
     s.start()
+    put(s, 'bootstrap')
     put(s, 'new', *[f'same{i}' for i in range(5)])
     path.rename(t.dir / 'mount-point')
     real.rename(path)
@@ -141,8 +143,8 @@ def test_a_late_mount_does_not_mix_two_clusters(t):
     assert list(contents(next(path.glob('0001-*'))).values()) == list(before.values())
     assert '--life 1' in refused(t, url) and '--life 2' in refused(t, url)
     same = [f'same{i}' for i in range(5)]
-    assert keys(restored(t, url, '--life', '1')) == ['old', *same]
-    assert keys(restored(t, url, '--life', '2')) == ['later', 'new', *same]
+    assert keys(restored(t, url, '--life', '1')) == ['bootstrap', 'old', *same]
+    assert keys(restored(t, url, '--life', '2')) == ['bootstrap', 'later', 'new', *same]
 
 
 def test_two_running_clusters_with_one_id(t):
@@ -196,6 +198,34 @@ def test_users_after_a_snapshot_restore_with_the_same_token(t):
     r = restored(t, url)
     assert r.ctl('get', 'after', ok=False)[2] != 0
     assert r.ctl('--user', 'root:secret', 'user', 'list')[0].split() == ['root']
+
+
+def test_a_snapshot_restore_with_a_bump_continues_the_backup(t):
+    """No record that ends a log object survives the compaction."""
+    _, url = repository(t)
+    s = server(t, url, '--backup-interval', '1h').start()
+    put(s, 'hot')
+    s.ctl('put', 'hot', 'again')
+    s.ctl('snapshot', 'save', 'saved.db')
+    put(s, 'hot')
+    s.stop()
+    shutil.rmtree(s.data_dir)
+    snapshot_restore(t, t.dir / 'saved.db', s, '--initial-cluster-token', 'new', '--bump-revision', '1000000', '--mark-compacted')
+    put(s.start(), 'after')
+    s.stop()
+    assert keys(restored(t, url)) == ['after', 'hot']
+
+
+def test_a_new_certificate_starts_a_base_backup(t):
+    _, url = repository(t)
+    pairs = [key_pair(t, name, ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256']) for name in ('old', 'new')]
+    s = server(t, url, '--backup-encrypt-to', '')
+    for name, (cert, key) in zip('abc', [*pairs, ('', '')]):
+        s.args[-1] = str(cert)
+        s.start().ctl('backup', 'wait')
+        put(s, name)
+        s.stop()
+        assert keys(restored(t, url, '--backup-key', key))[-1] == name
 
 
 def uploader(c):
@@ -341,6 +371,20 @@ def test_a_repository_of_0_2_0_is_restored_and_continued(t):
     s.stop()
     assert len(list((t.dir / 'repository').glob('0*'))) == 1
     assert keys(restored(t, url)) == ['a', 'b', 'c', 'd']
+
+
+def test_a_compaction_during_an_upgrade_keeps_the_ancestry(t):
+    with tarfile.open(ROOT / 'test' / 'data' / 'backup-0.2.0.tar.gz') as tar:
+        tar.extractall(t.dir)
+    s = t.server(data_dir=t.dir / 'default.etcd').start()
+    for key in 'abcd':
+        revision = s.json('put', key, 'again')['header']['revision']
+    s.ctl('compact', str(revision), '--physical')
+    s.stop()
+    s.args = ['--backup-to', f'file://{t.dir}/repository']
+    s.start().ctl('backup', 'wait')
+    s.stop()
+    assert keys(restored(t, s.args[1])) == ['a', 'b', 'c', 'd']
 
 
 if __name__ == '__main__':

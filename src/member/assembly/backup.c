@@ -108,6 +108,7 @@ void assembly_backup_begin(struct assembly_backup *b, struct object_store *to, u
         .source = {turn, store, backend, barrier, b},
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
+        .is_new = st.rev <= 1 && st.snapshot_index == 0 && st.committed <= RAFT_MEMBERS_MAX,
         .interval_ms = interval_ms,
         .image_age_s = b->image_age_s,
         .piece_bytes = b->piece_bytes,
@@ -123,6 +124,7 @@ void assembly_backup_begin(struct assembly_backup *b, struct object_store *to, u
     b->sweep = (struct backup_sweep){
         .repo = &b->repo, .keep = b->keep, .requires_encryption = b->readers != NULL};
     b->turn = (struct assembly_turn){.driver = driver,
+                                     .recipients_id = cms_readers_id(b->readers),
                                      .auth_key_id = backup_trust_key_id(&b->trust),
                                      .ship = b->ship,
                                      .survey = &b->survey,

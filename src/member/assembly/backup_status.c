@@ -44,6 +44,12 @@ static void add_key_mismatch(const struct assembly_backup *b, struct backup_repo
 {
     for (size_t i = 0; i < b->turn.peer_count; i++) {
         const struct turn_peer *p = &b->turn.peers[i];
+        if (p->has_word && p->word.recipients_id != 0 &&
+            p->word.recipients_id != b->turn.recipients_id) {
+            add_if(r, BACKUP_PROBLEM_ENCRYPTION_MISMATCH,
+                   b->readers == NULL ? "this member uploads plaintext"
+                                      : "the certificates differ");
+        }
         if (p->has_word && !backup_trust_accepts(&b->trust, p->word.auth_key_id)) {
             add_if(r, BACKUP_PROBLEM_KEY_MISMATCH,
                    p->word.auth_key_id == 0 ? "that member has no authentication key"

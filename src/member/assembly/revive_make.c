@@ -303,8 +303,7 @@ static int timeline_choose(struct revive *v, size_t *out)
     v->made_from = v->seen = v->ends[*out];
     v->seen_ms = v->looked_ms;
     /* The newest timeline is watched for a live cluster, even if the point lies in an ancestor. */
-    *out = v->life == 0 ? backup_end_for_target(v->ends, v->end_count, *out, v->target) : *out;
-    return 0;
+    return v->life == 0 ? backup_end_for_target(v->ends, v->end_count, v->target, out, v->why) : 0;
 }
 
 void revive_discard(struct revive *v)

@@ -65,6 +65,7 @@ void assembly_turn_word(const struct assembly_turn *t, struct backup_word *out)
         .pieces = st.pieces,
         .pieces_of = st.pieces_of,
         .auth_key_id = t->auth_key_id,
+        .recipients_id = t->recipients_id,
         .timeline_id = st.known_id,
         .timeline_revision = st.known_revision,
     };

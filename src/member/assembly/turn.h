@@ -49,7 +49,8 @@ struct turn_peer {
 struct assembly_turn {
     /* In. */
     struct driver *driver;
-    uint64_t auth_key_id; /* backup_trust_key_id */
+    uint64_t auth_key_id;   /* backup_trust_key_id */
+    uint64_t recipients_id; /* cms_readers_id */
     struct backup_ship *ship;
     struct backup_survey *survey;
     const struct backup_audit *audit;

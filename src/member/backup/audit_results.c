@@ -9,6 +9,8 @@
 #include "base/err.h"
 #include "base/log.h"
 
+enum { CLOCK_SLACK_S = 10 };
+
 static void result_accept(struct backup_audit *a, const struct backup_result *r)
 {
     bool is_good = r->found != BACKUP_DIFFERS;
@@ -94,10 +96,14 @@ static void on_names(struct object_call *c)
         a->is_busy = false;
         return;
     }
+    struct backup_ship_stats stats;
+    backup_ship_stats(a->ship, &stats);
     for (size_t i = 0; i < c->count; i++) {
         struct backup_life life;
         struct backup_result r;
-        if (backup_result_parse(c->names[i].name, &life, &r)) {
+        /* A result from the future would hide all later ones. */
+        if (backup_result_parse(c->names[i].name, &life, &r) &&
+            r.time_s <= stats.now_s + CLOCK_SLACK_S) {
             (a->repo->trust.key_count > 0 ? result_insert : result_accept)(a, &r);
         }
     }

@@ -38,7 +38,6 @@ static int object_read(struct checking *c, const char *name, struct backup_seal 
 {
     int err = backup_fetch_object(c->f, name, &c->timeline_id, seal, c->why);
     *out_is_opaque = err == 0 && seal->is_encrypted && c->f->key == NULL;
-    c->is_opaque = c->is_opaque || *out_is_opaque;
     return err != 0 || *out_is_opaque ? err : backup_fetch_decrypt(c->f, name, c->why);
 }
 
@@ -85,10 +84,11 @@ static int part_read(struct checking *c, const struct backup_plan *p, const stru
                    name);
         err = ERR_CORRUPT;
     }
+    c->is_opaque = c->is_opaque || (is_opaque && !backup_log_precedes(log, &p->image));
     err = err != 0 || is_opaque ? err : part_parse(c, name, head);
     const struct backup_chain_entry entry = backup_chain_entry_of(log, err == 0 ? &seal : NULL);
     backup_chain_add(chain, &entry);
-    if (is_damage(err) && backup_log_precedes(log, &p->image)) {
+    if ((is_damage(err) || err == ERR_ACCESS) && backup_log_precedes(log, &p->image)) {
         buf_clear(c->why); /* no recovery point from this base backup on needs it */
         head->proof = (struct backup_proof){0};
         return 0;
@@ -137,6 +137,7 @@ static int pieces_read(struct checking *c, const struct backup_plan *p, uint32_t
         bool is_opaque;
         backup_image_name(&c->life, &image, name);
         err = object_read(c, name, &seal, &is_opaque);
+        c->is_opaque = c->is_opaque || is_opaque;
         c->base_index = seal.raft_index;
         c->is_base_encrypted = seal.is_encrypted;
         progress(c, image.piece, image.of);
@@ -278,7 +279,8 @@ static int image_check(struct checking *c, struct backup_target *t)
         err = c->out->proof.revision == 0 ? ERR_AGAIN : proof_check(c, &t->before);
     }
     /* The newest base backup passed.  An older one only serves to find a proof. */
-    if (t->before.revision != 0 && c->out->proof.revision == 0 && is_damage(err)) {
+    if (t->before.revision != 0 && c->out->proof.revision == 0 &&
+        (is_damage(err) || err == ERR_ACCESS)) {
         buf_clear(c->why);
         buf_append_cstr(c->why, "the newest base backup has no hash to compare with yet");
         err = ERR_END;

@@ -123,6 +123,16 @@ void cms_readers_free(struct cms_readers *r)
     }
 }
 
+uint64_t cms_readers_id(const struct cms_readers *r)
+{
+    uint64_t id = 0;
+    for (size_t i = 0; r != NULL && i < r->count; i++) {
+        const ASN1_BIT_STRING *key = X509_get0_pubkey_bitstr(r->certs[i]);
+        id += fnv1a64(ASN1_STRING_get0_data(key), (size_t)ASN1_STRING_length(key));
+    }
+    return id | 1;
+}
+
 static int certs_add(struct cms_readers *r, const char *file, struct slice pem, struct buf *why)
 {
     size_t before = r->count;

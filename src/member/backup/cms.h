@@ -36,6 +36,8 @@ struct cms_readers; /* who can read: their certificates */
 /* files: PEM, comma separated; each may hold several.  They have encrypted something once. */
 MUST_USE int cms_readers_load(struct env_disk *disk, const char *files, struct cms_readers **out,
                               struct buf *why);
+/* Identifies the set of public keys.  1 if r is NULL; never 0. */
+uint64_t cms_readers_id(const struct cms_readers *r);
 /* NULL is fine. */
 void cms_readers_free(struct cms_readers *r);
 /* *object becomes another one, with a reference for the caller; r NULL: it stays as it is. */

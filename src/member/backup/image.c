@@ -20,6 +20,7 @@ int backup_image_begin(struct backup_image_make *m, struct backend_view *view)
         return ERR_TOO_LARGE;
     }
     m->view = view;
+    bolt_scrub_init(&m->verified);
     m->file_bytes = bytes;
     m->sha = sha256_create();
     m->room = mem_alloc(m->piece_bytes);
@@ -36,6 +37,9 @@ void backup_image_end(struct backup_image_make *m)
     uint8_t unused[SHA256_BYTES];
     if (m->sha != NULL) {
         sha256_finish(m->sha, unused);
+    }
+    if (m->room != NULL) {
+        bolt_scrub_deinit(&m->verified);
     }
     mem_free(m->room);
     m->sha = NULL;
@@ -56,7 +60,9 @@ int backup_image_copy(struct backup_image_make *m, struct env_disk *disk, const 
     uint64_t left = m->file_bytes - m->copied;
     const struct slice part = {m->room, left < m->piece_bytes ? (size_t)left : m->piece_bytes};
     int err = m->copy == NULL ? copy_begin(m, disk, path) : 0;
-    err = err != 0 ? err : bolt_copy_read(backend_view_tx(m->view), m->copied, m->room, part.len);
+    err = err != 0 ? err
+                   : bolt_copy_read_verified(backend_view_tx(m->view), &m->verified, m->copied,
+                                             m->room, part.len);
     err = err != 0 ? err : m->copy->ops->write_at(m->copy, &part, 1, m->copied);
     if (err != 0) {
         return err;
@@ -70,7 +76,8 @@ static int file_read(struct backup_image_make *m, uint64_t at, size_t len)
 {
     size_t got = len;
     int err = m->is_copied ? m->copy->ops->read_at(m->copy, m->room, len, at, &got)
-                           : bolt_copy_read(backend_view_tx(m->view), at, m->room, len);
+                           : bolt_copy_read_verified(backend_view_tx(m->view), &m->verified, at,
+                                                     m->room, len);
     return err != 0 ? err : got == len ? 0 : ERR_IO;
 }
 

@@ -23,7 +23,8 @@ struct backup_image_make {
     struct backend_view *view;
     struct backup_head head; /* ids and revision by the caller */
     struct backup_image name;
-    uint32_t piece_bytes; /* whole pages; 0: BACKUP_PIECE_BYTES, the most */
+    uint32_t piece_bytes;       /* whole pages; 0: BACKUP_PIECE_BYTES, the most */
+    struct bolt_scrub verified; /* a base backup with a corrupt page is never completed */
     struct sha256 *sha;
     uint64_t file_bytes;
     uint8_t *room;

@@ -113,10 +113,16 @@ static bool is_last_of(const struct backup_keep *k, const struct backup_list *l,
 static size_t base_of(const struct backup_list *l, int64_t begin_s, bool is_newest_life)
 {
     size_t newer = 0;
+    size_t first_young = 0;
+    /* A base backup after a young one is young too, whatever its clock claimed. */
+    while (first_young < l->image_count && (!backup_is_usable(&l->images[first_young]) ||
+                                            l->images[first_young].name.time_s <= begin_s)) {
+        first_young++;
+    }
     for (size_t i = l->image_count; i > 0; i--) {
         const struct backup_seen *s = &l->images[i - 1];
         newer += backup_is_usable(s) ? 1 : 0;
-        if (backup_is_usable(s) && s->name.time_s <= begin_s &&
+        if (backup_is_usable(s) && i - 1 < first_young &&
             (!is_newest_life || newer >= BACKUP_KEEP_NEWEST)) {
             return i - 1;
         }

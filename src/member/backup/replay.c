@@ -90,7 +90,8 @@ static int log_load(struct replay *r, const struct backup_log *log, struct backu
     backup_log_name(&r->life, log, name);
     int err = object_load(r, name, seal, &text);
     *out_is_valid = err == 0;
-    if (is_rejection(err)) {
+    /* An object for another key may be from before the base backup.  The chain decides. */
+    if (is_rejection(err) || (err == ERR_ACCESS && r->f->call.err == 0)) {
         log_warn("a change log object is rejected", LOG_STR("error", buf_cstr(&text)));
         buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(&text) : SLICE_NULL);
         err = 0;

@@ -29,6 +29,7 @@ enum field {
     F_DIGEST,
     F_BYTES_BEFORE,
     F_TAG, /* the checksum, then the HMAC if there is one */
+    F_RECIPIENTS,
     F_COUNT,
 };
 
@@ -206,6 +207,8 @@ static void seal_encode(const char *name, const struct backup_seal *s, size_t ta
     wire_append_u64(out, F_DIGEST_FROM, (uint64_t)s->digest.from);
     wire_append_u64(out, F_DIGEST, s->digest.value);
     wire_append_u64(out, F_BYTES_BEFORE, s->bytes_before);
+    wire_append_u64(out, F_RECIPIENTS, s->recipients_id);
+    /* The tag is last: the caller finds it by the end of the seal. */
     wire_append_bytes(out, F_TAG, slice_make(placeholder, tag_len));
 }
 
@@ -236,6 +239,7 @@ static bool seal_decode(struct slice in, struct backup_seal *out, struct slice *
         .raft_index = numbers[F_INDEX],
         .digest = {(int64_t)numbers[F_DIGEST_FROM], numbers[F_DIGEST]},
         .bytes_before = numbers[F_BYTES_BEFORE],
+        .recipients_id = numbers[F_RECIPIENTS],
         .is_chained = true,
     };
     if (previous.len > 0) {

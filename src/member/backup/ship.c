@@ -256,6 +256,7 @@ static void log_run(struct env_job *job)
         backup_log_name(&s->life, &s->log.name, name);
         s->log_seal = (struct backup_seal){.timeline_id = s->timeline_id,
                                            .previous = s->head,
+                                           .recipients_id = cms_readers_id(s->o.readers),
                                            .raft_index = s->log.head.index,
                                            .digest = s->log.digest};
         backup_seal_attach(&s->o.repo->trust, name, &s->log_seal, &s->log.object);
@@ -525,6 +526,7 @@ void backup_ship_destroy(struct backup_ship *s)
     object_call_deinit(&s->call);
     ship_find_drop(s);
     backup_marks_deinit(&s->marks);
+    buf_deinit(&s->known.fingerprints);
     mem_free(s->copy_path);
     mem_free(s);
 }
@@ -535,6 +537,7 @@ void backup_ship_stats(const struct backup_ship *s, struct backup_ship_stats *ou
     out->is_shipping = s->state != SHIP_AWAY && s->turn != 0;
     out->timeline_note =
         ship_now_ms(s) - s->timeline_note_ms < SHIP_NOTE_MS ? s->timeline_note : "";
+    out->now_s = ship_store_s(s);
     out->has_vanished = s->vanished_id != 0;
     out->lacks_key = s->lacks_key;
     out->known_id = s->known.ids[0];

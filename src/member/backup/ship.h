@@ -68,6 +68,7 @@ struct backup_ship_options {
     struct backup_source source;
     uint64_t cluster_id;
     uint64_t member_id;
+    bool is_new; /* the member has no data yet, neither in its database nor in its raft log */
     uint64_t interval_ms;
     struct backup_origin origin; /* of this cluster, if a restore has left one */
     int64_t image_age_s;         /* a new image at least so often; 0: each day */
@@ -101,6 +102,7 @@ struct backup_ship_stats {
     const char *timeline_note; /* why a timeline was not continued in the last day, or "" */
     bool has_vanished;         /* the timeline in use disappeared from the repository */
     bool lacks_key;            /* the timeline is authenticated, and this member has no key */
+    int64_t now_s;             /* by the repository's clock */
     uint64_t known_id;         /* for other members: see backup_ship_learn */
     int64_t known_revision;
     uint64_t holes;

@@ -12,26 +12,26 @@
  * Thread      main loop; the comparison runs on a worker.
  * Limits      SHIP_COMPARE_REVISIONS for the digest; one lookup per listed log object.
  */
+#include "backup/fingerprints.h"
 #include "backup/ship_internal.h"
 #include "base/err.h"
 #include "base/log.h"
 
-/* Returns true in *out_matches if the records of the object's last revision are this member's. */
-static int fingerprint_compare(struct ship_comparison *c, const struct backup_log *log,
-                               bool *out_matches)
+/* Compares the records of the object's last revision with this member's. */
+static int fingerprint_compare(struct ship_comparison *c, const struct backup_log *log)
 {
     uint32_t own;
     int err = backup_print(c->view, log->to, &own);
     bool is_complete = log->to > c->history_rev;
-    *out_matches = err == 0 && own == log->print && (is_complete || own != BACKUP_PRINT_EMPTY);
-    if (*out_matches && own != BACKUP_PRINT_EMPTY) {
+    bool matches = err == 0 && own == log->print && (is_complete || own != BACKUP_PRINT_EMPTY);
+    if (matches && own != BACKUP_PRINT_EMPTY) {
         c->shared_revision = log->to;
     }
     /* The uploader had compacted that revision itself when it wrote an object without records. */
     bool is_binding = log->from < log->to || c->matched_revision != log->to;
     c->has_mismatch = err == 0 && own != log->print && is_complete && is_binding &&
                       log->print != BACKUP_PRINT_EMPTY;
-    c->matched_revision = *out_matches ? log->to : c->matched_revision;
+    c->matched_revision = matches ? log->to : c->matched_revision;
     return err;
 }
 
@@ -60,8 +60,11 @@ static void compare_run(struct env_job *job)
     size_t count = f->has_head ? f->head_at + 1 : f->look.list.log_count;
     int err = 0;
     for (size_t i = 0; err == 0 && !c->has_mismatch && i < count && logs[i].to <= c->newest; i++) {
-        bool matches;
-        err = fingerprint_compare(c, &logs[i], &matches);
+        err = fingerprint_compare(c, &logs[i]);
+        if (backup_fingerprints_match(buf_slice(&s->known.fingerprints), logs[i].to,
+                                      logs[i].print)) {
+            c->shared_revision = logs[i].to;
+        }
         c->shared_at_anchor =
             logs[i].to <= f->anchor_revision ? c->shared_revision : c->shared_at_anchor;
     }

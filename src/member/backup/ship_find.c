@@ -298,6 +298,7 @@ static void on_look(struct backup_look *look)
     if (call_ended(s, &look->call)) {
         f->head_at = look->list.log_count;
         f->has_head = f->has_anchor = false;
+        f->head = (struct backup_seal){0};
         s->state = SHIP_HEAD;
     }
     ship_next(s);
@@ -407,8 +408,14 @@ static void anchor_read(struct backup_ship *s)
 
 /* ---- continuing ---- */
 
-/* A restore of the head needs a valid base backup and a log without a gap.  It also rejects a mix
- * of encrypted and plaintext objects, so a change of that setting starts a new base backup. */
+static bool is_encrypted_alike(const struct backup_ship *s, const struct backup_seal *seal)
+{
+    return seal->is_encrypted ? seal->recipients_id == cms_readers_id(s->o.readers)
+                              : s->o.readers == NULL;
+}
+
+/* A restore of the head needs a valid base backup and a log without a gap.  It also uses one
+ * decryption key for all objects, so a change of the certificates starts a new base backup. */
 static void base_adopt(struct backup_ship *s)
 {
     const struct backup_look *l = &s->find.look;
@@ -416,9 +423,8 @@ static void base_adopt(struct backup_ship *s)
     const struct backup_seen *base = backup_list_base(&l->list, l->target);
     struct backup_plan p;
     struct buf why = BUF_INIT;
-    bool encrypts = s->o.readers != NULL;
-    s->has_base = base != NULL && l->base_seal.is_encrypted == encrypts &&
-                  s->find.head.is_encrypted == encrypts;
+    s->has_base = base != NULL && is_encrypted_alike(s, &l->base_seal) &&
+                  is_encrypted_alike(s, &s->find.head);
     if (s->has_base && base->name.revision < s->rev) {
         s->has_base = backup_plan_make(&l->list, head, &p, &why) == 0;
         if (s->has_base) {
@@ -522,6 +528,25 @@ static const char *unproven_reason(const struct backup_ship *s)
     return "its end cannot be compared with this cluster, because of a compaction or lost objects";
 }
 
+/* After an upgrade no member knows a timeline yet, and a compaction may have removed the records to
+ * compare.  Version 0.2.0 would have continued the timeline; a child is the careful equivalent. */
+static bool is_upgraded_from(const struct backup_ship *s)
+{
+    const struct ship_find *f = &s->find;
+    return f->candidate->life.cluster_id == s->o.cluster_id && f->candidate->has_origin &&
+           !f->candidate->seal.is_sealed && !f->head.is_chained && !f->comparison.is_refuted &&
+           s->known.ids[0] == 0 && !s->known.started_empty && s->known.fingerprints.len == 0 &&
+           f->look.list.log_count > 0 &&
+           f->look.list.logs[f->look.list.log_count - 1].to <= mvcc_history_rev(s->mvcc);
+}
+
+/* Without its origin object, a timeline that this member wrote is not recognized by its ID. */
+static bool shares_history(const struct backup_ship *s)
+{
+    return s->find.comparison.shared_revision > 0 &&
+           (!s->known.started_empty || !s->find.candidate->has_origin);
+}
+
 void ship_find_decide(struct backup_ship *s)
 {
     struct ship_find *f = &s->find;
@@ -537,14 +562,14 @@ void ship_find_decide(struct backup_ship *s)
         timeline_continue(s);
     } else if (is_restored_from(s, f->candidate)) {
         child_begin(s, NULL, false);
-    } else if (is_related_now && !is_refuted) {
+    } else if ((is_related_now && !is_refuted) || is_upgraded_from(s)) {
         child_begin(s, unproven_reason(s), is_own);
     } else if (is_related_now && !ship_is_known(s, f->candidate->id) && f->remaining > 0) {
         candidate_next(s); /* a copy of this cluster branched off; its parent may still be ours */
     } else if (!f->lists_whole_log) {
         f->lists_whole_log = true; /* to find where the two histories part */
         s->state = SHIP_LOOK;
-    } else if (is_related_now || f->comparison.shared_revision > 0) {
+    } else if (is_related_now || shares_history(s)) {
         child_begin(s, unproven_reason(s), false);
     } else {
         candidate_next(s);

@@ -143,8 +143,10 @@ static void image_begin(struct backup_ship *s)
         s->marks_sent_ms = i->begun_ms;
         memset(s->sent, 0, sizeof(s->sent));
     }
-    i->seal = (struct backup_seal){
-        .timeline_id = s->timeline_id, .previous = s->head, .raft_index = m->head.index};
+    i->seal = (struct backup_seal){.timeline_id = s->timeline_id,
+                                   .previous = s->head,
+                                   .recipients_id = cms_readers_id(s->o.readers),
+                                   .raft_index = m->head.index};
 }
 
 static void sweep(struct backup_ship *s)

@@ -107,6 +107,8 @@ struct ship_find {
 struct ship_known {
     uint64_t ids[SHIP_KNOWN_MAX]; /* the current timeline first; 0: unused */
     int64_t revision;             /* this cluster uploaded ids[0] up to here */
+    bool started_empty;
+    struct buf fingerprints; /* backup/fingerprints.h */
     bool is_dirty;
     struct buf text; /* being saved */
 };

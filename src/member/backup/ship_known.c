@@ -6,16 +6,22 @@
  *             They establish ancestry when a compaction has removed all other evidence.  They never
  *             prove that a timeline can be continued, because a disk rollback keeps the file.  The
  *             revision does prove it, so it is kept in memory only.
+ *
+ *             The file also records that the member started without data.  Such a cluster is not a
+ *             restored copy of any timeline, even if its clients repeat the same first writes.
  * Failure     Without the file the member relies on its peers and on comparing records.
  */
 #include <inttypes.h>
 
+#include "backup/fingerprints.h"
 #include "backup/ship_internal.h"
 #include "base/err.h"
 #include "base/hex.h"
 #include "base/log.h"
 
 enum { FILE_MODE = 0600, LINE_BYTES = 17 };
+/* A line of the file.  No timeline has this ID, because those are odd. */
+#define STARTED_EMPTY UINT64_C(2)
 
 static char *path_make(const struct backup_ship *s)
 {
@@ -29,10 +35,22 @@ void ship_known_load(struct backup_ship *s)
 {
     struct buf text = BUF_INIT;
     char *path = path_make(s);
-    int err = env_read_file(s->o.env->disk, path, (size_t)SHIP_KNOWN_MAX * LINE_BYTES, &text);
+    char *member = env_path_dir(s->o.snap_dir);
+    size_t count = 0;
+    int err = env_read_file(s->o.env->disk, path, (size_t)(SHIP_KNOWN_MAX + 1) * LINE_BYTES, &text);
     for (size_t i = 0; err == 0 && i < text.len / LINE_BYTES; i++) {
-        err = hex_parse(slice_make(text.data + i * LINE_BYTES, LINE_BYTES - 1), &s->known.ids[i]);
+        uint64_t id = 0;
+        err = hex_parse(slice_make(text.data + i * LINE_BYTES, LINE_BYTES - 1), &id);
+        s->known.started_empty |= id == STARTED_EMPTY;
+        if (id % 2 == 1 && count < SHIP_KNOWN_MAX) {
+            s->known.ids[count++] = id;
+        }
     }
+    if (err == ERR_NOT_FOUND && s->o.is_new) {
+        s->known.started_empty = s->known.is_dirty = true;
+    }
+    backup_fingerprints_load(s->o.env->disk, member, &s->known.fingerprints);
+    mem_free(member);
     if (err != 0 && err != ERR_NOT_FOUND) {
         log_warn("cannot read the list of this cluster's backup timelines; it will be rebuilt",
                  LOG_STR("path", path), LOG_ERR(err));
@@ -65,6 +83,9 @@ void ship_known_save(struct backup_ship *s)
     s->known.is_dirty = false;
     for (size_t i = 0; i < SHIP_KNOWN_MAX && s->known.ids[i] != 0; i++) {
         buf_printf(&s->known.text, "%016" PRIx64 "\n", s->known.ids[i]);
+    }
+    if (s->known.started_empty) {
+        buf_printf(&s->known.text, "%016" PRIx64 "\n", STARTED_EMPTY);
     }
     ship_job(s, save_run, save_done);
 }

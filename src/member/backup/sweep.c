@@ -9,7 +9,7 @@
 #include "base/err.h"
 #include "base/log.h"
 
-enum { CLOCK_LEAD_S = 2 * 24 * 3600 };
+enum { DAY_S = 24 * 3600, CLOCK_STEPS = 8 };
 
 static void timeline_begin(struct backup_sweep *s);
 static void judge(struct backup_sweep *s);
@@ -199,6 +199,28 @@ static const struct backup_seen *newest_kept(const struct backup_list *l)
     return NULL;
 }
 
+static int64_t clamp(int64_t value, int64_t highest)
+{
+    return value < 0 ? 0 : value > highest ? highest : value;
+}
+
+/* A clock that jumps ahead must not expire everything.  There is a base backup each day, so time is
+ * counted along the last few of them, and no step counts for much more than a day. */
+static int64_t time_limit(const struct backup_list *l, int64_t now_s)
+{
+    int64_t later_s = now_s;
+    int64_t elapsed_s = 0;
+    size_t steps = 0;
+    for (size_t i = l->image_count; i > 0 && steps < CLOCK_STEPS; i--) {
+        const struct backup_seen *image = &l->images[i - 1];
+        if (backup_is_usable(image)) {
+            elapsed_s += clamp(later_s - image->name.time_s, steps++ == 0 ? DAY_S : 2 * DAY_S);
+            later_s = image->name.time_s;
+        }
+    }
+    return later_s + elapsed_s < now_s ? later_s + elapsed_s : now_s;
+}
+
 static bool deletes_anything(const struct backup_sweep *s)
 {
     const struct backup_list *l = &s->look.list;
@@ -218,10 +240,7 @@ static void judge(struct backup_sweep *s)
         end(s); /* I2 */
         return;
     }
-    /* A clock that jumps ahead for a moment must not expire everything. */
-    if (is_own(s) && s->now_s > kept->name.time_s + CLOCK_LEAD_S) {
-        s->now_s = kept->name.time_s + CLOCK_LEAD_S;
-    }
+    s->now_s = is_own(s) ? time_limit(l, s->now_s) : s->now_s;
     bool is_in_window = is_own(s) || s->end->time_s > s->now_s - s->keep.points_s;
     backup_keep_judge(&s->keep, l, s->now_s, is_in_window, s->gone, &s->log_to);
     s->log_before_s = INT64_MAX;

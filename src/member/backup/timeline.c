@@ -187,21 +187,38 @@ static bool belongs_to_parent(const struct backup_end *child, const struct backu
            t.at <= last;
 }
 
-size_t backup_end_for_target(const struct backup_end *ends, size_t count, size_t chosen,
-                             struct backup_target target)
+/* Two uploaders of one cluster overlap in time, and agree. */
+static bool is_claimed_twice(const struct backup_end *child, const struct backup_end *parent,
+                             struct backup_target t)
 {
-    const struct backup_end *end = &ends[chosen];
+    return t.kind == BACKUP_TO_TIME && !child->origin.is_same_cluster &&
+           child->first_revision != 0 && t.at >= child->first_time_s && t.at <= parent->time_s;
+}
+
+int backup_end_for_target(const struct backup_end *ends, size_t count, struct backup_target target,
+                          size_t *chosen, struct buf *why)
+{
+    const struct backup_end *end = &ends[*chosen];
     for (const struct backup_end *child = end, *parent;
          (parent = backup_end_parent(ends, count, child)) != NULL; child = parent) {
         if (parent->revision == 0 && target.kind == BACKUP_TO_TIME) {
             continue; /* it has no data; its own parent may */
+        }
+        if (is_claimed_twice(child, parent, target)) {
+            buf_printf(why,
+                       "timelines %" PRIu32 " and %" PRIu32
+                       " both cover that time, because a clock was wrong. Choose a timeline",
+                       parent->life.number, child->life.number);
+            ends_describe(ends, count, why);
+            return ERR_INVALID;
         }
         if (!belongs_to_parent(child, parent, target)) {
             break;
         }
         end = parent;
     }
-    return (size_t)(end - ends);
+    *chosen = (size_t)(end - ends);
+    return 0;
 }
 
 int64_t backup_fence(int64_t highest)

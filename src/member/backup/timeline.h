@@ -51,10 +51,10 @@ bool backup_end_descends(const struct backup_end *ends, size_t count, const stru
  * lists the timelines. */
 MUST_USE int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t number,
                                size_t *out, struct buf *why);
-/* Returns the index of the timeline that holds `target`: `chosen`, or one of its ancestors if the
- * target lies before the start of `chosen`. */
-size_t backup_end_for_target(const struct backup_end *ends, size_t count, size_t chosen,
-                             struct backup_target target);
+/* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
+ * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */
+MUST_USE int backup_end_for_target(const struct backup_end *ends, size_t count,
+                                   struct backup_target target, size_t *chosen, struct buf *why);
 
 /* The first revision of a restored cluster: above any that a client can have seen. */
 int64_t backup_fence(int64_t highest);

@@ -28,6 +28,7 @@ enum word_field {
     F_TIMELINE_ID,
     F_TIMELINE_REVISION,
     F_AUTH_KEY_ID,
+    F_RECIPIENTS_ID,
     F_COUNT,
 };
 
@@ -54,6 +55,7 @@ void backup_word_encode(const struct backup_word *w, struct buf *out)
         [F_PIECES] = w->pieces,
         [F_PIECES_OF] = w->pieces_of,
         [F_AUTH_KEY_ID] = w->auth_key_id,
+        [F_RECIPIENTS_ID] = w->recipients_id,
         [F_TIMELINE_ID] = w->timeline_id,
         [F_TIMELINE_REVISION] = (uint64_t)w->timeline_revision,
     };
@@ -100,6 +102,7 @@ int backup_word_decode(struct slice in, struct backup_word *out)
         .pieces = (uint32_t)n[F_PIECES],
         .pieces_of = (uint32_t)n[F_PIECES_OF],
         .auth_key_id = n[F_AUTH_KEY_ID],
+        .recipients_id = n[F_RECIPIENTS_ID],
         .timeline_id = n[F_TIMELINE_ID],
         .timeline_revision = (int64_t)n[F_TIMELINE_REVISION],
     };

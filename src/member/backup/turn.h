@@ -45,6 +45,7 @@ struct backup_word {
     uint32_t pieces_of;
     uint64_t timeline_id;      /* of the timeline that this cluster wrote last; 0: unknown */
     uint64_t auth_key_id;      /* backup_trust_key_id */
+    uint64_t recipients_id;    /* cms_readers_id; 0 from version 0.2.0 */
     int64_t timeline_revision; /* it wrote that one up to here; 0: unknown */
 };
 

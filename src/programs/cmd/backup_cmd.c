@@ -160,7 +160,7 @@ int backup_cmd_point(struct backup_cmd *c, const char *path, struct backup_point
     int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->why);
     err = err != 0 ? err : backup_cmd_choose(c);
     if (err == 0 && cli_number(c->ctx, "life") == 0) {
-        c->chosen = backup_end_for_target(c->ends, c->end_count, c->chosen, target);
+        err = backup_end_for_target(c->ends, c->end_count, target, &c->chosen, c->why);
     }
     return err != 0
                ? err

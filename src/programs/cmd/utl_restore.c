@@ -2,6 +2,7 @@
  *
  * cmd/utl_restore: `snapshot restore`: from flags to settings of restore/restore.h.
  */
+#include "backup/fingerprints.h"
 #include "base/log.h"
 #include "bolt/bolt.h"
 #include "cmd/ctl_rc.h"
@@ -59,6 +60,21 @@ static int find_registry_key(void *arg, struct slice revision, struct slice reco
     bool is_found =
         wire_kv_decode(record, &kv) == 0 && slice_has_prefix(kv.key, SLICE_LIT("/registry/"));
     return is_found ? FOUND : 0;
+}
+
+static void fingerprints_save(const struct restore_conf *conf)
+{
+    struct buf member = BUF_INIT;
+    bool is_default = conf->data_dir[0] == '\0';
+    buf_printf(&member, is_default ? "%s.etcd/member" : "%s/member",
+               is_default ? conf->name : conf->data_dir);
+    int err = backup_fingerprints_save(conf->disk, conf->file, buf_cstr(&member));
+    if (err != 0) {
+        log_warn("cannot record where the snapshot ends; a continuous backup may not recognize its "
+                 "earlier timeline",
+                 LOG_STR("path", buf_cstr(&member)), LOG_ERR(err));
+    }
+    buf_deinit(&member);
 }
 
 /* The log goes to standard error, so etcd's standard output and exit status are unchanged. */
@@ -121,6 +137,8 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
     }
     if (bump_by == 0) {
         warn_if_kubernetes(&conf);
+    } else {
+        fingerprints_save(&conf);
     }
     return CTL_RC_OK;
 }

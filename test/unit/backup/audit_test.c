@@ -369,6 +369,27 @@ static void a_damaged_image_is_passed_over(void **state)
     world_close(w);
 }
 
+static void a_result_from_the_future_is_ignored(void **state)
+{
+    (void)state;
+    struct world *w = world_open(9);
+    const struct backup_life life = life_of(w);
+    char name[BACKUP_NAME_BYTES];
+    write_some(w, 10);
+    mf_wait_ms(&w->m, 2 * IDLE_MS);
+    int64_t now_s = sim_bucket_now_ms(w->bucket) / 1000;
+    const struct backup_result results[] = {{2, now_s + 7200, BACKUP_EQUAL},
+                                            {3, now_s, BACKUP_DIFFERS}};
+    for (size_t i = 0; i < ARRAY_LEN(results); i++) {
+        backup_result_name(&life, &results[i], name);
+        sim_bucket_lay(w->bucket, name);
+    }
+    backup_audit_hurry(&w->backup.audit);
+    mf_wait_ms(&w->m, 3000);
+    assert_true(w->backup.audit.has_failed);
+    world_close(w);
+}
+
 static void a_lost_answer_costs_no_restore(void **state)
 {
     (void)state;
@@ -465,6 +486,7 @@ int main(void)
         cmocka_unit_test(damage_is_found),
         cmocka_unit_test(a_missing_object_is_named),
         cmocka_unit_test(a_damaged_image_is_passed_over),
+        cmocka_unit_test(a_result_from_the_future_is_ignored),
         cmocka_unit_test(a_lost_answer_costs_no_restore),
         cmocka_unit_test(a_small_disk_is_refused_before_anything_is_read),
         cmocka_unit_test(what_is_removed_is_replaced),

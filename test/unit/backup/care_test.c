@@ -316,11 +316,34 @@ static void a_clock_far_ahead_expires_nothing_more(void **state)
     sweep_close(s);
 }
 
+static void base_backups_with_wrong_times_expire_nothing(void **state)
+{
+    static const int64_t offsets_s[] = {-400 * (int64_t)DAY_S, 400 * (int64_t)DAY_S};
+    for (size_t i = 0; i < ARRAY_LEN(offsets_s); i++) {
+        struct backup_sweep *s = sweep_open();
+        char name[BACKUP_NAME_BYTES];
+        s->keep.points_s = 7 * DAY_S;
+        uint64_t id = timeline_create(first, none, 3);
+        history(first, id, 1000, 3, 0);
+        for (int n = 0; n < 3; n++) {
+            const struct backup_image image = {1000 + 3 * 24, NOW_S + offsets_s[i] + n, 1, 1, 1};
+            backup_image_name(&first, &image, name);
+            piece_put(name, id, &trust);
+        }
+        sweep_run(s, id, offsets_s[i] > 0 ? NOW_S + offsets_s[i] : NOW_S);
+        assert_int_equal(s->removed, 0);
+        sweep_close(s);
+        assert_int_equal(teardown(state) + setup(state), 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_place, setup, teardown),
         cmocka_unit_test_setup_teardown(test_lives, setup, teardown),
+        cmocka_unit_test_setup_teardown(base_backups_with_wrong_times_expire_nothing, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_sweep, setup, teardown),
         cmocka_unit_test_setup_teardown(forged_base_backups_justify_no_deletion, setup, teardown),
         cmocka_unit_test_setup_teardown(a_corrupt_base_backup_keeps_its_predecessor, setup,

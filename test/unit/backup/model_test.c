@@ -54,8 +54,10 @@ static void trial_run(struct trial *t)
     f.disk = sim_disk_env(disk);
     assert_int_equal(backup_fetch_ends(&f, &ends, &count, &t->why), 0);
     t->err = backup_end_choose(ends, count, t->number, &at, &t->why);
+    if (t->err == 0 && t->number == 0) {
+        t->err = backup_end_for_target(ends, count, t->target, &at, &t->why);
+    }
     if (t->err == 0) {
-        at = t->number == 0 ? backup_end_for_target(ends, count, at, t->target) : at;
         t->timeline = ends[at].life.number;
         t->err = backup_fetch_point(&f, ends[at].life, t->target, "point", &p, &t->why);
     }
@@ -241,8 +243,10 @@ static bool refusal_is_justified(struct trial *t)
     const struct model_world *w = t->w;
     if (t->timeline == 0) {
         struct inventory inv = inventory_of(t->copy, t->number, INT64_MAX);
-        return t->number == 0 ? w->may_be_unrelated || w->had_skew || is_tampered(t->copy)
-                              : inv.is_tampered || inv.intact_highest == 0;
+        bool is_between = t->target.kind == BACKUP_TO_TIME && !is_marked(w, t->target.at);
+        return t->number == 0
+                   ? is_between || w->may_be_unrelated || w->had_skew || is_tampered(t->copy)
+                   : inv.is_tampered || inv.intact_highest == 0;
     }
     int64_t revision = t->target.kind == BACKUP_LATEST ? INT64_MAX : t->target.at;
     if (t->target.kind == BACKUP_TO_TIME) {

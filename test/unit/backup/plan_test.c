@@ -270,10 +270,20 @@ static void earlier_targets_are_found_in_the_parent(void **state)
         {{BACKUP_TO_REVISION, 9}, 1}, /* both timelines used this number */
     };
     struct backup_end ends[3];
+    struct buf why = BUF_INIT;
+    size_t at;
     ends_make(timelines, ends);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        assert_int_equal(backup_end_for_target(ends, 3, 1, cases[i].target), cases[i].got);
+        at = 1;
+        assert_int_equal(backup_end_for_target(ends, 3, cases[i].target, &at, &why), 0);
+        assert_int_equal(at, cases[i].got);
     }
+    ends[1].first_time_s = 80; /* the child began with a clock that was behind */
+    at = 1;
+    assert_int_equal(
+        backup_end_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 90}, &at, &why),
+        ERR_INVALID);
+    buf_deinit(&why);
 }
 
 static void test_fence(void **state)

@@ -240,7 +240,9 @@ static void check_all(struct world *w)
     for (int i = 0; i < POINTS; i++) {
         struct backup_target t = {.kind = BACKUP_TO_REVISION,
                                   .at = 1 + (int64_t)below(w, (uint64_t)w->rev)};
-        (void)check_point(w, &f, ends[backup_end_for_target(ends, count, newest, t)].life, t, &got);
+        size_t at = newest;
+        assert_int_equal(backup_end_for_target(ends, count, t, &at, &why), 0);
+        (void)check_point(w, &f, ends[at].life, t, &got);
     }
     mem_free(ends);
     buf_deinit(&why);

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/fingerprints: keeps the evidence that a restored snapshot came from a backup's timeline.
+ *
+ * Design      `snapshot restore --mark-compacted` makes the new cluster drop its history at the first
+ *             start.  Its uploader could then not recognize the timeline that it descends from.  The
+ *             restore therefore saves the fingerprints (backup_print) of the snapshot's last
+ *             revisions in member/backup-fingerprints: the first revision in 8 bytes, then 4 bytes for
+ *             each revision, big-endian.
+ * Thread      any; saving and loading block on the disk.
+ * Limits      BACKUP_FINGERPRINTS_MAX revisions: several upload intervals of a busy cluster.
+ */
+#ifndef BACKUP_FINGERPRINTS_H
+#define BACKUP_FINGERPRINTS_H
+
+#include "env/env.h"
+
+enum { BACKUP_FINGERPRINTS_MAX = 32768 };
+
+/* Reads the database file `snapshot` and writes the file into `member_dir`.
+ * Errors: those of the disk, or of a corrupt database. */
+MUST_USE int backup_fingerprints_save(struct env_disk *disk, const char *snapshot,
+                                      const char *member_dir);
+/* Appends the file to `out`.  Leaves `out` empty if it is missing or unreadable. */
+void backup_fingerprints_load(struct env_disk *disk, const char *member_dir, struct buf *out);
+/* True if `file` has this fingerprint for this revision.  Any content of `file` is safe. */
+bool backup_fingerprints_match(struct slice file, int64_t revision, uint32_t fingerprint);
+
+#endif
