@@ -83,8 +83,8 @@ struct assembly_events {
     void (*on_call)(void *arg, struct grpc_call *call, struct slice msg);
     void (*on_handled)(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t ns);
     void (*on_rtt)(void *arg, uint64_t member_id, uint64_t ns);
-    /* What a majority of the members had is in the backup, in the folder of that life: it can be
-     * checked; then assembly_check_ended. */
+    /* The hash of a majority of the members is in the backup, so it can be verified; then call
+     * assembly_check_ended.  `life` is the timeline's directory, a slash, and its ID in hex. */
     void (*on_backup_proved)(void *arg, const char *life);
     /* Raises the conditions that only the process knows. */
     void (*on_conditions)(void *arg, struct condition_set *set);

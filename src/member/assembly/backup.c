@@ -4,6 +4,7 @@
  */
 #include "assembly/backup.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/err.h"
@@ -79,14 +80,15 @@ static void origin_find(const struct assembly_backup *b, struct backup_origin *o
     }
 }
 
-/* A life's folder, as a check wants it. */
 static void on_proved(void *arg)
 {
     const struct assembly_backup *b = arg;
     struct backup_ship_claim claim;
     if (b->on_proved != NULL && backup_ship_claims(b->ship, &claim)) {
         char name[BACKUP_NAME_BYTES];
-        backup_life_name(&claim.life, name);
+        char id[sizeof("0123456789abcdef")];
+        (void)snprintf(id, sizeof(id), "%" PRIx64, claim.timeline_id);
+        backup_life_under(&claim.life, id, name);
         b->on_proved(b->on_proved_arg, name);
     }
 }

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "backup/check.h"
+#include "base/hex.h"
 #include "base/log.h"
 #include "os/log_sink.h"
 #include "os/os.h"
@@ -29,6 +30,7 @@ struct child {
     struct env *env;
     struct backup_fetch fetch;
     struct backup_life life;
+    uint64_t timeline_id;
     const char *file;
 };
 
@@ -95,9 +97,15 @@ static int judge(struct child *c, struct buf *why)
 {
     struct backup_verdict v;
     int64_t now_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
+    uint64_t id;
     int err = backup_check(&c->fetch, c->life, c->file, &v, why);
+    err = err != 0 ? err : backup_fetch_timeline_id(&c->fetch, c->life, &id, why);
     if (err != 0) {
         return err;
+    }
+    if (id != c->timeline_id) {
+        buf_clear(why); /* another repository was mounted; the uploader reports that */
+        return 0;
     }
     verdict_log(&v, why);
     buf_clear(why);
@@ -131,14 +139,22 @@ static int run(struct child *c, struct buf *why)
     return err;
 }
 
+/* "0001-9f2c41d07be6a855/5be0a1c29f2c41d1": the directory and the ID. */
+static bool timeline_parse(const char *text, struct child *c)
+{
+    char directory[BACKUP_NAME_BYTES];
+    size_t len = strcspn(text, "/") + 1;
+    (void)snprintf(directory, sizeof(directory), "%.*s", (int)len, text);
+    return backup_life_parse(directory, &c->life) &&
+           hex_parse(slice_cstr(text + len), &c->timeline_id) == 0;
+}
+
 int server_check_main(int argc, char **argv)
 {
     struct os_log_sink *sink;
     struct buf why = BUF_INIT;
     struct child c = {.file = argv[argc - 1]};
     const struct os_options oo = {.no_sync = true}; /* the file is removed again */
-    char life[BACKUP_NAME_BYTES];
-    (void)snprintf(life, sizeof(life), "%s/", argv[argc - 2]);
     os_background();
     os_log_sink_create(OS_LOG_JSON, &sink);
     (void)!os_log_sink_add(sink, "default");
@@ -146,7 +162,7 @@ int server_check_main(int argc, char **argv)
     const char *encrypted = os_getenv("ETCD_BACKUP_ENCRYPT_TO"); /* then nothing is built */
     bool needs_room = encrypted == NULL || encrypted[0] == '\0';
     enum server_check_exit rc = SERVER_CHECK_ERROR;
-    if (os_getenv("ETCD_BACKUP_TO") != NULL && backup_life_parse(life, &c.life) &&
+    if (os_getenv("ETCD_BACKUP_TO") != NULL && timeline_parse(argv[argc - 2], &c) &&
         os_env_create(&oo, &c.env) == 0) {
         (void)c.env->disk->ops->unlink(c.env->disk, c.file); /* of one that was ended */
         rc = !has_memory()                 ? SERVER_CHECK_NO_MEMORY
