@@ -88,7 +88,10 @@ static void hint_add(const struct backup_fetch *f, const struct backup_trust *tr
     if (trust->requires_encryption && !seal.is_encrypted) {
         buf_printf(why, ". If it was written before encryption was enabled, use %s",
                    n->allow_plaintext);
-    } else {
+    }
+    lenient = *trust;
+    lenient.requires_encryption = false;
+    if (backup_seal_verify(&lenient, name, rcbuf_slice(f->call.bytes), &seal, NULL) != 0) {
         buf_printf(why, ". Give its key with %s, or accept it unauthenticated with %s", n->auth_key,
                    n->allow_unauthenticated);
     }

@@ -429,7 +429,9 @@ static int plan_make(struct replay *r)
     }
     backup_list_deinit(&l);
     if (err == ERR_NOT_FOUND && r->rejected.len > 0) {
-        buf_printf(r->why, " (%s)", buf_cstr(&r->rejected));
+        buf_printf(&r->rejected, ". Without the rejected objects, %s", buf_cstr(r->why));
+        buf_clear(r->why);
+        buf_append_slice(r->why, buf_slice(&r->rejected));
         err = ERR_CORRUPT;
     }
     return err;

@@ -212,6 +212,15 @@ int backup_end_for_target(const struct backup_end *ends, size_t count, struct ba
             ends_describe(ends, count, why);
             return ERR_INVALID;
         }
+        if (target.kind == BACKUP_TO_TIME && target.at > parent->time_s &&
+            target.at < child->first_time_s) {
+            buf_printf(why, "that time is between two timelines: timeline %" PRIu32 " ends at ",
+                       parent->life.number);
+            backup_point_describe(why, parent->revision, parent->time_s);
+            buf_printf(why, ", and timeline %" PRIu32 " begins at ", child->life.number);
+            backup_point_describe(why, child->first_revision, child->first_time_s);
+            return ERR_NOT_FOUND;
+        }
         if (!belongs_to_parent(child, parent, target)) {
             break;
         }

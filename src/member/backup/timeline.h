@@ -52,6 +52,7 @@ bool backup_end_descends(const struct backup_end *ends, size_t count, const stru
 MUST_USE int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t number,
                                size_t *out, struct buf *why);
 /* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
+ * ERR_NOT_FOUND: the time is between a timeline and its parent.
  * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */
 MUST_USE int backup_end_for_target(const struct backup_end *ends, size_t count,
                                    struct backup_target target, size_t *chosen, struct buf *why);

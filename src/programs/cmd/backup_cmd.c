@@ -158,6 +158,9 @@ int backup_cmd_point(struct backup_cmd *c, const char *path, struct backup_point
 {
     struct backup_target target;
     int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->why);
+    if (err != 0) {
+        buf_append_cstr(c->why, ", or as a relative time such as -10m");
+    }
     err = err != 0 ? err : backup_cmd_choose(c);
     if (err == 0 && cli_number(c->ctx, "life") == 0) {
         err = backup_end_for_target(c->ends, c->end_count, target, &c->chosen, c->why);

@@ -217,7 +217,11 @@ static int verdict_tell(struct backup_cmd *c, const struct backup_verdict *v)
 {
     struct buf text = BUF_INIT;
     int64_t now_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
-    int err = backup_check_tell(&c->fetch, c->ends[c->chosen].life, v, now_s, &text);
+    const struct backup_end *end = &c->ends[c->chosen];
+    if (v->found == BACKUP_DIFFERS && end->has_origin && !end->seal.is_accepted) {
+        return ERR_CORRUPT; /* the key is wrong, so this says nothing about the backup */
+    }
+    int err = backup_check_tell(&c->fetch, end->life, v, now_s, &text);
     if (err != 0) { /* whoever may only read the store has his answer all the same */
         log_warn("the result cannot be written into the store, so the members' metrics will not "
                  "show it",

@@ -265,8 +265,11 @@ static void earlier_targets_are_found_in_the_parent(void **state)
         struct backup_target target;
         size_t got;
     } cases[] = {
-        {{BACKUP_LATEST}, 1},         {{BACKUP_TO_TIME, 100}, 0},   {{BACKUP_TO_TIME, 150}, 1},
-        {{BACKUP_TO_TIME, 250}, 1},   {{BACKUP_TO_REVISION, 8}, 0}, {{BACKUP_TO_REVISION, 20}, 1},
+        {{BACKUP_LATEST}, 1},
+        {{BACKUP_TO_TIME, 100}, 0},
+        {{BACKUP_TO_TIME, 250}, 1},
+        {{BACKUP_TO_REVISION, 8}, 0},
+        {{BACKUP_TO_REVISION, 20}, 1},
         {{BACKUP_TO_REVISION, 9}, 1}, /* both timelines used this number */
     };
     struct backup_end ends[3];
@@ -278,6 +281,11 @@ static void earlier_targets_are_found_in_the_parent(void **state)
         assert_int_equal(backup_end_for_target(ends, 3, cases[i].target, &at, &why), 0);
         assert_int_equal(at, cases[i].got);
     }
+    at = 1;
+    assert_int_equal(
+        backup_end_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 150}, &at, &why),
+        ERR_NOT_FOUND);
+    assert_non_null(strstr(buf_cstr(&why), "ends at revision 10"));
     ends[1].first_time_s = 80; /* the child began with a clock that was behind */
     at = 1;
     assert_int_equal(
