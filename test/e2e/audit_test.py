@@ -20,6 +20,7 @@ from auth_test import ALICE, ARGS, ROOT, populate  # noqa: E402
 from cairn_test import HANG_S, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from conditions import expect_cleared, expect_condition  # noqa: E402
+from requests_raw import KV, Caller, op_put, op_range, op_txn, tree, txn as txn_of, user  # noqa: E402
 
 
 def audited(t, *args, name='default'):
@@ -258,6 +259,58 @@ def test_standard_output(t):
         peer.ask('/etcdserverpb.KV/Txn', large)
     until('dropped lines are counted', lambda: metric(s, 'cairn_audit_lost_lines_total') > 0)
     assert s.stop() in (0, -signal.SIGTERM)
+
+
+def test_long_lines_do_not_displace_other_lines(t):
+    """Standard output is not read until all requests are done, so the queue is full."""
+    s = t.server(args=['--audit-log=-'])
+    with open(s.log_path, 'wb') as log:
+        s.process = subprocess.Popen(s.command(), stdout=subprocess.PIPE, stderr=log, cwd=t.dir)
+    t.processes.append(s.process)
+    c = Caller(s.wait_ready().client_port)
+    padded = txn_of(success=[op_put(b'pad', b'v')], failure=tree(op_range(b'\x01' * 256), 50, 70))
+    for _ in range(6):  # 4.3 MiB a line
+        assert c.outcome(KV + 'Txn', padded)[0] == 0
+    c.put(b'target', b'v')
+    got = []
+    while not got or not {'key', 'lost'} & got[-1].keys():
+        got.append(json.loads(s.process.stdout.readline()))
+    assert [x.get('revision') for x in got] == list(range(2, 9)) and got[-1]['key'] == 'target'
+    assert [got[-2][k] for k in ('result', 'branch', 'puts', 'ranges')] == ['OK', 'then', 1, 3500], got[-2]
+
+
+def test_txns_without_permissions(t):
+    """A large anonymous Txn is not decoded.  One without keys needs no permission, but reaches the WAL."""
+    s = audited(t)
+    anonymous = Caller(s.client_port)
+    anonymous.add_user(b'nobody')
+    anonymous.enable_auth()
+    empty = txn_of(success=tree(op_txn(b''), 40, 40, 40))
+    assert anonymous.outcome(KV + 'Txn', empty)[0] == 3
+    assert user(s.client_port, b'nobody').outcome(KV + 'Txn', empty)[0] == 0
+    s.stop()
+    rejected, applied = lines(s, op='KV/Txn')
+    assert rejected['request_bytes'] == len(empty) and 'omitted_bytes' not in rejected, rejected
+    assert (applied['user'], applied['result']) == ('nobody', 'OK') and 'omitted_bytes' in applied, applied
+
+
+def test_large_txn_that_is_accepted_after_its_arrival(t):
+    """A follower receives an anonymous Txn, usually before it learns that authentication was disabled."""
+    c = Cluster(t, args=['--bcrypt-cost=4'])
+    for m in c.members:
+        m.audit = t.dir / f'{m.name}.log'
+        m.args += ['--audit-log', str(m.audit)]
+    leader = c.start().leader()
+    follower = next(m for m in c.members if m is not leader)
+    anonymous = Caller(follower.client_port)
+    anonymous.enable_auth()
+    root = user(leader.client_port, b'root')
+    follower.process.send_signal(signal.SIGSTOP)
+    root.ask('/etcdserverpb.Auth/AuthDisable')
+    stream = anonymous.start(KV + 'Txn', txn_of(success=[op_put(b'late', b'v' * 100_000)]))
+    follower.process.send_signal(signal.SIGCONT)
+    anonymous.finish(stream)
+    until('its line', lambda: lines(follower, result='OK', revision=2, then=[{'put': 'late'}]))
 
 
 if __name__ == '__main__':

@@ -20,7 +20,8 @@ struct os_late_file {
     pthread_cond_t wake;   /* the thread */
     pthread_cond_t told;   /* whoever opens or closes */
     struct buf queue;
-    uint64_t lost; /* lines that no line tells of yet */
+    size_t offered_bytes; /* the part of queue that came from os_late_file_offer */
+    uint64_t lost;        /* lines that no line tells of yet */
     uint64_t lost_total;
     int open_errno;
     bool is_check_wanted;
@@ -109,6 +110,7 @@ static void write_queue(struct os_late_file *f)
     struct buf now = f->queue, notice = BUF_INIT;
     uint64_t lost = f->lost;
     f->queue = f->writing;
+    f->offered_bytes = 0;
     f->is_check_wanted = false;
     pthread_mutex_unlock(&f->mutex);
     int open_errno = file_ready(f);
@@ -226,21 +228,35 @@ int os_late_file_open(const struct os_late_options *o, struct os_late_file **out
     return 0;
 }
 
-void os_late_file_put(struct os_late_file *f, struct slice line)
+static bool enqueue(struct os_late_file *f, struct slice line, bool is_offer)
 {
     pthread_mutex_lock(&f->mutex);
     bool must_wake = f->is_idle;
-    if (f->queue.len >= f->queue_bytes_max) { /* a line longer than the bound must fit, too */
-        f->lost++;
-        f->lost_total++;
-    } else {
+    size_t used = is_offer ? f->offered_bytes : f->queue.len - f->offered_bytes;
+    bool has_room = used < f->queue_bytes_max; /* a line longer than the bound must fit, too */
+    if (has_room) {
         buf_append_slice(&f->queue, line);
+        f->offered_bytes += is_offer ? line.len : 0;
         f->is_idle = false; /* one call wakes it */
+    } else {
+        f->lost += is_offer ? 0 : 1;
+        f->lost_total++;
     }
     pthread_mutex_unlock(&f->mutex);
     if (must_wake) {
         pthread_cond_signal(&f->wake);
     }
+    return has_room;
+}
+
+void os_late_file_put(struct os_late_file *f, struct slice line)
+{
+    (void)enqueue(f, line, false);
+}
+
+bool os_late_file_offer(struct os_late_file *f, struct slice line)
+{
+    return enqueue(f, line, true);
 }
 
 void os_late_file_check(struct os_late_file *f)

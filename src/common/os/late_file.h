@@ -10,7 +10,8 @@
  *             the path if the file was renamed or removed, as logrotate does.
  * Invariants  L1 os_late_file_put takes no lock that is held during a system call.
  * Ownership   open .. close.   Thread  put: any.
- * Limits      os_late_options.queue_bytes_max and one line, twice; LATE_STOP_MS to open and to close.
+ * Limits      os_late_options.queue_bytes_max and one line, for put and for offer, each twice;
+ *             LATE_STOP_MS to open and to close.
  * Failure     Only what is wrong with the path itself ends open: a link, a directory, somebody
  *             else's file. A thread that hangs at the end is left behind with what it holds.
  * See         os/log_file.h, which rotates; test/unit/os/late_file_test.c
@@ -42,6 +43,10 @@ MUST_USE int os_late_file_open(const struct os_late_options *o, struct os_late_f
                                struct buf *text);
 /* A whole line with its end. */
 void os_late_file_put(struct os_late_file *f, struct slice line);
+/* As os_late_file_put, for a long line.  Offered lines have their own queue_bytes_max, so they never
+ * displace other lines.  Returns false if there is no room; the caller then puts a short form.  That
+ * counts in os_late_status.lost_lines, but not in the file.  Never blocks.  Thread: any. */
+MUST_USE bool os_late_file_offer(struct os_late_file *f, struct slice line);
 /* Makes the thread reopen the path if necessary and record lost lines, even if nothing is queued.
  * Never blocks. */
 void os_late_file_check(struct os_late_file *f);

@@ -11,8 +11,10 @@
 #include "server/internal.h"
 
 enum {
-    QUEUE_BYTES = 8 << 20,     /* of lines that wait for the disk */
-    DETACHED_BYTES = 16 << 20, /* above, the oldest detached record stays "Unknown" */
+    QUEUE_BYTES = 8 << 20,    /* of short lines that wait for the disk, and again of long ones */
+    SHORT_DETAIL_BYTES = 768, /* fits a Txn with two printable keys of AUDIT_TEXT_BYTES */
+    ANONYMOUS_TXN_BYTES = 16 << 10, /* a larger Txn is decoded only after its caller is accepted */
+    DETACHED_BYTES = 16 << 20,      /* above, the oldest detached record stays "Unknown" */
     USER_BYTES = 256,
     TICK_MS = 1000,
     SUMMARY_TICKS = 5,
@@ -36,12 +38,14 @@ struct record {
     struct list_node node; /* of server_audit.detached */
     enum record_state state;
     bool is_change;
-    bool has_written; /* one of its entries was applied without error */
-    uint64_t id;      /* of the proposal */
+    bool is_logged_read; /* a Txn without writes that was proposed, as nested ones are */
+    bool has_written;    /* one of its entries was applied without error */
+    uint64_t id;         /* of the proposal */
     int err;
     struct service_outcome outcome;
-    struct buf user; /* as of the request's arrival, because a user may delete itself */
-    struct buf what; /* JSON fields: keys and names */
+    struct buf user;     /* as of the request's arrival, because a user may delete itself */
+    struct buf what;     /* JSON fields: keys and names */
+    struct buf deferred; /* the request, if `what` does not describe it yet */
 
     /* Set when the call ends. */
     struct buf caller;  /* JSON fields: method and caller */
@@ -109,15 +113,35 @@ static void put_result(struct buf *line, const struct record *r, const char *res
     }
 }
 
-/* Bypasses the rate limit (A1). */
+static void line_format(const struct server *s, const struct record *r, const char *result,
+                        bool has_details, struct buf *line)
+{
+    line_begin(s, line);
+    buf_append_slice(line, buf_slice(&r->caller));
+    if (has_details) {
+        buf_append_slice(line, buf_slice(&r->what));
+    } else {
+        audit_put_summary(line, buf_slice(&r->what));
+    }
+    put_result(line, r, result);
+    put_outcome(line, &r->outcome);
+}
+
+/* Bypasses the rate limit (A1).  A long line that finds no room is shortened (A3). */
 static void write_always(const struct server *s, const struct record *r, const char *result)
 {
     struct buf line = BUF_INIT;
-    line_begin(s, &line);
-    buf_append_slice(&line, buf_slice(&r->caller));
-    buf_append_slice(&line, buf_slice(&r->what));
-    put_result(&line, r, result);
-    put_outcome(&line, &r->outcome);
+    line_format(s, r, result, true, &line);
+    if (r->what.len > SHORT_DETAIL_BYTES) {
+        buf_append_cstr(&line, "}\n");
+        bool is_queued = os_late_file_offer(s->audit.file, buf_slice(&line));
+        buf_deinit(&line);
+        if (is_queued) {
+            return;
+        }
+        line = BUF_INIT;
+        line_format(s, r, result, false, &line);
+    }
     line_end(s, &line);
 }
 
@@ -135,15 +159,7 @@ static void write_limited(struct server *s, struct record *r, const char *result
         return;
     }
     struct buf line = BUF_INIT;
-    line_begin(s, &line);
-    buf_append_slice(&line, buf_slice(&r->caller));
-    if (has_details) {
-        buf_append_slice(&line, buf_slice(&r->what));
-    } else {
-        buf_printf(&line, ",\"omitted_bytes\":%zu", r->what.len);
-    }
-    put_result(&line, r, result);
-    put_outcome(&line, &r->outcome);
+    line_format(s, r, result, has_details, &line);
     if (error.len > 0) {
         audit_put(&line, "error", error);
     }
@@ -156,6 +172,7 @@ static void record_deinit(struct record *r)
 {
     buf_deinit(&r->user);
     buf_deinit(&r->what);
+    buf_deinit(&r->deferred);
     buf_deinit(&r->caller);
     buf_deinit(&r->address);
 }
@@ -278,17 +295,47 @@ static bool waits_after_writing(const struct grpc_method *m)
     return strcmp(m->name, "Lock") == 0 || strcmp(m->name, "Campaign") == 0;
 }
 
+static bool is_txn(const struct grpc_method *m)
+{
+    return strcmp(m->name, "Txn") == 0;
+}
+
+/* Anyone can call Status or MemberList without credentials, as often as it likes. */
+static bool is_anonymous(const struct server *s, const struct record *r, struct grpc_call *call)
+{
+    return r->user.len == 0 && service_auth_enabled(s->parts->service) &&
+           strcmp(grpc_call_method(call)->name, "Authenticate") != 0;
+}
+
+/* A caller that was unknown on arrival is accepted if this member was behind on authentication. */
+static void describe_deferred(struct record *r, struct grpc_call *call)
+{
+    const struct grpc_method *m = grpc_call_method(call);
+    if (r->deferred.len > 0) {
+        buf_clear(&r->what);
+        r->is_change = audit_what(&r->what, m->service, m->name, buf_slice(&r->deferred));
+        buf_deinit(&r->deferred);
+        r->deferred = BUF_INIT;
+    }
+}
+
 void server_audit_begin(struct server_audit *a, struct grpc_call *call, struct slice msg)
 {
+    const struct server *s = container_of(a, struct server, audit);
     const struct grpc_method *m = grpc_call_method(call);
     if (a->file == NULL || is_watch(m)) {
         return;
     }
     struct record *r = mem_zalloc(sizeof(*r));
     list_node_init(&r->node);
-    /* Streams only read.  The keys in their messages come through server_audit_range. */
-    r->is_change = m->kind == GRPC_KIND_UNARY && audit_what(&r->what, m->service, m->name, msg);
     user_keep(r, call);
+    if (msg.len > ANONYMOUS_TXN_BYTES && is_txn(m) && is_anonymous(s, r, call)) {
+        buf_append_slice(&r->deferred, msg);
+        buf_printf(&r->what, ",\"request_bytes\":%zu", msg.len);
+    } else {
+        /* Streams only read.  The keys in their messages come through server_audit_range. */
+        r->is_change = m->kind == GRPC_KIND_UNARY && audit_what(&r->what, m->service, m->name, msg);
+    }
     *grpc_call_note(call) = r;
 }
 
@@ -296,7 +343,12 @@ void server_audit_proposal(void *arg, struct grpc_call *call, uint64_t id)
 {
     struct server_audit *a = &((struct server *)arg)->audit;
     struct record *r = *grpc_call_note(call);
-    if (r == NULL || !r->is_change) {
+    if (r == NULL) {
+        return;
+    }
+    describe_deferred(r, call);
+    if (!r->is_change) {
+        r->is_logged_read = id != 0 && is_txn(grpc_call_method(call));
         return;
     }
     forget_proposal(a, r); /* Lock and Campaign propose several entries */
@@ -307,19 +359,12 @@ void server_audit_proposal(void *arg, struct grpc_call *call, uint64_t id)
     }
 }
 
-/* Anyone can call Status or MemberList without credentials, as often as it likes. */
-static bool is_anonymous(const struct server *s, const struct record *r, struct grpc_call *call)
-{
-    return r->user.len == 0 && service_auth_enabled(s->parts->service) &&
-           strcmp(grpc_call_method(call)->name, "Authenticate") != 0;
-}
-
 static void write_success(struct server *s, struct record *r, struct grpc_call *call)
 {
     if (r->state != RECORD_APPLIED && r->code == GRPC_OK) {
         (void)service_outcome(call, &r->outcome);
     }
-    if (!r->is_change && is_anonymous(s, r, call)) {
+    if (!r->is_change && (!s->audit.has_reads || is_anonymous(s, r, call))) {
         write_limited(s, r, "OK", SLICE_NULL);
     } else {
         write_always(s, r, "OK");
@@ -346,9 +391,12 @@ void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code c
         return;
     }
     *grpc_call_note(call) = NULL;
-    if (code == GRPC_OK && !r->is_change && !s->audit.has_reads) {
+    if (code == GRPC_OK && !r->is_change && !r->is_logged_read && !s->audit.has_reads) {
         record_free(r);
         return;
+    }
+    if (code == GRPC_OK) {
+        describe_deferred(r, call);
     }
     caller_keep(r, call, code);
     if (code != GRPC_OK && r->state == RECORD_PROPOSED && !r->has_written) {
@@ -405,8 +453,8 @@ static void check_file(struct server *s, uint64_t now_ms)
     bool is_failing = status.is_failing || status.lost_lines > a->lost_lines;
     if (is_failing && now_ms >= a->next_warning_ms) {
         a->next_warning_ms = now_ms + WARNING_INTERVAL_MS;
-        log_error("cannot write the audit log; lines are dropped. Check the file's permissions and "
-                  "the free space and speed of its disk",
+        log_error("cannot write the audit log; lines are dropped or shortened. Check the file's "
+                  "permissions and the free space and speed of its disk",
                   LOG_STR("path", s->config.audit_log), LOG_STR("error", status.reason),
                   LOG_U64("lost-lines", status.lost_lines));
     }

@@ -15,6 +15,7 @@
  * Invariants  A1 Lines about writes that were applied, or may still be, are never rate-limited.
  *             A2 Every other missing line is counted: as "suppressed" by the rate limit, or as
  *                "lost" by os/late_file.  No request waits for the file.
+ *             A3 Long lines never displace short ones, and are shortened instead of dropped.
  * Ownership   struct server_audit is part of struct server.  With the log off, all functions are no-ops.
  * Thread      main loop.
  * See         docs/operations.md, "The audit log"; test/e2e/audit_test.py

@@ -137,6 +137,24 @@ static bool put_txn(struct buf *out, struct slice msg)
     return is_change;
 }
 
+void audit_put_summary(struct buf *out, struct slice what)
+{
+    /* Quotes inside keys are escaped, so a key cannot contain these patterns. */
+    static const char *const kinds[][2] = {
+        {"puts", "{\"put\":"}, {"deletes", "{\"delete\":"}, {"ranges", "{\"range\":"}};
+    buf_printf(out, ",\"omitted_bytes\":%zu", what.len);
+    for (size_t i = 0; what.len > 0 && i < ARRAY_LEN(kinds); i++) {
+        const uint8_t *at = what.data, *end = at + what.len;
+        size_t count = 0, len = strlen(kinds[i][1]);
+        for (; (at = memmem(at, (size_t)(end - at), kinds[i][1], len)) != NULL; at += len) {
+            count++;
+        }
+        if (count > 0) {
+            buf_printf(out, ",\"%s\":%zu", kinds[i][0], count);
+        }
+    }
+}
+
 /* ---- everything else: by a table ---- */
 
 /* Ids as the tools print them, so that they are found: a member's bare, a lease's in 16 digits. */

@@ -22,6 +22,10 @@ enum { AUDIT_TEXT_BYTES = 256 };
  * knows counts as a change.  service: "etcdserverpb.KV". */
 bool audit_what(struct buf *out, const char *service, const char *method, struct slice msg);
 
+/* Appends a short replacement for `what`, an output of audit_what: its size and, for a Txn, the number
+ * of operations of each kind in all branches. */
+void audit_put_summary(struct buf *out, struct slice what);
+
 /* `,"NAME":"TEXT"`: what is not printable ASCII becomes \xff, a backslash two; cut at
  * AUDIT_TEXT_BYTES, then "NAME_bytes" says how long it was. */
 void audit_put(struct buf *out, const char *name, struct slice text);
