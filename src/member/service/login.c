@@ -20,6 +20,7 @@
  */
 #include "auth/password.h"
 #include "base/base64.h"
+#include "base/hash.h"
 #include "base/log.h"
 #include "base/utf8.h"
 #include "http/share.h"
@@ -231,6 +232,9 @@ static void work(struct login *l, enum login_work what)
     l->source = (struct login_source){.client = http_share_client_id(share),
                                       .conn = (uintptr_t)share,
                                       .has_failed = share != NULL && share->has_failed_login};
+    if (what == LOGIN_VERIFY) {
+        l->source.account = crc32c(0, buf_cstr(&l->name), l->name.len) | 1;
+    }
     struct login_job *evicted = login_queue_push(&all->queue, &l->queued, l->source);
     if (evicted != NULL) {
         finish_err(container_of(evicted, struct login, queued), ERR_RPC_TOO_MANY_REQUESTS);

@@ -3,6 +3,9 @@
 
 #include "base/buf.h"
 
+/* Accounts that share a slot share their delay. */
+enum { ACCOUNT_SLOTS = 61 };
+
 struct login_conn {
     struct list_node node;
     struct list jobs;
@@ -17,7 +20,8 @@ struct login_client {
     struct list conns;
     uint64_t id;
     size_t count;
-    uint64_t retry_ms; /* connections with a failed login wait until then */
+    uint64_t retry_ms;                        /* connections with a failed login wait until then */
+    uint64_t account_retry_ms[ACCOUNT_SLOTS]; /* logins to these accounts, too; at most retry_ms */
     bool is_running;
 };
 
@@ -101,6 +105,7 @@ struct login_job *login_queue_push(struct login_queue *q, struct login_job *job,
     conn->has_failed = source.has_failed;
     job->client = client;
     job->conn = conn;
+    job->account = source.account;
     list_push_back(&conn->jobs, &job->node);
     conn->count++;
     client->count++;
@@ -130,7 +135,10 @@ static struct login_conn *conn_next(const struct login_client *client, uint64_t 
 {
     LIST_FOREACH (&client->conns, n) {
         struct login_conn *conn = LIST_ENTRY(n, struct login_conn, node);
-        if (!conn->has_failed) {
+        const struct login_job *job = LIST_ENTRY(list_first(&conn->jobs), struct login_job, node);
+        bool is_delayed =
+            job->account != 0 && now_ms < client->account_retry_ms[job->account % ACCOUNT_SLOTS];
+        if (!conn->has_failed && !is_delayed) {
             return conn;
         }
     }
@@ -174,6 +182,7 @@ void login_queue_done(struct login_job *job, struct login_source source, uint64_
     if (source.has_failed) {
         struct login_conn *conn = conn_find(client, source.conn);
         client->retry_ms = now_ms + LOGIN_RETRY_MS;
+        client->account_retry_ms[job->account % ACCOUNT_SLOTS] = client->retry_ms;
         if (conn != NULL) {
             conn->has_failed = true;
         }

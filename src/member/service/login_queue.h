@@ -6,7 +6,9 @@
  * Design      Two-level round robin: over clients (an address, or a verified name at it), and within a
  *             client over its connections. A client runs one job at a time. Connections whose last
  *             login failed are served after the client's other connections, and no sooner than
- *             LOGIN_RETRY_MS after the client's last failure. When the queue is full, the newest job of
+ *             LOGIN_RETRY_MS after the client's last failure. On any connection, a login also waits
+ *             that long after the client's last failure for the same account, so reconnecting does
+ *             not help. Other accounts are not delayed. When the queue is full, the newest job of
  *             the longest connection of the longest client is evicted.
  * Invariants  Each count equals the number of waiting jobs below it. A connection is listed only while
  *             it has waiting jobs.
@@ -31,6 +33,7 @@ struct login_job {
     struct list_node node;
     struct login_conn *conn;     /* not NULL: waiting */
     struct login_client *client; /* not NULL: waiting or running */
+    uint32_t account;
 };
 
 struct login_queue {
@@ -41,7 +44,8 @@ struct login_queue {
 struct login_source {
     uint64_t client;
     uint64_t conn;
-    bool has_failed; /* the last login on this connection had a wrong password */
+    uint32_t account; /* hash of the user name; 0: the job checks no password */
+    bool has_failed;  /* the last login on this connection had a wrong password */
 };
 
 void login_queue_init(struct login_queue *q);

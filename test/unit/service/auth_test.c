@@ -315,6 +315,7 @@ static void a_login(void **state)
     answered(fake_take(CORE_BARRIER), 0);
     expect(&sb.r, GRPC_INVALID_ARGUMENT,
            "etcdserver: authentication failed, invalid user ID or password");
+    fake_env_advance(sb.bed.f, 1000); /* the delay after a wrong password */
     ask_login("p");
     answered(fake_take(CORE_BARRIER), 0);
     struct core_request *r = take_login();

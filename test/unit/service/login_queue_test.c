@@ -89,6 +89,25 @@ static void failed_logins_are_rate_limited(void **state)
     assert_null(login_queue_pop(&q, 1000 + LOGIN_RETRY_MS));
 }
 
+static void reconnecting_does_not_avoid_the_delay(void **state)
+{
+    (void)state;
+    struct login_source guess = {.client = 1, .conn = 1, .account = 7};
+    assert_null(login_queue_push(&q, &flood[0], guess));
+    run(&flood[0], 1000, (struct login_source){.client = 1, .conn = 1, .has_failed = true});
+    guess.conn = 2;
+    assert_null(login_queue_push(&q, &flood[1], guess));
+    assert_null(login_queue_pop(&q, 1000 + LOGIN_RETRY_MS - 1));
+    /* Neither another account at this address nor this account at another address waits. */
+    assert_null(login_queue_push(&q, &other, (struct login_source){.client = 1, .account = 9}));
+    run(&other, 1000, success);
+    assert_null(login_queue_push(&q, &third, (struct login_source){.client = 2, .account = 7}));
+    run(&third, 1000, success);
+    guess.conn = 3;
+    assert_null(login_queue_push(&q, &flood[2], guess));
+    run(&flood[1], 1000 + LOGIN_RETRY_MS, success); /* later connections do not overtake */
+}
+
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 
 int main(void)
@@ -97,6 +116,7 @@ int main(void)
         TEST(a_full_queue_admits_another_connection),
         TEST(many_connections_are_one_client),
         TEST(failed_logins_are_rate_limited),
+        TEST(reconnecting_does_not_avoid_the_delay),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
