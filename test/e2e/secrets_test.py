@@ -42,6 +42,26 @@ def test_secrets_in_settings_that_are_rejected(t):
             assert_hidden(s.log())
 
 
+def test_secrets_in_the_wrong_place(t):
+    for i, (name, value) in enumerate((('backup-to', 's3://key:hunter2,xyzzy@bucket'), ('backup-to', 's3://key:hunter2 xyzzy@bucket'),
+                                       ('discovery-endpoints', 'u:hunter2,xyzzy@127.0.0.1:1'), ('discovery-user', f'root:{SECRET}'))):
+        for j, (args, env) in enumerate((([f'--{name}={value}'], {}), ([f'--{name}', value], {}),
+                                         ([], {'ETCD_' + name.upper().replace('-', '_'): value}))):
+            s = t.server(name=f's{i}{j}', args=args)
+            s.env = env
+            if name == 'discovery-endpoints':
+                command = s.command()
+                at = command.index('--initial-cluster')
+                s.command = lambda c=command[:at] + command[at + 2:]: [*c, '--discovery-token=t']
+            if name == 'discovery-user':
+                assert_hidden(s.start().get('/debug/vars')[1])
+                s.stop()
+            else:
+                assert s.start(wait=False).process.wait(HANG_S) == 1, s.log()
+            assert name != 'discovery-endpoints' or 'contains credentials' in s.log(), s.log()
+            assert_hidden(s.log())
+
+
 def get(port, target):
     """Returns (Location header, body) for a request target that is sent as it is."""
     with socket.create_connection(('127.0.0.1', port), HANG_S) as c:

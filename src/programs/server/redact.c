@@ -78,7 +78,10 @@ void redact_urls(const char *text, struct buf *out)
 {
     for (const char *scheme; (scheme = strstr(text, "://")) != NULL;) {
         const char *rest = scheme + strlen("://");
-        size_t len = strcspn(rest, " \",");
+        /* A password may contain the characters that end a URL. */
+        const char *at = rest[0] == '/' || rest[0] == '@' ? NULL : strrchr(rest, '@');
+        size_t len = at == NULL ? 0 : (size_t)(at - rest);
+        len += strcspn(rest + len, " \",");
         buf_append(out, text, (size_t)(rest - text));
         append_url(slice_make(rest, len), out);
         text = rest + len;
@@ -86,38 +89,60 @@ void redact_urls(const char *text, struct buf *out)
     buf_append_cstr(out, text);
 }
 
-void redact_setting(const char *name, const char *value, struct buf *out)
+/* Returns the @ of "user:password@host" without a scheme, or NULL. */
+static const char *bare_credentials_end(const char *value)
 {
-    if (value[0] != 0 && is_secret(slice_cstr(name))) {
+    const char *colon = strchr(value, ':');
+    return colon == NULL || strncmp(colon, "://", strlen("://")) == 0 ? NULL : strrchr(colon, '@');
+}
+
+/* name is empty if the value belongs to no flag. */
+static void append_value(struct slice name, const char *value, struct buf *out)
+{
+    const char *colon = strchr(value, ':'), *at = bare_credentials_end(value);
+    if (value[0] != 0 && name.len > 0 && is_secret(name)) {
         buf_append_cstr(out, REDACTED);
+    } else if (colon != NULL && name.len > 0 &&
+               spec_of(name) == flag_spec(FLAG_ID_DISCOVERY_USER)) {
+        buf_append(out, value,
+                   (size_t)(colon + 1 - value)); /* etcd's help suggests user:password */
+        buf_append_cstr(out, REDACTED);
+    } else if (at != NULL) {
+        buf_append_cstr(out, REDACTED);
+        redact_urls(at, out);
     } else {
         redact_urls(value, out);
     }
 }
 
-/* Appends one argument.  Returns true if it is a secret flag whose value is the next argument. */
-static bool append_argument(const char *arg, struct buf *out)
+void redact_setting(const char *name, const char *value, struct buf *out)
 {
-    size_t dashes = strspn(arg, "-"), end = strcspn(arg, "=");
-    bool is_secret_flag = dashes > 0 && is_secret(slice_make(arg + dashes, end - dashes));
-    if (is_secret_flag && arg[end] == '=' && arg[end + 1] != 0) {
-        buf_append(out, arg, end + 1);
-        buf_append_cstr(out, REDACTED);
-    } else {
-        redact_urls(arg, out);
-    }
-    return is_secret_flag && arg[end] == 0;
+    append_value(slice_cstr(name), value, out);
+}
+
+/* Returns the name in "--name" or "--name=value".  It is empty if arg is not a flag. */
+static struct slice flag_name_of(const char *arg)
+{
+    size_t dashes = strspn(arg, "-");
+    return slice_make(arg + dashes, dashes == 0 ? 0 : strcspn(arg, "=") - dashes);
 }
 
 void redact_arguments(char *const *argv, size_t count, struct strs *out)
 {
     struct buf arg = BUF_INIT;
-    bool is_value_next = false;
+    struct slice pending = SLICE_NULL; /* the previous argument, if it is a flag without "=" */
     for (size_t i = 0; i < count; i++) {
-        bool is_value = is_value_next;
+        struct slice name = flag_name_of(argv[i]);
+        const char *equals = name.len > 0 ? strchr(argv[i], '=') : NULL;
         buf_clear(&arg);
-        is_value_next = append_argument(argv[i], &arg);
-        strs_add(out, is_value ? SLICE_LIT(REDACTED) : buf_slice(&arg));
+        if (equals == NULL || (pending.len > 0 && is_secret(pending))) {
+            append_value(pending, argv[i], &arg);
+        } else {
+            buf_append(&arg, argv[i], (size_t)(equals + 1 - argv[i]));
+            append_value(name, equals + 1, &arg);
+        }
+        strs_add(out, buf_slice(&arg));
+        pending = equals == NULL ? name : SLICE_NULL;
     }
     buf_deinit(&arg);
 }

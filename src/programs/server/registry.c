@@ -389,6 +389,17 @@ static int login(struct registry *r, struct buf *error)
 static int connect_client(struct registry *r, const struct strs *endpoints, struct buf *error)
 {
     const struct flags *f = r->config->flags;
+    for (size_t i = 0; i < endpoints->count; i++) {
+        /* The client would take the password for a host name, and log it. */
+        const char *e = endpoints->items[i];
+        if (strchr(e, '@') != NULL && strstr(e, "://") == NULL && strncmp(e, "unix", 4) != 0) {
+            buf_printf(error,
+                       "--discovery-endpoints=%s: an endpoint contains credentials; use "
+                       "--discovery-user and --discovery-password",
+                       r->endpoints);
+            return ERR_INVALID;
+        }
+    }
     struct slice *list = mem_alloc(endpoints->count * sizeof(*list));
     for (size_t i = 0; i < endpoints->count; i++) {
         list[i] = slice_cstr(endpoints->items[i]);
@@ -475,7 +486,8 @@ static int join_and_tell(struct registry *r, struct buf *error)
 int server_register(struct env *env, struct config *config, struct buf *error)
 {
     struct buf endpoints = BUF_INIT;
-    redact_urls(flag_text(config->flags, FLAG_ID_DISCOVERY_ENDPOINTS), &endpoints);
+    redact_setting("discovery-endpoints", flag_text(config->flags, FLAG_ID_DISCOVERY_ENDPOINTS),
+                   &endpoints);
     struct registry r = {.env = env,
                          .config = config,
                          .runner = {loop_run, loop_stop, env},

@@ -192,7 +192,13 @@ static int lock_memory(struct server_run *r)
 /* etcd's way out, whatever it was that went wrong with the discovery cluster. */
 static int register_failed(struct server_run *r)
 {
-    const struct strs *endpoints = &r->config.discovery_endpoints;
+    const char *raw = flag_text(r->flags, FLAG_ID_DISCOVERY_ENDPOINTS);
+    struct buf shown = BUF_INIT;
+    struct strs redacted = {0};
+    redact_setting("discovery-endpoints", raw, &shown);
+    strs_add(&redacted, buf_slice(&shown));
+    const struct strs *endpoints =
+        strcmp(buf_cstr(&shown), raw) == 0 ? &r->config.discovery_endpoints : &redacted;
     const char *text = buf_cstr(&r->error);
     log_error("bootstrap failed", LOG_STR("error", text));
     config_log_closing(&r->config, "closing etcd server");
@@ -202,6 +208,8 @@ static int register_failed(struct server_run *r)
              LOG_STRS("discovery-endpoints", endpoints->items, endpoints->count),
              LOG_STR("error", text));
     log_warn("do not reuse discovery token; generate a new one to bootstrap a cluster");
+    strs_deinit(&redacted);
+    buf_deinit(&shown);
     return SERVER_RUN_ERROR;
 }
 
