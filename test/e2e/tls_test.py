@@ -209,6 +209,17 @@ def test_wrong_certificates(t):
     s.tool('put', 'k', 'v')
 
 
+def test_name_constraints_do_not_apply_to_the_common_name(t):
+    c = Certs(t)
+    c.openssl('req', '-x509', '-new', '-key', c.path('ca.key'), '-subj', '/CN=ca', '-out', c.path('ca.crt'),
+              '-addext', 'nameConstraints=critical,permitted;DNS:localhost')
+    c.server().cert('client', 'alice.smith').cert('outside', 'bob', 'DNS:bob.example')
+    s = Secure(t, c).start()
+    s.tool('put', 'k', 'v')
+    s.refuses('', ctl='cairnctl', flags=c.flags('outside'))
+    s.wait_line(REJECTED, 'not authorized to sign for this name')
+
+
 def test_wrong_server(t):
     """The tool does not talk to a server whose certificate is another's or names somebody else."""
     c = certs_of(t)

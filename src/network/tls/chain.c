@@ -224,6 +224,8 @@ static void set_parameters(X509_STORE_CTX *ctx, const struct tls_judgement *j)
     ensure(X509_STORE_CTX_set_purpose(ctx, purpose) == 1 &&
            X509_VERIFY_PARAM_add0_policy(param, OBJ_nid2obj(NID_any_policy)) == 1);
     X509_VERIFY_PARAM_set_auth_level(param, AUTH_LEVEL);
+    /* The common name is never a host name, so DNS constraints must not apply to "alice.smith". */
+    X509_VERIFY_PARAM_set_hostflags(param, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
     X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_POLICY_CHECK);
     X509_STORE_CTX_set_time(ctx, 0, (time_t)(j->now_ns / NS_PER_S));
     X509_STORE_CTX_set_verify_cb(ctx, on_verify_error);
