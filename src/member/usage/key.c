@@ -18,11 +18,14 @@ enum {
 static uint64_t next(struct slice *in, struct slice *out)
 {
     uint64_t tag = 0, len = 0;
+    *out = SLICE_NULL;
+    if (in->len == 0) {
+        return 0; /* its data may be NULL */
+    }
     size_t n = varint_get(in->data, in->len, &tag);
     *in = slice_skip(*in, n);
     size_t m = n == 0 ? 0 : varint_get(in->data, in->len, &len);
     *in = slice_skip(*in, m);
-    *out = SLICE_NULL;
     if (m == 0 || ((tag & 7) != 0 && (tag & 7) != TAG_BYTES)) {
         return 0;
     }
