@@ -11,7 +11,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, Skip, main  # noqa: E402
+from cairn_test import HANG_S, Skip, main, until  # noqa: E402
 
 
 class Command:
@@ -172,6 +172,7 @@ def test_lock(t):
         assert key.startswith('name/'), key
         second = Command(t, s, 'lock', 'name', '--', 'sh', '-c', 'echo mine $ETCD_LOCK_KEY; exit 7', ctl='cairnctl')
         third = Command(t, s, 'lock', 'name')
+        until('both wait for the lock', lambda: s.json('get', 'name/', '--prefix', '--keys-only')['count'] == 3)
         time.sleep(0.5)
         assert second.p.poll() is None and not second.lines
         assert third.end(signal.SIGINT)[0] == 1, 'a signal while waiting'
