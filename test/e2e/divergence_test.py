@@ -11,7 +11,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 import bolt_file  # noqa: E402
-from cairn_test import HANG_S, main, until  # noqa: E402
+from cairn_test import HANG_S, Skip, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from conditions import expect_cleared, expect_condition  # noqa: E402
 
@@ -82,6 +82,58 @@ def test_a_diverged_member_stops_serving_until_it_is_resynced(t):
     c.wait().assert_equal()
     assert want in get(m) and not (m.data_dir / 'member/cairn/repair-wanted').exists()
     expect_cleared(witness, 'data_disputed')
+
+
+def test_disputed_data_is_not_copied(t):
+    c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1']).start()
+    c.ctl('put', 'k', VALUE)
+    c.assert_equal()
+    wrong, right, late = c.members
+    late.stop()
+    wrong.stop()
+    forge(db(wrong), VALUE.encode())
+    wrong.start()
+    c.wait([wrong, right])
+    for i in range(40):
+        c.ctl('put', f'x{i}', '1', members=[right])
+    for m in (wrong, right):
+        expect_condition(m, 'data_disputed')
+    late.start(wait=False)
+    until('the refusal', lambda: 'not sending a snapshot' in wrong.log() + right.log())
+    assert 'sending database snapshot' not in wrong.log() + right.log()
+
+    wrong.stop()  # the way out in operations.md
+    right.stop()
+    right.start(wait=False)
+    c.wait([right, late]).assert_equal([right, late])
+    assert base64.b64encode(VALUE.encode()).decode() in get(late)
+
+
+def test_divergence_is_recorded_on_a_full_disk(t):
+    if t.run(['unshare', '-m', 'true'], ok=False)[2] != 0:
+        raise Skip('no mount namespaces here')
+    c = Cluster(t).start()
+    c.ctl('put', 'k', VALUE)
+    c.assert_equal()
+    m = c.members[0]
+    m.stop()
+    forge(db(m), VALUE.encode())
+    directory = m.data_dir / 'member/cairn'
+    directory.mkdir(exist_ok=True)
+    script = 'mount -t tmpfs -o size=4k none "$0" && echo > "$0/filler" && exec "$@"'
+    command = ['unshare', '-m', 'sh', '-c', script, str(directory), *m.command()]
+    m.command = lambda: command
+    m.start()
+    until('the note', pathlib.Path(f'/proc/{m.process.pid}/root{directory}/repair-wanted').exists)
+
+
+def test_a_new_member_ignores_an_old_repair_note(t):
+    s = t.server()
+    note = s.data_dir / 'member/cairn/repair-wanted'
+    note.parent.mkdir(parents=True)
+    note.touch()
+    s.start().ctl('put', 'k', VALUE)
+    assert not note.exists()
 
 
 def test_a_leader_with_a_corrupt_wal_does_not_block_a_follower(t):

@@ -11,7 +11,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, Skip, main, until  # noqa: E402
-from conditions import expect_condition  # noqa: E402
+from conditions import expect_cleared, expect_condition  # noqa: E402
 
 MIB = 1 << 20
 FULL = 'the disk of this member is full'
@@ -78,6 +78,7 @@ def recovers(s):
     s.ctl('defrag', '--command-timeout=60s')
     assert (s.disk / 'member/snap/db').stat().st_size < 4 * MIB
     s.wait_ready()
+    expect_cleared(s, 'disk_nearly_full')
     s.ctl('put', 'a', '1')
     return free_bytes(s) - before
 
@@ -85,6 +86,7 @@ def recovers(s):
 def test_database_on_its_own_disk(t):
     s = on_small_disk(t, 24, '--wal-dir', str(t.dir / 'wal'))
     fill(s, 4000, 2)
+    expect_condition(s, 'disk_nearly_full')  # which fails neither /readyz nor /health
     kube = {'success': [{'request_put': {'key': b64('compact_rev_key'), 'value': b64('7')}}]}
     kube_error = post(s, 'kv/txn', kube)
     assert recovers(s) > 15 * MIB

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The data files of a running member are removed or replaced. It must stop acknowledging, voting and serving reads,
 keep running, and still return all acknowledged data by `snapshot save`."""
+import http.client
 import json
 import os
 import pathlib
@@ -118,6 +119,51 @@ def test_removal_under_load(t):
     load.kill()
     assert restored(t, s).json('get', 'last')['kvs'][0]['mod_revision'] == acknowledged
     assert s.stop() == -signal.SIGTERM
+
+
+def test_raft_snapshot_without_its_directory(t):
+    s = t.server(args=['--snapshot-count', '1']).start()
+    s.ctl('put', 'a', '1')
+    shutil.rmtree(s.data_dir / 'member/snap', ignore_errors=True)
+    for _ in range(4):
+        s.ctl('--command-timeout=1s', 'put', 'b', '1', ok=False)
+    expect_condition(s, 'data_files_lost')
+    assert restored(t, s).ctl('get', 'a')[0] == 'a\n1\n'
+
+
+def test_a_pending_write_times_out(t):
+    """The other members may still commit it, so an early error would be wrong."""
+    c = Cluster(t).start()
+    leader = c.leader()
+    for m in c.members:
+        if m is not leader:
+            m.kill()
+    put = http.client.HTTPConnection(leader.url.removeprefix('http://'), timeout=HANG_S)
+    put.request('POST', '/v3/kv/put', '{"key":"YQ=="}')
+    until('the proposal', lambda: 'etcd_server_proposals_pending 0' not in leader.get('/metrics')[1])
+    shutil.rmtree(leader.data_dir)
+    out = put.getresponse().read()
+    assert b'request timed out' in out, out
+    assert leader.stop() == -signal.SIGTERM
+
+
+def test_the_last_copy_is_not_outvoted(t):
+    c = Cluster(t).start()
+    c.ctl('put', 'a', '1')
+    c.assert_equal()
+    *recreated, last = c.members
+    for m in recreated:
+        m.kill()
+    for m in c.members:
+        shutil.rmtree(m.data_dir)
+    until('the detection', lambda: LOST in last.log())
+    for m in recreated:
+        m.start(wait=False)
+    c.wait(recreated).ctl('put', 'a', '2', members=recreated)
+    # Their first comparison starts later than the fenced member's would.
+    until('a comparison', lambda: all('stored data matches' in m.log() for m in recreated))
+    assert restored(t, last).ctl('get', 'a')[0] == 'a\n1\n'
+    assert not last.data_dir.exists()
 
 
 def test_another_member_in_the_same_directory(t):

@@ -76,9 +76,8 @@ static void on_diverged(void *arg)
 {
     struct assembly *a = arg;
     log_error(
-        "this member serves no keys until its database is replaced. Restart it to fetch another "
-        "member's database (needs peer TLS or --backup-plain-peers), or run `cairnctl member "
-        "replace`");
+        "this member serves no keys until its database is replaced. Run `cairnctl doctor` for "
+        "the next step");
     driver_diverged(a->parts.driver);
     assembly_mend_note(&a->mend);
     service_diverged(a->parts.service);
@@ -164,6 +163,8 @@ static void on_fenced(void *arg)
         assembly_backup_leave(&a->backup);
         assembly_doors_hold(a, false);
         service_fence(a->parts.service);
+        /* The others may be recreated empty, and their majority must not block `snapshot save`. */
+        assembly_compare_stop(&a->compare, NULL);
     }
     peer_transport_stop(a->parts.transport);
 }

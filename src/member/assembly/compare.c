@@ -7,6 +7,7 @@
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "mvcc/digest.h"
 #include "peer/pages.h"
 
@@ -43,6 +44,12 @@ static uint64_t now_of(const struct assembly_compare *c)
 
 /* ---- the pass ---- */
 
+static void set_disputed(struct assembly_compare *c, bool is_disputed)
+{
+    c->is_disputed = is_disputed;
+    core_set_disputed(core_of(c), is_disputed);
+}
+
 static void wait_ms(struct assembly_compare *c, uint64_t ms)
 {
     exec_of(c)->ops->timer_start(exec_of(c), &c->timer, ms);
@@ -59,14 +66,14 @@ static void pass_end(struct assembly_compare *c)
     rest_ms = u64_min(u64_max(rest_ms, COMPARE_REST_MIN_MS), COMPARE_REST_MAX_MS);
     rest_ms = c->rest_ms != 0 ? c->rest_ms : rest_ms;
     c->chunk.from_main = 0;
-    c->is_disputed = false;
+    set_disputed(c, false);
     wait_ms(c, c->wants_pass ? COMPARE_CHUNK_MS : rest_ms);
 }
 
 static void chunk_verified(struct assembly_compare *c)
 {
     c->failures = 0;
-    c->is_disputed = false;
+    set_disputed(c, false);
     if (c->next.main != 0) {
         c->chunk.from_main = c->next.main;
         c->chunk.from_sub = c->next.sub;
@@ -124,7 +131,7 @@ static void chunk_judge(struct assembly_compare *c)
 {
     if (is_contradicted(c)) {
         log_difference(c, "the stored data of this member differs from the majority");
-        c->is_disputed = false;
+        set_disputed(c, false);
         c->on_diverged(c->arg);
     } else if (c->agreeing >= c->majority || (c->has_agreeing_peer && c->differing_count == 0)) {
         chunk_verified(c);
@@ -133,7 +140,7 @@ static void chunk_judge(struct assembly_compare *c)
             log_difference(
                 c, "members hold different data, and no majority shows which is right. Start all "
                    "members and compare them with `cairnctl endpoint hashkv --cluster`");
-            c->is_disputed = true;
+            set_disputed(c, true);
         }
         chunk_retry(c);
     }

@@ -7,6 +7,7 @@
 
 #include "apply/apply.h"
 #include "assembly/internal.h"
+#include "core/conditions.h"
 
 /* Connections between members are reestablished within this time after a start or a restart. */
 enum { PEER_SETTLE_MS = 5000 };
@@ -44,7 +45,9 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
         condition_raise(set, CONDITION_DISK_FULL,
                         "commits fail, so deleting keys cannot help; free space on the disk");
     }
-    condition_raise_if(set, CONDITION_DISK_FULL, core_disk_is_full(core));
+    condition_raise_if(set, CONDITION_DISK_FULL, core_is_short_of_space(core));
+    condition_raise_if(set, CONDITION_DISK_NEARLY_FULL,
+                       core_disk_is_full(core) && !set->is_active[CONDITION_DISK_FULL]);
     condition_raise_if(set, CONDITION_WAL_SEGMENT_MISSING, stats->has_lost_wal_segment);
     if (driver_is_damaged(driver)) {
         condition_raise(set, CONDITION_CORRUPT_PAGES_UNREPAIRED,
@@ -104,6 +107,11 @@ void assembly_conditions(void *arg, struct condition_set *set)
     }
     collect_alarms(driver_core(driver), set);
     collect_raft(driver_core(driver), set);
+    if (core_is_diverged(driver_core(driver)) && a->mend.noted != REPAIR_NOTE_DIVERGED) {
+        condition_raise(set, CONDITION_DATA_DIVERGED,
+                        "do not restart it yet: this is not recorded on its disk, so a restart "
+                        "would serve the data again. Free space on the disk");
+    }
     collect_storage(driver, set);
     collect_peers(a, set);
     collect_backup(a, set);

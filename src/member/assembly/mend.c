@@ -58,6 +58,9 @@ static void note_done(struct env_job *job)
 
 void assembly_mend_note(struct assembly_mend *m)
 {
+    if (driver_lost_files(m->driver) != NULL) {
+        return; /* the directory may belong to another member by now */
+    }
     bool is_lost = backend_damage(core_backend(core_of(m))).lost > 0;
     enum repair_note note = core_is_diverged(core_of(m)) ? REPAIR_NOTE_DIVERGED
                             : is_lost                    ? REPAIR_NOTE_LOST

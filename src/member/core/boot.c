@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "core/quota_file.h"
+#include "core/repair.h"
 #include "core/v2_check.h"
 #include "membership/bootstrap.h"
 #include "membership/initial.h"
@@ -686,6 +687,14 @@ static int open_new(struct boot *b)
     }
     if (d->config.is_join && d->config.existing == NULL) {
         return refuse(b, ERR_INVALID, "joining needs the members of the existing cluster");
+    }
+    /* The database is empty, so a repair note is about an earlier member in this directory. */
+    if (repair_note_get(d->env->disk, d->config.data_dir) != REPAIR_NOTE_NONE) {
+        int err = repair_note_set(d->env->disk, d->config.data_dir, REPAIR_NOTE_NONE);
+        if (err != 0) {
+            return refuse(b, err, "cannot remove %s/member/cairn/repair-wanted: %s",
+                          d->config.data_dir, err_text(err));
+        }
     }
     d->level.rules = level_rules(d->config.new_level == 0 ? LEVEL_NEW : d->config.new_level);
     struct member_bootstrap mb = {0};

@@ -45,6 +45,7 @@ static void parts_init(struct core *c)
     core_tasks_init(c);
     core_leases_init(c);
     core_transfers_init(c);
+    core_stop_init(c);
     core_sends_init(c);
 }
 
@@ -119,7 +120,8 @@ int core_bootstrap(struct core *c, const struct raft_entry *entries, size_t coun
 static void on_tick(struct core *c)
 {
     if (c->is_fenced) {
-        return; /* nothing waits, and it must not hand over or probe the disk */
+        core_parked_expire(c);
+        return; /* nothing else waits, and it must not hand over or probe the disk */
     }
     if (!c->is_stopping) { /* it ignores heartbeats by then, and must not start an election */
         replica_tick(c->replica);
@@ -481,7 +483,7 @@ static bool is_stopped(const struct core *c)
 {
     bool is_waited_for = replica_appends_running(c->replica) > 0 || core_has_jobs(c) ||
                          machine_is_committing(c->machine) || replica_save_runs(c->replica) ||
-                         core_is_installing(c);
+                         core_is_installing(c) || core_has_parked(c);
     return c->is_stopping && !is_waited_for && (c->fatal != 0 || machine_is_saved(c->machine));
 }
 

@@ -10,7 +10,7 @@
  *             pages do not, so writes resume as soon as a compaction has removed enough.
  *
  *               free space < 2 reserves        the file shrinks at once, not after an hour
- *               contents reach the reserve     DISK FULL: requests that add data are rejected
+ *               contents reach the reserve     requests that add data are rejected
  *               a commit fails twice anyway    another program took the space: requests that need a
  *                                              commit (compact, defrag, hash, snapshot) fail at once
  *
@@ -19,6 +19,7 @@
  */
 #include "base/bytes.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "core/internal.h"
 
 enum { RESERVE_SHARE = 8, RESERVE_MAX_BYTES = 256 << 20, RELEASE_WAL_MS = 2000 };
@@ -44,6 +45,11 @@ static uint64_t available_bytes(const struct core *c)
 bool core_disk_is_full(const struct core *c)
 {
     return c->is_short_of_space || c->space.is_in_reserve;
+}
+
+bool core_is_short_of_space(const struct core *c)
+{
+    return c->is_short_of_space;
 }
 
 bool core_is_commit_blocked(const struct core *c)

@@ -9,6 +9,7 @@
  */
 #include "base/backoff.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "core/internal.h"
 
 enum {
@@ -30,6 +31,16 @@ bool core_is_wal_corrupt(const struct core *c)
 void core_integrity_diverged(struct core *c)
 {
     c->integrity.is_diverged = true;
+}
+
+bool core_is_disputed(const struct core *c)
+{
+    return c->integrity.is_disputed;
+}
+
+void core_set_disputed(struct core *c, bool is_disputed)
+{
+    c->integrity.is_disputed = is_disputed;
 }
 
 /* Only entries up to the last Raft snapshot are ever purged. A zeroed sector looks like the end of the log. */

@@ -48,6 +48,7 @@ enum core_stage {
     CORE_STAGE_TASK,     /* hash, view, defrag */
     CORE_STAGE_CATCH_UP, /* waits until applied >= wait: catching */
     CORE_STAGE_TRANSFER, /* waits until member_id leads: transfers */
+    CORE_STAGE_PARKED,   /* was proposed when the member was fenced: stop.parked */
     CORE_STAGE_RENEW,    /* waits until an expired lease is gone: renewing */
     CORE_STAGE_REFUSED,  /* over the quota, waits until the alarm stands: refused */
 };
@@ -180,6 +181,7 @@ struct core_sends {
 
 struct core_integrity {
     bool is_diverged;
+    bool is_disputed;
     bool is_wal_corrupt;
     bool has_wal_failure;     /* since the last leadership transfer */
     uint64_t pages_intact_ms; /* when no page was unrepaired, last */
@@ -222,9 +224,10 @@ struct core_disk_space {
 };
 
 struct core_stop {
-    bool is_asked;    /* nobody new comes */
-    uint64_t end_ms;  /* at the latest; 0: it serves */
-    uint64_t stay_ms; /* until then for the others' sake */
+    bool is_asked;      /* nobody new comes */
+    uint64_t end_ms;    /* at the latest; 0: it serves */
+    uint64_t stay_ms;   /* until then for the others' sake */
+    struct list parked; /* struct core_request: proposals that can only time out */
 };
 
 struct core_versions {
@@ -335,6 +338,8 @@ struct core_request *core_queue_first(const struct core *c);
 void core_proposals_init(struct core *c);
 void core_proposals_deinit(struct core *c);
 void core_proposals_expire(struct core *c);
+/* Moves the client requests that Raft already has to `parked`, each with a deadline. */
+void core_proposals_park(struct core *c, struct list *parked);
 void core_proposals_stop(struct core *c);
 void core_proposals_status(const struct core *c, struct core_status *out);
 void core_proposals_check(const struct core *c);
@@ -480,6 +485,10 @@ void core_stop_failed(struct core *c);
 /* It is to stop, and has not yet. */
 bool core_finishes(const struct core *c);
 void core_fence(struct core *c);
+/* Fails the proposals of a fenced member whose timeout has passed. */
+void core_parked_expire(struct core *c);
+bool core_has_parked(const struct core *c);
+void core_stop_init(struct core *c);
 /* 0, or the error for a request that arrives while the member stops or is fenced. */
 int core_stop_admit(const struct core *c, const struct core_request *r);
 
@@ -509,6 +518,7 @@ void core_log_read_done(struct core *c, struct core_job *job);
 /* ---- integrity.c ---- */
 
 void core_integrity_tick(struct core *c);
+bool core_is_disputed(const struct core *c);
 void core_integrity_diverged(struct core *c);
 /* Reading old entries for a follower failed with `err`. */
 void core_integrity_log_unreadable(struct core *c, const struct raft_log_read *read, int err);

@@ -249,6 +249,8 @@ static void log_done(struct env_job *job)
     ensure(l->is_running);
     if (l->lost_err != 0) {
         driver_fence(d, "the active WAL segment", d->wal_dir, l->lost_err);
+    } else if (l->save != NULL && l->append_err == 0 && l->save_err == ERR_NOT_FOUND) {
+        driver_fence(d, "a data file", d->snap_dir, l->save_err); /* before files.c has noticed */
     }
     l->is_running = false;
     if (l->has_spare) {

@@ -443,6 +443,29 @@ void core_answer_all(struct core *c, struct list *l, int err)
     }
 }
 
+/* The other members may still commit these. After an early error the client would move on, and the
+ * failed write could then overwrite a newer one. */
+static void park(struct core *c, struct list *proposed, struct list *parked)
+{
+    LIST_FOREACH (proposed, n) {
+        struct core_request *r = LIST_ENTRY(n, struct core_request, node);
+        if (r->kind == CORE_OWN || r->has_job || core_waiter_take(c, r->id) == NULL) {
+            continue;
+        }
+        if (r->deadline_ms == UINT64_MAX) {
+            r->deadline_ms = c->now_ms + core_request_timeout_ms(c);
+        }
+        r->stage = CORE_STAGE_PARKED;
+        list_push_back(parked, &r->node);
+    }
+}
+
+void core_proposals_park(struct core *c, struct list *parked)
+{
+    park(c, &c->proposals.pending, parked);
+    park(c, &c->proposals.conf_pending, parked);
+}
+
 void core_proposals_stop(struct core *c)
 {
     struct core_request *r;

@@ -214,6 +214,10 @@ int repair_note_set(struct env_disk *disk, const char *data_dir, enum repair_not
     if (note != REPAIR_NOTE_NONE) {
         err = env_mkdir_all(disk, dir, DIR_MODE);
         err = err != 0 ? err : env_write_file(disk, path, words, FILE_MODE);
+        if (err == ERR_NO_SPACE && note == REPAIR_NOTE_DIVERGED) {
+            /* An empty file needs no data block, and repair_note_get reads it as DIVERGED. */
+            err = env_write_file(disk, path, slice_cstr(""), FILE_MODE);
+        }
     } else {
         err = disk->ops->unlink(disk, path);
         err = err == ERR_NOT_FOUND ? 0 : err;

@@ -15,6 +15,7 @@
  * Invariants  T1 CORE_SENDS_MAX at most are behind waiting. T2 the log is not cut while one is
  *             under way, nor for CORE_SEND_HOLD_MS behind it: who got it must find what follows.
  *             T3 after a failure the next snapshot for that follower waits, with exponential backoff.
+ *             T4 no snapshot is started while the data is diverged or disputed.
  */
 #include "base/backoff.h"
 #include "base/log.h"
@@ -101,7 +102,7 @@ int core_send_wanted(struct core *c, uint64_t to, raft_index least)
     if (to == c->member_id || membership_find(core_members(c), to) == NULL) {
         return ERR_RPC_MEMBER_NOT_FOUND;
     }
-    if (core_is_diverged(c) ||
+    if (core_is_diverged(c) || core_is_disputed(c) ||
         bolt_damage_is_in_file(backend_damage(machine_backend(c->machine)))) {
         return ERR_RPC_DAMAGED;
     }
@@ -123,6 +124,17 @@ static void send_refuse(struct core *c, struct core_send *s)
     core_send_free(s);
 }
 
+/* Leadership stays here: the other side of the dispute could not send its database either. */
+static void send_refuse_disputed(struct core *c, struct core_send *s)
+{
+    log_warn("not sending a snapshot, because the data of this member is disputed; run `cairnctl "
+             "doctor`",
+             LOG_HEX("to", s->to));
+    list_remove(&s->node);
+    send_report(c, s->to, true);
+    core_send_free(s);
+}
+
 /* May step raft: not while an update of it is out. */
 void core_sends_run(struct core *c)
 {
@@ -140,6 +152,8 @@ void core_sends_run(struct core *c)
         }
         if (is_over || core_is_diverged(c) || c->sends.running >= CORE_SENDS_MAX) {
             send_refuse(c, s);
+        } else if (core_is_disputed(c)) {
+            send_refuse_disputed(c, s);
         } else if (machine_is_index_in_file(c->machine, s->wait_index)) {
             list_remove(n);
             c->sends.running++;

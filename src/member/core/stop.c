@@ -37,6 +37,7 @@ void core_stop(struct core *c)
 {
     core_leave(c);
     c->stop.is_asked = true;
+    core_answer_all(c, &c->stop.parked, ERR_RPC_STOPPED);
 }
 
 bool core_finishes(const struct core *c)
@@ -60,9 +61,30 @@ static void stop_now(struct core *c)
     core_tasks_stop(c);
 }
 
+void core_parked_expire(struct core *c)
+{
+    struct core_request *r;
+    while ((r = core_expired(c, &c->stop.parked)) != NULL) {
+        core_reply(c, r, ERR_RPC_TIMEOUT);
+    }
+}
+
+bool core_has_parked(const struct core *c)
+{
+    return !list_is_empty(&c->stop.parked);
+}
+
+void core_stop_init(struct core *c)
+{
+    list_init(&c->stop.parked);
+}
+
 void core_fence(struct core *c)
 {
     c->is_fenced = true;
+    if (!c->stop.is_asked && c->fatal == 0) {
+        core_proposals_park(c, &c->stop.parked);
+    }
     if (!c->is_stopping) {
         replica_leave_stop(c->replica);
         stop_now(c);
@@ -91,6 +113,7 @@ void core_stop_failed(struct core *c)
         replica_leave_stop(c->replica);
         stop_now(c);
     } else if (c->is_fenced) {
+        core_answer_all(c, &c->stop.parked, ERR_RPC_STOPPED);
         core_tasks_stop(c);
     }
 }

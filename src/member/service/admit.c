@@ -50,7 +50,7 @@ static void reject_diverged(struct service *s, struct grpc_call *call)
         grpc_call_fail_code(
             call, GRPC_UNAVAILABLE,
             "cairn: the data of this member differs from the majority and is not served. Use "
-            "another member, and restart this one to replace its database");
+            "another member, and run `cairnctl doctor` for the next step");
     }
 }
 
