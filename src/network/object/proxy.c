@@ -111,7 +111,7 @@ static char *basic_authorization(struct slice userinfo)
         const uint8_t *p = userinfo.data + i;
         bool is_escape = p[0] == '%' && i + 2 < userinfo.len && isxdigit(p[1]) && isxdigit(p[2]);
         buf_append_byte(&plain,
-                        is_escape ? (uint8_t)(hex_value(p[1]) << 4 | hex_value(p[2])) : p[0]);
+                        (uint8_t)(is_escape ? hex_value(p[1]) << 4 | hex_value(p[2]) : p[0]));
         i += is_escape ? 2 : 0;
     }
     buf_append_cstr(&plain, memchr(userinfo.data, ':', userinfo.len) == NULL ? ":" : "");
