@@ -125,7 +125,12 @@ def test_all_leaves_of_a_branch_while_nobody_writes(t):
     leaves = oldest_leaves(path)
     wipe(path, [r.page for r in leaves])
     _, err, rc = c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)  # the member knows nothing yet
-    assert rc != 0 and 'damaged its database' in err and not list(t.dir.glob('saved.db*')), err
+    if rc == 0:  # the first attempt found the corruption, and the retry came after the repair
+        assert metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, err
+        t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
+        saved.unlink()
+    else:
+        assert 'damaged its database' in err and not list(t.dir.glob('saved.db*')), err
     c.ctl('endpoint', 'hashkv', members=[m], ok=False)
     until('all have come back', lambda: metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, HANG_S)
     until('it can be saved', lambda: c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)[2] == 0, HANG_S)

@@ -119,7 +119,7 @@ class Secure(Server):
 
     def lines(self, msg):
         found = []
-        for line in self.log().splitlines():
+        for line in self.log().split('\n')[:-1]:  # the last line may be incomplete
             if line.startswith('{') and json.loads(line)['msg'] == msg:
                 found.append(json.loads(line))
         return found
