@@ -27,7 +27,7 @@ PARTS = [part for parts in SETS.values() for part in parts]
 FIRST = ['first_user_test.py', 'member_test.py', 'watch_test.py', 'lease_test.py', 'flags_test.py',
          'console_test.py']
 # Hang limits, generous: nothing here measures speed.
-HANG_S = {'unit': 900, 'sim': 1800, 'e2e': 900, 'asan': 1200, 'fuzz': 600, 'interop': 900, 'deb': 1500, 'dist': 1500}
+HANG_S = {'unit': 900, 'sim': 1800, 'e2e': 900, 'asan': 1200, 'fuzz': 900, 'interop': 900, 'deb': 1500, 'dist': 1500}
 E2E_AT_A_TIME = 4
 TSAN_SLOWER = 10  # than a plain build, as limits go
 # Of each part on one machine.  Others need half of that or twice: who gives an end (TESTS_END, seconds since 1970: .ci/run) has
