@@ -349,6 +349,17 @@ static void status_judge(struct model_world *w)
     mem_free(status);
 }
 
+/* A new base backup repairs most damage within ten minutes, but not this. */
+static void far_object_add(struct model_world *w)
+{
+    const struct backup_life life = {model_timeline(w),
+                                     core_cluster_id(driver_core(w->member.driver))};
+    const int64_t revision = w->states[w->state_count - 1].revision + 1000;
+    char name[BACKUP_NAME_BYTES];
+    backup_log_name(&life, &(struct backup_log){.to = revision, .from = revision - 1}, name);
+    sim_bucket_lay(w->bucket, name);
+}
+
 static void restores_are_exact_or_refused(void **state)
 {
     (void)state;
@@ -360,6 +371,9 @@ static void restores_are_exact_or_refused(void **state)
             trial_draw(w, &original);
         }
         model_copy_free(&original);
+        if (seed % 3 == 0) {
+            far_object_add(w);
+        }
         status_judge(w);
         status_judge(w);
         model_world_free(w);
