@@ -432,6 +432,7 @@ static void close_member(struct cluster_fixture *f, unsigned i)
         step(f);
     }
     ensure(m->is_stopped);
+    (void)sim_run_ready(f->sim); /* cutting the links of a stopped member schedules it again */
     driver_close(m->driver);
     m->driver = NULL;
     m->wants_versions = false;
