@@ -87,6 +87,15 @@ def test_people(t):
     assert not any(x in text for x in ('apw', 'rpw', 'wrong-password')), text
 
 
+def test_the_target_of_a_request_does_not_replace_the_member(t):
+    s = audited(t)
+    added = s.json('member', 'add', 'new', '--learner', '--peer-urls=http://127.0.0.1:1')['member']['ID']
+    s.ctl('member', 'remove', f'{added:x}')
+    s.stop()
+    line, = lines(s, op='Cluster/MemberRemove')
+    assert (line['member'], line.get('target')) == ('default', f'{added:x}'), line
+
+
 def test_each_member_writes_its_own(t):
     c = Cluster(t)
     for m in c.members:
