@@ -66,7 +66,8 @@ def test_a_diverged_member_stops_serving_until_it_is_resynced(t):
     expect_condition(m, 'data_diverged')
     assert REJECTED in c.ctl('snapshot', 'save', str(t.dir / 'saved.db'), ctl='etcdctl', members=[m], ok=False)[1]
     c.wait([witness, late]).ctl('del', 'k', members=[witness])
-    c.ctl('put', 'k', VALUE, members=[witness])
+    for _ in range(10):
+        c.ctl('put', 'k', VALUE, members=[m, witness])  # cairnctl skips the diverged member
     assert c.ctl('alarm', 'list', members=[witness])[0] == '' and want in get(witness)
     c.assert_equal([witness, late])
     watch.kill()

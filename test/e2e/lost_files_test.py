@@ -228,6 +228,25 @@ def test_a_fenced_leader_does_not_vote(t):
     assert leader.stop() == -signal.SIGTERM
 
 
+def test_cairnctl_with_all_endpoints(t):
+    """Writes skip a fenced member. When all members are fenced, the snapshot comes from the one with the newest data."""
+    c = Cluster(t).start()
+    stale, *others = c.members
+    shutil.rmtree(stale.data_dir)
+    until('the detection', lambda: LOST in stale.log())
+    until('a leader', lambda: others[0].ctl('--command-timeout=1s', 'put', 'a', '0', ok=False)[2] == 0)
+    for i in range(20):
+        c.ctl('put', 'a', str(i))
+    revision = c.json('get', 'a')['kvs'][0]['mod_revision']
+    for m in others:
+        shutil.rmtree(m.data_dir)
+    until('the detection', lambda: all(LOST in m.log() for m in others))
+    assert LOST in c.ctl('--command-timeout=30s', 'put', 'b', '1', ok=False)[1]
+    saved = str(t.dir / 'saved.db')
+    c.ctl('snapshot', 'save', saved)
+    assert json.loads(t.run([str(t.bin('cairnutl')), 'snapshot', 'status', saved, '-w', 'json'])[0])['revision'] == revision
+
+
 def test_removed_older_segment(t):
     s = t.server(args=['--snapshot-count', '50']).start()
     until('a second segment', lambda: s.ctl('put', 'a', input='x' * 600_000) and len(segments(s)) > 1)

@@ -43,7 +43,7 @@ def test_a_lost_member(t):
     c.ctl('put', 'a', '1')
     lost, rest = c.members[2], c.members[:2]
     out, err, rc = c.ctl('member', 'replace', 'm3', ok=False)
-    assert (out, rc) == ('', 1) and 'm3 is well: it answers at' in err and 'stop it first' in err, err
+    assert (out, rc) == ('', 1) and 'm3 still runs: it answers at' in err and 'stop it first' in err, err
     lose(lost)
     # Any endpoint does, also with that of the lost one before it.
     script, err, _ = c.ctl('member', 'replace', 'm3', members=[lost, rest[0]])
@@ -91,7 +91,7 @@ def test_the_quorum_stays(t):
     assert len(c.json('member', 'list', members=c.members[:1])['members']) == 3
     one = t.server(name='alone').start()
     err = one.ctl('member', 'replace', 'alone', ok=False)[1]
-    assert 'alone is well' in err, err
+    assert 'alone still runs' in err, err
     assert 'replace' not in one.ctl('member', '--help', ctl='etcdctl')[0]
 
 

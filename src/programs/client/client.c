@@ -349,12 +349,21 @@ static bool has_foreign_token(const struct client_call *call)
     return call->opts.metadata != NULL || (c->token != NULL && c->user == NULL);
 }
 
+/* The member rejected the request before proposing it, for a reason that is local to the member. */
+static bool needs_other_member(const struct grpc_status *status)
+{
+    int err = error_of(status);
+    return err == ERR_RPC_NOT_SUPPORTED_FOR_LEARNER || err == ERR_RPC_DATA_FILES_LOST ||
+           slice_has_prefix(status->message,
+                            SLICE_LIT("cairn: the data of this member differs from the majority"));
+}
+
 /* Refused before anything was done: a write, too, may be made again. */
 static bool is_refused_for_now(const struct client_call *call, const struct grpc_status *status)
 {
     int err = error_of(status);
-    /* Another endpoint may be a voter.  Users have changed since a certificate's name was read. */
-    return (err == ERR_RPC_NOT_SUPPORTED_FOR_LEARNER && call->client->link_count > 1) ||
+    /* AUTH_OLD_REVISION: users have changed since a certificate's name was read. */
+    return (needs_other_member(status) && call->client->link_count > 1) ||
            (err == ERR_RPC_AUTH_OLD_REVISION && call->client->user == NULL &&
             !has_foreign_token(call));
 }

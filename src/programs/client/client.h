@@ -7,9 +7,9 @@
  * Design      One channel an endpoint, all connected at the first call.  A call waits until a
  *             channel is up, then takes the next one in turn.  A read that ends with UNAVAILABLE
  *             is tried again on the next endpoint; a write only if it never left this machine, or
- *             was refused for now: by a learner, or because users changed while the name in our
- *             certificate was looked up (client-api 4.7).  After each round over a majority of
- *             endpoints there is a pause.
+ *             was refused for now: by a learner, by a member that has stopped serving, or because
+ *             users changed while the name in our certificate was looked up (client-api 4.7).
+ *             After each round over a majority of endpoints there is a pause.
  *
  *                 start -> waiting -> running -> done
  *                            ^----- pause <-'          deadline ends a call in any state

@@ -45,6 +45,7 @@ static void on_message(void *arg, struct slice msg)
         row->has_status = true;
         row->fitness = fitness_of(&st);
         row->applied = st.raftappliedindex;
+        row->is_corrupt = ctl_has_alarm(&st, st.header->member_id, "CORRUPT");
     }
 }
 
@@ -105,13 +106,25 @@ static void find_laggards(struct ctl_pick *p)
     }
 }
 
+/* Members without a leader do not catch up, so the one that applied the most has the newest data. */
+static bool is_better(const struct ctl_picked *a, const struct ctl_picked *b)
+{
+    if (a->fitness != b->fitness) {
+        return a->fitness < b->fitness;
+    }
+    if (a->is_corrupt != b->is_corrupt) {
+        return b->is_corrupt;
+    }
+    return a->fitness == CTL_UNTRUSTED && a->applied > b->applied;
+}
+
 /* Equal ones stay in the order in which they were given. */
 static void sort(struct ctl_pick *p)
 {
     for (size_t i = 1; i < p->row_count; i++) {
         struct ctl_picked row = p->rows[i];
         size_t at = i;
-        for (; at > 0 && p->rows[at - 1].fitness > row.fitness; at--) {
+        for (; at > 0 && is_better(&row, &p->rows[at - 1]); at--) {
             p->rows[at] = p->rows[at - 1];
         }
         p->rows[at] = row;

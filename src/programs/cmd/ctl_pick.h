@@ -29,6 +29,7 @@ struct ctl_picked {
     struct ctl_pick *all;
     struct buf error;
     bool has_status;
+    bool is_corrupt;
     uint64_t applied;
 };
 

@@ -75,7 +75,8 @@ static int check_silent(struct replace *r)
         buf_append_cstr(&c->advice,
                         "  To put another one in its place all the same, stop it first.\n");
     }
-    return ctl_fail(&c->fail, CTL_RC_ERROR, "%s is well: it answers at %s", r->name, m->endpoint);
+    return ctl_fail(&c->fail, CTL_RC_ERROR, "%s still runs: it answers at %s", r->name,
+                    m->endpoint);
 }
 
 /* The others alone must be a quorum of what is left. */
