@@ -16,6 +16,7 @@ from operations import Run  # noqa: E402
 # Which test runs a section.
 SECTIONS = {
     'Operations': 'every test', 'Install': 'every test', 'Certificates': 'every test', 'The first start': 'every test',
+    'Authentication': 'test_authentication',
     'Renewing certificates': 'test_renewing_certificates',
     'Day to day': 'test_day_to_day', 'Space': 'test_day_to_day', 'Who costs what': 'test_day_to_day',
     'Before you stop anything, save': 'test_day_to_day', 'Upgrade Cairn itself': 'test_day_to_day',
@@ -75,6 +76,20 @@ def test_day_to_day(t):
         time.sleep(0.5)
     r.admin('cairnctl put small 1')
     r.assert_equal()
+
+
+def test_authentication(t):
+    r = Run(t)
+    r.start_all()
+    enable, application = r.section('Authentication', 2)
+    r.run(enable)
+    r.run(application)
+    assert 'Authentication Status: true' in r.admin('cairnctl auth status')[0]
+    r.admin('cairnctl snapshot save backup.db && cairnctl --user "root:$(cat root.password)" user list')
+    r.admin('cairnctl --user "app:$(cat app.password)" put /app/a 1')
+    assert 'permission denied' in r.admin('cairnctl --user "app:$(cat app.password)" get /registry/one', ok=False)[1]
+    r.admin('cairnctl user delete client')
+    assert 'common name of the client certificate' in r.admin('cairnctl snapshot save denied.db', ok=False)[1]
 
 
 def test_renewing_certificates(t):

@@ -125,6 +125,9 @@ static int fetch(struct save *s, struct client *client)
     }
     if (c->error.code != GRPC_OK) {
         s->is_final = c->error.is_deadline;
+        if (c->error.code == GRPC_FAILED_PRECONDITION || c->error.code == GRPC_PERMISSION_DENIED) {
+            ctl_trouble(c, client, req.method); /* advice for a caller without the role root */
+        }
         return fail_fetch(c, s->has_begun);
     }
     s->is_final = true;

@@ -148,6 +148,9 @@ static const struct {
     const char *next;
 } answers[] = {
     {ERR_RPC_PERMISSION_DENIED, WHO},
+    {ERR_RPC_USER_NOT_FOUND,
+     "  `cairnctl --user=root user list` shows the users. Without --user, the caller is the\n"
+     "  common name of the client certificate.\n"},
     {ERR_RPC_AUTH_FAILED, "  Name or password of --user is wrong; `cairnctl --user=root user "
                           "passwd NAME` sets a new one.\n"},
     {ERR_RPC_ROOT_USER_NOT_EXIST,
