@@ -279,9 +279,7 @@ static void log_done(struct env_job *job)
     if (s->job_err == ERR_TOO_LARGE) {
         log_hole(s);
     } else {
-        log_error("the database cannot be read for the backup", LOG_ERR(s->job_err));
-        ship_failure_set(s, SHIP_CALL_LOG, "the member cannot read its database");
-        s->retry_ms = ship_now_ms(s) + SHIP_RETRY_MAX_MS;
+        ship_read_failed(s, SHIP_CALL_LOG);
     }
     ship_next(s);
 }

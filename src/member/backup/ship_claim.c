@@ -69,6 +69,13 @@ void ship_failure_set(struct backup_ship *s, enum ship_call_kind kind, const cha
     }
 }
 
+void ship_read_failed(struct backup_ship *s, enum ship_call_kind kind)
+{
+    log_error("the database cannot be read for the backup", LOG_ERR(s->job_err));
+    ship_failure_set(s, kind, "the member cannot read its database");
+    s->retry_ms = ship_now_ms(s) + SHIP_RETRY_MAX_MS;
+}
+
 void ship_failure_clear(struct backup_ship *s, enum ship_call_kind kind)
 {
     if (s->failures[kind].why[0] != '\0') {

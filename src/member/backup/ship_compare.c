@@ -89,9 +89,7 @@ static void compare_done(struct env_job *job)
     } else if (s->turn == 0) {
         s->find.has_failed = true;
     } else {
-        log_error("the database cannot be read for the backup", LOG_ERR(s->job_err));
-        ship_failure_set(s, SHIP_CALL_LOG, "the member cannot read its database");
-        s->retry_ms = ship_now_ms(s) + SHIP_RETRY_MAX_MS;
+        ship_read_failed(s, SHIP_CALL_LOG);
     }
     ship_next(s);
 }

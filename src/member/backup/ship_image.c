@@ -318,11 +318,9 @@ static void piece_done(struct env_job *job)
     s->is_busy = false;
     s->image.next_ms = now + part * worked;
     if (s->job_err != 0) {
-        log_error("the database cannot be read for the backup", LOG_ERR(s->job_err));
-        ship_failure_set(s, SHIP_CALL_BASE, "the member cannot read its database");
+        ship_read_failed(s, SHIP_CALL_BASE);
         s->failed_piece = UINT32_MAX;
         ship_image_drop(s);
-        s->retry_ms = now + SHIP_RETRY_MAX_MS;
     }
     progress_tell(s, now);
     ship_next(s);

@@ -242,6 +242,8 @@ void ship_next(struct backup_ship *s);
 bool ship_call_ended(struct backup_ship *s);
 /* Records a failure for the status.  Logs the first one at once, then one per SHIP_TOLD_MS. */
 void ship_failure_set(struct backup_ship *s, enum ship_call_kind kind, const char *why);
+/* Logs and records that a job could not read the database (s->job_err), and delays the retry. */
+void ship_read_failed(struct backup_ship *s, enum ship_call_kind kind);
 void ship_failure_clear(struct backup_ship *s, enum ship_call_kind kind);
 /* What is in the store can be restored. */
 static inline bool ship_has_point(const struct backup_ship *s)

@@ -22,20 +22,13 @@
 enum { FILE_MODE = 0600, LINE_BYTES = 17 };
 /* A line of the file.  No timeline has this ID, because those are odd. */
 #define STARTED_EMPTY UINT64_C(2)
-
-static char *path_make(const struct backup_ship *s)
-{
-    char *member = env_path_dir(s->o.snap_dir);
-    char *path = env_path_join(member, "backup-timelines");
-    mem_free(member);
-    return path;
-}
+#define FILE_NAME "backup-timelines"
 
 void ship_known_load(struct backup_ship *s)
 {
     struct buf text = BUF_INIT;
-    char *path = path_make(s);
     char *member = env_path_dir(s->o.snap_dir);
+    char *path = env_path_join(member, FILE_NAME);
     size_t count = 0;
     int err = env_read_file(s->o.env->disk, path, (size_t)(SHIP_KNOWN_MAX + 1) * LINE_BYTES, &text);
     for (size_t i = 0; err == 0 && i < text.len / LINE_BYTES; i++) {
@@ -62,9 +55,11 @@ void ship_known_load(struct backup_ship *s)
 static void save_run(struct env_job *job)
 {
     struct backup_ship *s = container_of(job, struct backup_ship, job);
-    char *path = path_make(s);
+    char *member = env_path_dir(s->o.snap_dir);
+    char *path = env_path_join(member, FILE_NAME);
     s->job_err = env_write_file(s->o.env->disk, path, buf_slice(&s->known.text), FILE_MODE);
     mem_free(path);
+    mem_free(member);
 }
 
 static void save_done(struct env_job *job)
