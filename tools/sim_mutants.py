@@ -156,7 +156,7 @@ MUTANTS = [
     ('index-named-over-garbage', '* an index file is named while records that are not in it wait for their removal',
      'crash-in-compaction', [('src/store/backend/batch.c', 'index->rev == 0 ? 0 : b->tail.ops.end', '0')]),
     ('index-of-older-meta', 'the index file is that which the older meta page names', 'crash-in-compaction',
-     [('src/store/bolt/db.c', 'words_decode(page[is_first ? 0 : 1]', 'words_decode(page[is_first ? 1 : 0]')]),
+     [('src/store/bolt/meta.c', 'words_decode(pages[i], &m->words)', 'words_decode(pages[1 - i], &m->words)')]),
     ('later-record-skipped', 'a start leaves out the first revision behind the index file', 'crash-in-compaction',
      [('src/store/mvcc/file.c', 'records_read(r, tx, r->loaded.rev + 1)', 'records_read(r, tx, r->loaded.rev + 2)')]),
     ('index-deleted-early', 'an index file goes when one meta page names the next one', 'crash-in-compaction',

@@ -144,6 +144,9 @@ static void write_file(struct env_disk *e, const uint8_t *data, size_t size)
         uint32_t page_size = load_le32(file.data + 24);
         for (uint64_t at = 0; at + 80 <= size && at <= page_size; at += page_size) {
             store_le64(file.data + at + 72, fnv1a64(file.data + at + 16, 56));
+            if (at + 160 <= size && load_le32(file.data + at + 80) != 0) { /* our extension */
+                store_le32(file.data + at + 156, crc32c(0, file.data + at, 156));
+            }
             if (page_size == 0) {
                 break;
             }

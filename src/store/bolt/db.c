@@ -218,8 +218,13 @@ static int read_metas(struct bolt_db *db)
     if (err != 0) {
         return db_report(db, NULL, err, "both meta pages are bad: %s", meta_error_text(err));
     }
-    bool is_first = meta_raw_txid(page[0]) == db->meta.txid;
-    words_decode(page[is_first ? 0 : 1], &db->meta.words);
+    err = meta_extension_load(page[0], page[1], &db->meta);
+    if (err != 0) {
+        return db_report(db, NULL, err,
+                         "the meta page of transaction %llu fails its checksum, so the root page "
+                         "cannot be verified",
+                         (unsigned long long)db->meta.txid);
+    }
     struct why why;
     err = meta_validate(&db->meta, db->file_bytes, &why);
     if (err == 0 && db->meta.page_size != db->page_size) {

@@ -124,12 +124,17 @@ void words_encode(const struct words *w, uint8_t *page)
     store_le32(page + WORDS_SUM_AT, crc32c(0, page, WORDS_SUM_AT));
 }
 
+static bool has_valid_extension(const uint8_t *page)
+{
+    return load_le32(page + WORDS_AT) == WORDS_MAGIC &&
+           load_le32(page + WORDS_SUM_AT) == crc32c(0, page, WORDS_SUM_AT);
+}
+
 void words_decode(const uint8_t *page, struct words *out)
 {
     const uint8_t *p = page + WORDS_AT;
     *out = (struct words){0};
-    if (load_le32(p) != WORDS_MAGIC ||
-        load_le32(page + WORDS_SUM_AT) != crc32c(0, page, WORDS_SUM_AT)) {
+    if (!has_valid_extension(page)) {
         return;
     }
     memcpy(out->index.id, p + 8, sizeof(out->index.id));
@@ -142,6 +147,24 @@ void words_decode(const uint8_t *page, struct words *out)
     out->root_sum = load_le32(p + 48);
     out->root_pages = p[52];
     out->free = (struct free_count){(load_le32(p + 4) & WORDS_HAVE_FREE) != 0, load_le64(p + 56)};
+}
+
+int meta_extension_load(const uint8_t *page0, const uint8_t *page1, struct meta *m)
+{
+    static const uint8_t zeros[META_WORDS_BYTES - WORDS_AT];
+    const uint8_t *pages[] = {page0, page1};
+    /* Both pages have the same txid after `bbolt surgery revert-meta-page`, which changes the page ID
+     * of the copy and thereby invalidates its extension. */
+    for (size_t i = 0; i < 2; i++) {
+        struct meta candidate;
+        if (meta_decode(pages[i], &candidate) == 0 && candidate.txid == m->txid &&
+            (has_valid_extension(pages[i]) ||
+             memcmp(pages[i] + WORDS_AT, zeros, sizeof(zeros)) == 0)) {
+            words_decode(pages[i], &m->words);
+            return 0;
+        }
+    }
+    return ERR_CORRUPT;
 }
 
 const char *meta_error_text(int err)

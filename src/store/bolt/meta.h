@@ -77,6 +77,10 @@ bool meta_page_size_is_usable(uint32_t page_size);
  * those of this very meta, are none. */
 void words_encode(const struct words *w, uint8_t *page);
 void words_decode(const uint8_t *page, struct words *out);
+/* Sets m->words from the page that meta_choose took `m` from. Each page holds META_WORDS_BYTES.
+ * An extension of all zeros is absent (bbolt wrote the page). Returns ERR_CORRUPT if any other
+ * extension fails its checksum, because the root page could then not be verified. */
+MUST_USE int meta_extension_load(const uint8_t *page0, const uint8_t *page1, struct meta *m);
 /* bbolt's words for an error of meta_decode. */
 const char *meta_error_text(int err);
 

@@ -576,13 +576,63 @@ static void damaged_words(void **state)
     }
 }
 
+/* Opens the file and returns the checksum that its root page is verified with. */
+static uint32_t root_checksum(struct sim_disk *d)
+{
+    struct bolt_db *db;
+    assert_int_equal(fixture_open(d, true, 0, NULL, &db), 0);
+    struct bolt_tx *tx = fixture_begin(db, false);
+    uint32_t checksum = tx->meta.words.root_sum;
+    bolt_tx_rollback(tx);
+    bolt_db_close(db);
+    return checksum;
+}
+
+static void no_flip_in_a_meta_page_leaves_the_root_unverified(void **state)
+{
+    (void)state;
+    for (unsigned rounds = 2; rounds <= 3; rounds++) { /* each page is the current one once */
+        struct sim_disk *d = make(rounds);
+        struct buf bytes = BUF_INIT;
+        struct meta m;
+        struct bolt_db *db;
+        load(d, &bytes);
+        assert_int_equal(meta_choose(bytes.data, bytes.data + PAGE, &m), 0);
+        uint64_t current = m.txid % 2 * PAGE, older = PAGE - current;
+        uint32_t want = root_checksum(d);
+        assert_true(want != 0);
+        for (uint64_t bit = 0; bit < META_WORDS_BYTES * 8; bit++) {
+            assert_int_equal(sim_disk_flip_bit(d, "db", current * 8 + bit), 0);
+            if (bit / 8 >= META_OFFSET && bit / 8 < META_PAGE_BYTES) {
+                assert_true(root_checksum(d) != 0); /* the older state, as in bbolt */
+            } else {
+                assert_int_equal(fixture_open(d, bit % 2 == 0, 0, NULL, &db), ERR_CORRUPT);
+            }
+            store(d, 0, bytes.data, (size_t)2 * PAGE);
+            assert_int_equal(sim_disk_flip_bit(d, "db", older * 8 + bit), 0);
+            assert_int_equal(root_checksum(d), want);
+            store(d, 0, bytes.data, (size_t)2 * PAGE);
+        }
+        store_le64(bytes.data + older, current / PAGE); /* bbolt surgery revert-meta-page */
+        store(d, current, bytes.data + older, PAGE);
+        assert_true(root_checksum(d) != 0);
+        buf_deinit(&bytes);
+        sim_disk_destroy(d);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(turned_bits),      cmocka_unit_test(lost_and_torn_writes),
-        cmocka_unit_test(misplaced_writes), cmocka_unit_test(counted_records),
-        cmocka_unit_test(scrubbed),         cmocka_unit_test(lost_leaves_come_back),
-        cmocka_unit_test(index_is_named),   cmocka_unit_test(damaged_words),
+        cmocka_unit_test(turned_bits),
+        cmocka_unit_test(lost_and_torn_writes),
+        cmocka_unit_test(misplaced_writes),
+        cmocka_unit_test(counted_records),
+        cmocka_unit_test(scrubbed),
+        cmocka_unit_test(lost_leaves_come_back),
+        cmocka_unit_test(index_is_named),
+        cmocka_unit_test(damaged_words),
+        cmocka_unit_test(no_flip_in_a_meta_page_leaves_the_root_unverified),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
