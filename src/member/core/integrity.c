@@ -94,6 +94,8 @@ void core_integrity_tick(struct core *c)
     if (backend_damage(machine_backend(c->machine)).lost == 0) {
         x->pages_intact_ms = c->now_ms;
     }
+    /* A transfer can time out or find no active voter, so it is retried until leadership has moved. */
+    x->has_wal_failure = x->has_wal_failure && replica_leads(c->replica);
     if (c->now_ms < x->transfer_ms) {
         return;
     }
@@ -102,7 +104,12 @@ void core_integrity_tick(struct core *c)
         x->transfers = x->is_wal_corrupt ? x->transfers : 0;
     } else if (replica_leads(c->replica) && c->fatal == 0) {
         replica_hand_over_for(c->replica, reason);
-        x->has_wal_failure = false;
-        x->transfer_ms = c->now_ms + backoff_ms(++x->transfers, TRANSFER_FIRST_MS, TRANSFER_MAX_MS);
+        /* Back off only if a transfer started. No voter counts as active just after Raft's quorum
+         * check, and every retry could fall on that tick. */
+        if (replica_transferee(c->replica) != 0) {
+            x->transfers++;
+            x->transfer_ms =
+                c->now_ms + backoff_ms(x->transfers, TRANSFER_FIRST_MS, TRANSFER_MAX_MS);
+        }
     }
 }
