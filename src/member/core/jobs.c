@@ -19,6 +19,9 @@
 
 enum {
     HASH_RUN_RECORDS = 100000,
+    HASH_SLICE_BYTES = 1 << 20, /* of a compaction's hash, per run on the work lane */
+    HASH_BUDGET_UNIT_BYTES = 64 << 10,
+    HASH_BUDGET_RETRY_MS = 20,
     SPARE_RETRY_MS = 1000,
     COMMIT_RETRY_MS = 1000,
     LOG_READ_RETRY_MS = 1000,
@@ -510,15 +513,24 @@ void driver_commit_drop(struct driver *d)
 
 /* ---- work lane ---- */
 
+/* The hash of a compaction is read in slices, within the background I/O budget. */
+struct hash_progress {
+    int64_t budget_bytes; /* negative after a record that was larger than the rest */
+    uint8_t next_key[BACKEND_TOMBSTONE_BYTES];
+    size_t next_key_len; /* 0: the first record */
+};
+
 struct work_job {
     struct env_job job;
     struct list_node node;
     struct driver *driver;
     struct core_job *core_job;
-    struct wal_cursor cursor; /* LOG_READ */
-    int64_t quota_flag_bytes; /* KEEP_QUOTA */
+    struct wal_cursor cursor;  /* LOG_READ */
+    int64_t quota_flag_bytes;  /* KEEP_QUOTA */
+    struct hash_progress hash; /* HASH of a compaction */
     uint64_t ns;
-    struct env_timer again; /* FETCH: a lost page was met; LOG_READ: it failed again */
+    struct env_timer
+        again; /* FETCH: a lost page was met; LOG_READ: it failed again; HASH: no budget */
     unsigned tries;
     const struct epoch *epoch; /* that the job reads; its view keeps it open */
 };
@@ -526,15 +538,46 @@ struct work_job {
 struct view_records {
     struct bolt_cursor cursor;
     bool is_started;
+    struct hash_progress *progress; /* NULL: no rate limit */
 };
+
+static bool is_compaction_hash(const struct core_job *job)
+{
+    return job->kind == CORE_JOB_HASH && job->request == NULL;
+}
+
+/* Charges a record to the budget. ERR_AGAIN: the next slice starts with this record. */
+static int record_charge(struct hash_progress *p, const struct bolt_item *item)
+{
+    if (p->budget_bytes > 0) {
+        p->budget_bytes -= (int64_t)(item->key.len + item->value.len);
+        return 0;
+    }
+    if (item->key.len == 0 || item->key.len > sizeof(p->next_key)) {
+        return ERR_MALFORMED;
+    }
+    memcpy(p->next_key, item->key.data, item->key.len);
+    p->next_key_len = item->key.len;
+    return ERR_AGAIN;
+}
 
 static int next_record(void *arg, struct slice *key, struct slice *value)
 {
     struct view_records *v = arg;
+    struct hash_progress *p = v->progress;
     struct bolt_item item;
-    int err =
-        v->is_started ? bolt_cursor_next(&v->cursor, &item) : bolt_cursor_first(&v->cursor, &item);
+    int err;
+    if (v->is_started) {
+        err = bolt_cursor_next(&v->cursor, &item);
+    } else if (p != NULL && p->next_key_len > 0) {
+        err = bolt_cursor_seek(&v->cursor, slice_make(p->next_key, p->next_key_len), &item);
+    } else {
+        err = bolt_cursor_first(&v->cursor, &item);
+    }
     v->is_started = true;
+    if (err == 0 && p != NULL) {
+        err = record_charge(p, &item);
+    }
     if (err == 0) {
         *key = item.key;
         *value = item.value;
@@ -542,8 +585,10 @@ static int next_record(void *arg, struct slice *key, struct slice *value)
     return err;
 }
 
-static int run_hash(struct core_job *job)
+/* ERR_AGAIN: the hash of a compaction has used up its budget. */
+static int run_hash(struct work_job *w)
 {
+    struct core_job *job = w->core_job;
     ensure(job->hash != NULL);
     struct bolt_tx *tx = backend_view_tx(job->view);
     struct bolt_bucket *bucket;
@@ -551,14 +596,14 @@ static int run_hash(struct core_job *job)
     if (err != 0) {
         return err;
     }
-    struct view_records records = {.is_started = false};
-    bool is_background = job->request == NULL; /* the hash of a compaction */
+    bool is_background = is_compaction_hash(job);
+    struct view_records records = {.progress = is_background ? &w->hash : NULL};
     bolt_cursor_init(&records.cursor, tx, bucket,
                      BOLT_READ_SCAN | (is_background ? BOLT_READ_GENTLE : 0));
     struct mvcc_source source = {next_record, &records};
     do {
-        err = mvcc_hash_run(job->hash, &source, HASH_RUN_RECORDS);
-    } while (err == ERR_AGAIN);
+        err = mvcc_hash_run(job->hash, &source, is_background ? SIZE_MAX : HASH_RUN_RECORDS);
+    } while (err == ERR_AGAIN && !is_background);
     bolt_cursor_release(&records.cursor);
     return err;
 }
@@ -629,7 +674,7 @@ static void work_run(struct env_job *j)
     switch (job->kind) {
     case CORE_JOB_FETCH: job->err = mvcc_fetch_run(job->fetch, job->view); break;
     case CORE_JOB_SORT: job->err = mvcc_plan_sort_run(job->sort, job->view); break;
-    case CORE_JOB_HASH: job->err = run_hash(job); break;
+    case CORE_JOB_HASH: job->err = run_hash(w); break;
     case CORE_JOB_HASH_ALL:
         job->err = mvcc_hash_all(backend_view_tx(job->view), &job->hash_all);
         break;
@@ -679,11 +724,41 @@ static void work_again(struct env_timer *t)
     w->driver->env->exec->ops->submit(w->driver->env->exec, ENV_LANE_WORK, &w->job);
 }
 
+/* Submits the next slice of a compaction's hash as soon as the budget allows. */
+static void hash_continue(struct env_timer *t)
+{
+    struct work_job *w = container_of(t, struct work_job, again);
+    struct driver *d = w->driver;
+    /* A stop cancels the hash, which only its next slice notices. Near the quota, the limit would
+     * delay the removal that frees space. */
+    bool is_unlimited = d->is_stopping || d->is_failed || pace_is_urgent(&d->pace);
+    struct pace *pace = is_unlimited ? NULL : &d->pace;
+    uint64_t units = (uint64_t)(HASH_SLICE_BYTES - w->hash.budget_bytes) / HASH_BUDGET_UNIT_BYTES;
+    units = pace_take(pace, PACE_COMPACTION, units, HASH_BUDGET_UNIT_BYTES, env_mono_ms(d->env));
+    w->hash.budget_bytes += (int64_t)(units * HASH_BUDGET_UNIT_BYTES);
+    if (w->hash.budget_bytes < HASH_SLICE_BYTES / 2) { /* each slice reads one leaf again */
+        w->again.fire = hash_continue;
+        d->env->exec->ops->timer_start(d->env->exec, &w->again, HASH_BUDGET_RETRY_MS);
+        return;
+    }
+    /* An old view would pin free pages. The newest one has the same records up to the compaction
+     * revision, because the compaction removes nothing until its hash ends. */
+    if (w->epoch == d->epoch) {
+        backend_view_unpin(w->core_job->view);
+        w->core_job->view = backend_view_pin(w->epoch->backend);
+    }
+    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &w->job);
+}
+
 static void work_done(struct env_job *j)
 {
     ensure_lane(LANE_LOOP);
     struct work_job *w = container_of(j, struct work_job, job);
     struct driver *d = w->driver;
+    if (is_compaction_hash(w->core_job) && w->core_job->err == ERR_AGAIN) {
+        hash_continue(&w->again);
+        return;
+    }
     if (w->core_job->kind == CORE_JOB_FETCH &&
         driver_waits_for_page(d, w->core_job->err, w->tries)) {
         w->again.fire = work_again;
@@ -715,6 +790,7 @@ void driver_job_start(struct driver *d, struct core_job *job)
     w->driver = d;
     w->core_job = job;
     w->epoch = d->epoch;
+    w->hash.budget_bytes = HASH_SLICE_BYTES; /* a small database is hashed without a delay */
     w->quota_flag_bytes = d->config.quota_bytes;
     if (job->kind == CORE_JOB_LOG_READ) {
         w->cursor = cursor_of(d, job->read.to)->at;

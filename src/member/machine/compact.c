@@ -48,7 +48,9 @@ void machine_compaction_stop(struct machine *m)
 void machine_compaction_restart(struct machine *m)
 {
     ensure(!m->is_frozen); /* the next database is there */
-    if (m->compaction.hash != NULL && m->compaction.stage != MACHINE_HASH_RUNS) {
+    if (m->compaction.stage == MACHINE_HASH_RUNS) {
+        mvcc_hash_cancel(m->compaction.hash); /* it would delay compactions of the new database */
+    } else if (m->compaction.hash != NULL) {
         hash_end(m, false);
     }
     m->compaction.next_slice_ms = 0;

@@ -144,7 +144,8 @@ void mvcc_hash_attach(struct mvcc_hash *h)
     h->store->holds--;
 }
 
-/* Records come in order.  ERR_MALFORMED: not a revision key. */
+/* Records come in order.  ERR_END: this one and all others are newer than the hash. ERR_MALFORMED: not a
+ * revision key. */
 static int record_add(struct mvcc_hash *h, struct slice key, struct slice value)
 {
     struct backend_rev rev;
@@ -152,8 +153,10 @@ static int record_add(struct mvcc_hash *h, struct slice key, struct slice value)
     if (err != 0) {
         return err;
     }
-    bool is_skipped = rev.main > h->rev ||
-                      (rev.main <= h->compact_rev && !revset_has(&h->keep, rev.main, rev.sub)) ||
+    if (rev.main > h->rev) {
+        return ERR_END;
+    }
+    bool is_skipped = (rev.main <= h->compact_rev && !revset_has(&h->keep, rev.main, rev.sub)) ||
                       (rev.main == h->compact_rev && rev.is_tombstone);
     if (!is_skipped) {
         h->crc = crc32c(h->crc, key.data, key.len);
@@ -174,11 +177,11 @@ int mvcc_hash_run(struct mvcc_hash *h, const struct mvcc_source *records, size_t
         struct slice key;
         struct slice value;
         int err = records->next(records->arg, &key, &value);
+        err = err != 0 ? err : record_add(h, key, value);
         if (err == ERR_END) {
             h->is_done = true;
             return 0;
         }
-        err = err != 0 ? err : record_add(h, key, value);
         if (err != 0) {
             return err;
         }

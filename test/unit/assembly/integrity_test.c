@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Page repair beside lagging and compacting peers, the divergence check, and leaders with corrupt files.
+ * Page repair beside lagging and compacting peers, the divergence check, leaders with corrupt files, and the
+ * hash of a compaction.
  */
 #include "cluster.h"
 
 #include "apply/apply.h"
 #include "assembly/compare.h"
 #include "base/log.h"
+#include "mvcc/hash.h"
 
 #define WAL_DIR "d/member/wal"
 
@@ -328,6 +330,26 @@ static void a_leader_with_a_corrupt_wal_transfers_leadership(void **state)
     cluster_destroy(c);
 }
 
+static bool has_corrupt_wal(void *arg)
+{
+    return core_is_wal_corrupt(node_core(arg));
+}
+
+static void a_transfer_after_a_wal_failure_is_retried(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_create(3, 1);
+    struct node *behind = left_behind(c, 0), *leader = cluster_leader(c);
+    struct node *other = cluster_follower(c, cluster_follower(c, 0) == behind ? 1 : 0);
+    corrupt_wal(c, leader);
+    node_start(c, behind);
+    assert_true(sim_run_until(c->sim, has_corrupt_wal, leader, CLUSTER_WAIT_MS));
+    node_stop(c, other); /* the first transferee */
+    sim_advance_ms(c->sim, 20000);
+    assert_ptr_equal(cluster_leader(c), behind);
+    cluster_destroy(c);
+}
+
 static void a_follower_catches_up_when_every_wal_is_corrupt(void **state)
 {
     (void)state;
@@ -359,6 +381,63 @@ static void leadership_transfers_back_off_when_all_members_are_corrupt(void **st
     cluster_destroy(c);
 }
 
+/* ---- the hash of a compaction ---- */
+
+/* Starts a compaction of 12 MiB. The first member may use 1 MiB/s. */
+static struct cluster *compacting(void)
+{
+    struct cluster *c = cluster_create(3, 1);
+    c->nodes[0].config.driver.upkeep_bytes = 1 << 20;
+    filled(c);
+    fill(c, KEYS, 60, 100 << 10);
+    fill(c, KEYS, 6, 1 << 20);
+    cluster_settle(c);
+    cluster_compact(c);
+    return c;
+}
+
+static bool is_hashing(const struct node *n)
+{
+    return mvcc_compact_state(core_store(node_core(n))) == MVCC_COMPACT_HASH;
+}
+
+static void the_hash_of_a_compaction_is_rate_limited(void **state)
+{
+    (void)state;
+    struct cluster *c = compacting();
+    struct node *n = &c->nodes[0];
+    struct mvcc_hash_value want, cached[MVCC_HASHES_MAX];
+    struct backend_view *view = backend_view_pin(core_backend(node_core(n)));
+    int64_t newest;
+    assert_int_equal(mvcc_hash_file(backend_view_tx(view), c->rev, -1, &want, &newest), 0);
+    backend_view_unpin(view);
+    for (unsigned second = 0; second < 14; second++) {
+        cluster_write(c, second, 1 << 20); /* newer records must not prolong the scan */
+        assert_true(is_hashing(n) || second > 8);
+        sim_advance_ms(c->sim, 1000);
+    }
+    for (n = c->nodes; n < c->nodes + c->count; n++) {
+        assert_int_equal(mvcc_hash_cached(core_store(node_core(n)), cached), 1);
+        assert_int_equal(cached[0].hash, want.hash);
+    }
+    cluster_destroy(c);
+}
+
+static void a_stop_does_not_wait_for_the_hash_of_a_compaction(void **state)
+{
+    (void)state;
+    struct cluster *c = compacting();
+    struct node *n = &c->nodes[0];
+    sim_advance_ms(c->sim, 2000);
+    assert_true(is_hashing(n));
+    uint64_t before_ms = env_mono_ms(n->config.env);
+    node_stop(c, n);
+    assert_true(env_mono_ms(n->config.env) - before_ms < 3000); /* simulated time */
+    node_start(c, n);
+    expect_all_keys(c, n);
+    cluster_destroy(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -370,8 +449,11 @@ int main(void)
         cmocka_unit_test(a_leader_with_an_unread_corrupt_page_transfers_leadership),
         cmocka_unit_test(a_rejected_snapshot_is_logged_with_its_reason_and_backs_off),
         cmocka_unit_test(a_leader_with_a_corrupt_wal_transfers_leadership),
+        cmocka_unit_test(a_transfer_after_a_wal_failure_is_retried),
         cmocka_unit_test(a_follower_catches_up_when_every_wal_is_corrupt),
         cmocka_unit_test(leadership_transfers_back_off_when_all_members_are_corrupt),
+        cmocka_unit_test(the_hash_of_a_compaction_is_rate_limited),
+        cmocka_unit_test(a_stop_does_not_wait_for_the_hash_of_a_compaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
