@@ -31,5 +31,13 @@ def test_large_values_beside_readers(t):
         reader.join()
 
 
+def test_a_waiting_client_lifts_the_rate_limit_of_the_hash(t):
+    """At 1 MiB/s the scan would take 30 s, and the command would time out."""
+    s = t.server(args=['--background-io-mb', '1']).start()
+    for i in range(30):
+        s.ctl('put', f'k{i}', input='v' * (1 << 20))
+    s.ctl('--command-timeout', '20s', 'compact', '31', '--physical')
+
+
 if __name__ == '__main__':
     main(globals())

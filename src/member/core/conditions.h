@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/conditions: state behind health conditions that only the assembly exchanges with the core.
+ * core/conditions: state that only the assembly and the driver exchange with the core, mostly for
+ * health conditions.
  *
  * Thread      main loop.
  * See         health/conditions.def
@@ -18,5 +19,7 @@ void core_set_disputed(struct core *c, bool is_disputed);
 
 /* The WAL or the database file could not grow. Unlike core_disk_is_full, this ignores the reserve. */
 bool core_is_short_of_space(const struct core *c);
+/* True while a physical compaction request or a hash request is waiting on this member. */
+bool core_is_compaction_awaited(const struct core *c);
 
 #endif

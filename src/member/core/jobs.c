@@ -12,6 +12,7 @@
 #include "base/failpoint.h"
 #include "base/lane.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "core/driver_internal.h"
 #include "core/quota_file.h"
 #include "membership/v2store.h"
@@ -730,8 +731,9 @@ static void hash_continue(struct env_timer *t)
     struct work_job *w = container_of(t, struct work_job, again);
     struct driver *d = w->driver;
     /* A stop cancels the hash, which only its next slice notices. Near the quota, the limit would
-     * delay the removal that frees space. */
-    bool is_unlimited = d->is_stopping || d->is_failed || pace_is_urgent(&d->pace);
+     * delay the removal that frees space, and it could make a waiting client time out. */
+    bool is_unlimited = d->is_stopping || d->is_failed || pace_is_urgent(&d->pace) ||
+                        core_is_compaction_awaited(d->core);
     struct pace *pace = is_unlimited ? NULL : &d->pace;
     uint64_t units = (uint64_t)(HASH_SLICE_BYTES - w->hash.budget_bytes) / HASH_BUDGET_UNIT_BYTES;
     units = pace_take(pace, PACE_COMPACTION, units, HASH_BUDGET_UNIT_BYTES, env_mono_ms(d->env));

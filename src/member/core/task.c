@@ -11,6 +11,7 @@
  * Invariants  K1 a task stays in its list until it is answered, also while a job has it. K2 its
  *             position is one of the database of now.
  */
+#include "core/conditions.h"
 #include "core/internal.h"
 
 void core_tasks_init(struct core *c)
@@ -236,6 +237,11 @@ static void compaction_run(struct core *c)
     if (index != NULL) {
         core_job_push(c, CORE_JOB_INDEX, NULL)->index = index;
     }
+}
+
+bool core_is_compaction_awaited(const struct core *c)
+{
+    return !list_is_empty(&c->tasks.physical) || !list_is_empty(&c->tasks.hashes);
 }
 
 void core_wait_physical(struct core *c, struct core_proposal *p, int err)
