@@ -4,6 +4,7 @@
 block a follower.  test/unit/assembly/integrity_test.c has further cases."""
 import base64
 import pathlib
+import shutil
 import subprocess
 import sys
 import urllib.error
@@ -13,7 +14,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 import bolt_file  # noqa: E402
 from cairn_test import HANG_S, Skip, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
-from conditions import expect_cleared, expect_condition  # noqa: E402
+from conditions import active_conditions, expect_cleared, expect_condition  # noqa: E402
 
 VALUE = 'the value that was written'
 LOG_MIB = 8  # LIMIT_RAFT_LOG_BYTES
@@ -108,6 +109,50 @@ def test_disputed_data_is_not_copied(t):
     right.start(wait=False)
     c.wait([right, late]).assert_equal([right, late])
     assert base64.b64encode(VALUE.encode()).decode() in get(late)
+
+
+def test_a_diverged_member_does_not_dispute_a_correct_one(t):
+    c = Cluster(t).start()
+    c.ctl('put', 'k', VALUE)
+    c.assert_equal()
+    wrong, right, absent = c.members
+    wrong.stop()
+    forge(db(wrong), VALUE.encode())
+    wrong.start()
+    until('it stops serving', lambda: REJECTED in get(wrong))
+    absent.stop()
+    right.stop()
+    right.args = ['--log-level=debug']
+    right.start()
+    c.wait([right])
+    until('a comparison', lambda: 'no peer can be compared' in right.log() or 'data_disputed' in active_conditions(right))
+    assert 'data_disputed' not in active_conditions(right)
+    wrong.stop()
+    wrong.start()  # resyncs from the only other member that runs
+    c.wait([wrong, right]).assert_equal([wrong, right])
+
+
+def test_removing_the_wrong_member_ends_a_dispute(t):
+    c = Cluster(t, size=2, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1']).start()
+    c.ctl('put', 'k', VALUE)
+    for i in range(40):
+        c.ctl('put', f'x{i}', '1')
+    c.assert_equal()
+    wrong, right = c.members
+    wrong_id = c.status([wrong])[wrong.url]['header']['member_id']
+    wrong.stop()
+    forge(db(wrong), VALUE.encode())
+    wrong.start()
+    expect_condition(right, 'data_disputed')
+    # The replacement is added before the next comparison, so that one does not find a single member.
+    until('the removal', lambda: c.ctl('member', 'remove', f'{wrong_id:x}', members=[right], ok=False)[2] == 0)
+    wrong.kill()
+    shutil.rmtree(wrong.data_dir)
+    until('the addition', lambda: c.ctl('member', 'add', wrong.name, '--peer-urls', wrong.peer_url, members=[right], ok=False)[2] == 0)
+    wrong.initial = ('existing', c.initial_cluster())
+    wrong.start()
+    expect_cleared(right, 'data_disputed')
+    c.wait().assert_equal()
 
 
 def test_divergence_is_recorded_on_a_full_disk(t):

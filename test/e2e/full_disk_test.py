@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import pathlib
+import signal
 import sys
 import time
 import urllib.error
@@ -11,6 +12,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, Skip, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from conditions import expect_cleared, expect_condition  # noqa: E402
 
 MIB = 1 << 20
@@ -19,9 +21,12 @@ FULL = 'the disk of this member is full'
 
 def on_small_disk(t, size_mib, *args):
     """A server whose data directory is a tmpfs in its own mount namespace; .disk is that directory from outside."""
+    return start_on_small_disk(t, t.server(args=args), size_mib)
+
+
+def start_on_small_disk(t, s, size_mib):
     if t.run(['unshare', '-m', 'true'], ok=False)[2] != 0:
         raise Skip('no mount namespaces here')
-    s = t.server(args=args)
     s.data_dir.mkdir()
     script = f'mount -t tmpfs -o size={size_mib}m none "$0" && exec "$@"'
     command = ['unshare', '-m', 'sh', '-c', script, str(s.data_dir), *s.command()]
@@ -81,6 +86,30 @@ def recovers(s):
     expect_cleared(s, 'disk_nearly_full')
     s.ctl('put', 'a', '1')
     return free_bytes(s) - before
+
+
+def test_no_space_for_the_leaders_snapshot(t):
+    c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1'])
+    small, *others = c.members
+    small.args = ['--wal-dir', str(t.dir / 'wal')]
+    start_on_small_disk(t, small, 16)
+    for m in others:
+        m.start()
+    c.wait()
+    filler = small.disk / 'filler'
+    filler.write_bytes(bytes(12 * MIB))
+    small.process.send_signal(signal.SIGSTOP)
+    for m in others:  # closes the streams, which would buffer entries for the paused member
+        m.kill()
+        m.start()
+    c.wait(others)
+    for i in range(30):
+        assert post(others[0], 'kv/put', {'key': b64(f'k{i}'), 'value': b64('x' * 200000)}) == ''
+    small.process.send_signal(signal.SIGCONT)
+    assert 'no space left' in json.dumps(expect_condition(small, 'snapshot_save_failing'))
+    filler.unlink()
+    expect_cleared(small, 'snapshot_save_failing')
+    c.wait().assert_equal()
 
 
 def test_database_on_its_own_disk(t):

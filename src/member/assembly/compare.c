@@ -47,6 +47,7 @@ static uint64_t now_of(const struct assembly_compare *c)
 static void set_disputed(struct assembly_compare *c, bool is_disputed)
 {
     c->is_disputed = is_disputed;
+    c->opponent_count = is_disputed ? c->opponent_count : 0;
     core_set_disputed(core_of(c), is_disputed);
 }
 
@@ -88,19 +89,42 @@ static void chunk_verified(struct assembly_compare *c)
 
 /* ---- the verdict on a chunk ---- */
 
+static void difference_add(struct assembly_compare *c, uint64_t member_id, uint64_t value)
+{
+    c->differing[c->differing_count++] = value;
+    for (size_t i = 0; i < c->opponent_count; i++) {
+        if (c->opponents[i] == member_id) {
+            return;
+        }
+    }
+    if (c->opponent_count < ARRAY_LEN(c->opponents)) {
+        c->opponents[c->opponent_count++] = member_id;
+    }
+}
+
+static bool are_opponents_removed(const struct assembly_compare *c)
+{
+    for (size_t i = 0; i < c->opponent_count; i++) {
+        if (membership_find(core_members(core_of(c)), c->opponents[i]) != NULL) {
+            return false;
+        }
+    }
+    return c->opponent_count > 0;
+}
+
 static void vote_count(struct assembly_compare *c, const struct digest_response *peer)
 {
     const struct digest_response *own = &c->own;
     bool has_chunk = peer->rev >= c->chunk.last_rev || peer->index >= own->index;
     if (peer->index == own->index && peer->rev != own->rev) {
         /* The same log has produced another number of revisions, which no common chunk need show. */
-        c->differing[c->differing_count++] = (uint64_t)peer->rev;
+        difference_add(c, peer->member_id, (uint64_t)peer->rev);
     } else if (peer->hash == own->hash) {
         c->agreeing++;
         c->has_agreeing_peer = true;
     } else if (has_chunk && peer->compaction == own->compaction &&
                own->compaction != MVCC_DIGEST_COMPACTING) {
-        c->differing[c->differing_count++] = peer->hash;
+        difference_add(c, peer->member_id, peer->hash);
     }
 }
 
@@ -141,6 +165,12 @@ static void chunk_judge(struct assembly_compare *c)
                 c, "members hold different data, and no majority shows which is right. Start all "
                    "members and compare them with `cairnctl endpoint hashkv --cluster`");
             set_disputed(c, true);
+        } else if (c->is_disputed && are_opponents_removed(c)) {
+            /* Their replacements need a snapshot before they can be compared. */
+            log_info("the members that held different data were removed; the dispute has ended");
+            set_disputed(c, false);
+        } else if (c->differing_count == 0) {
+            log_debug("no peer can be compared", LOG_I64("from-revision", c->chunk.from_main));
         }
         chunk_retry(c);
     }
@@ -326,6 +356,10 @@ void assembly_compare_respond(struct assembly_compare *c, struct slice body, str
     int err = c->is_stopped || c->responses == COMPARE_RESPONSES_MAX
                   ? ERR_BUSY
                   : digest_request_decode(body, &chunk);
+    /* Data that is known to be wrong must not dispute a correct member. */
+    if (err == 0 && core_is_diverged(core_of(c))) {
+        err = ERR_RPC_DAMAGED;
+    }
     if (err != 0) {
         peer_request_fail(r, err);
         return;

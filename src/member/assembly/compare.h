@@ -11,7 +11,9 @@
  *                 no peer can be compared                              retry with backoff
  *
  *             A peer that lags, is at another compaction, or lacks the endpoint (etcd, Cairn 0.2.0) is not
- *             counted. A pass starts after a start, after every repair, and after a rest of 1 to 20 minutes.
+ *             counted. A diverged member refuses digest requests, so it is not counted either. A dispute also
+ *             ends when all members that differed have been removed from the cluster.
+ *             A pass starts after a start, after every repair, and after a rest of 1 to 20 minutes.
  *             At 1 GB it takes about 5 minutes, so a difference is found within about 30.
  * Invariants  A member judges only itself. Nothing is proposed and no alarm is raised.
  * Ownership   The caller's struct, zeroed, with the fields marked In.
@@ -65,6 +67,8 @@ struct assembly_compare {
     bool has_agreeing_peer;
     uint64_t differing[RAFT_MEMBERS_MAX]; /* what each contradicting voter holds */
     size_t differing_count;
+    uint64_t opponents[RAFT_MEMBERS_MAX]; /* IDs of the voters that differed in any attempt */
+    size_t opponent_count;
     struct net_ask *ask; /* NULL: no request is open */
     /* Private: lifecycle. */
     bool is_reading;

@@ -66,6 +66,17 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
     }
 }
 
+/* A snapshot needs space for a second database, so it can fail on a disk that is far from full. */
+static void collect_snapshot(const struct assembly *a, struct condition_set *set)
+{
+    struct core_status st;
+    core_status(driver_core(a->parts.driver), &st);
+    int err = peer_snapshot_save_error(a->parts.transport, st.applied);
+    if (err != 0) {
+        condition_raise(set, CONDITION_SNAPSHOT_SAVE_FAILING, "%s", err_text(err));
+    }
+}
+
 /* A member without a name has never been started, which `doctor` reports by itself. */
 static void collect_peers(const struct assembly *a, struct condition_set *set)
 {
@@ -113,6 +124,7 @@ void assembly_conditions(void *arg, struct condition_set *set)
                         "would serve the data again. Free space on the disk");
     }
     collect_storage(driver, set);
+    collect_snapshot(a, set);
     collect_peers(a, set);
     collect_backup(a, set);
     condition_raise_if(set, CONDITION_DATA_DISPUTED, a->compare.is_disputed);

@@ -262,6 +262,8 @@ struct peer_transport {
     struct list pages_in;
     struct list snaps_in;
     size_t snaps_in_count;
+    int snap_in_err; /* of the last snapshot that could not be saved; 0: none */
+    raft_index snap_in_err_index;
     struct list snaps_out;
     size_t snaps_out_count;
     void (*on_idle)(void *arg);

@@ -183,6 +183,9 @@ MUST_USE int peer_status(const struct peer_transport *t, uint64_t id, struct pee
 size_t peer_statuses(const struct peer_transport *t, struct peer_status *out, size_t max);
 /* A database is coming in, or being checked; so much of it is here. */
 bool peer_is_receiving(const struct peer_transport *t, uint64_t *out_bytes);
+/* Returns the error with which saving or verifying a received snapshot last failed. Returns 0 if
+ * none failed, or if `applied`, the member's applied index, has reached that snapshot since. */
+int peer_snapshot_save_error(const struct peer_transport *t, raft_index applied);
 /* The peer's URLs; NULL when unknown. */
 const struct strs *peer_urls(const struct peer_transport *t, uint64_t id);
 

@@ -197,6 +197,8 @@ static void advance(struct snap_in *in)
         return;
     }
     if (in->err != 0) {
+        in->transport->snap_in_err = in->err;
+        in->transport->snap_in_err_index = in->message.snapshot.meta.index;
         refuse(in, 500, "failed to save KV snapshot", err_text(in->err));
     } else if (in->is_committed && !in->is_given_up) {
         deliver(in);
@@ -368,6 +370,11 @@ bool peer_is_receiving(const struct peer_transport *t, uint64_t *out_bytes)
         *out_bytes = LIST_ENTRY(first, struct snap_in, node)->total;
     }
     return first != NULL;
+}
+
+int peer_snapshot_save_error(const struct peer_transport *t, raft_index applied)
+{
+    return applied < t->snap_in_err_index ? t->snap_in_err : 0;
 }
 
 void peer_snaps_in_tick(struct peer_transport *t, uint64_t now_ms)
