@@ -136,7 +136,7 @@ def test_gateway_leaves_out_the_dead(t):
 
 
 def test_gateway_without_descriptors(t):
-    """Clients above what the process may open wait; no member is taken for dead by that."""
+    """One address that uses all descriptors locks out no other address, and no member is marked as down."""
     s = t.server().start()
     limited = t.dir / 'limited'
     limited.write_text(f'#!/bin/sh\nulimit -n 160\nexec {t.bin("cairn")} "$@"\n')
@@ -144,10 +144,15 @@ def test_gateway_without_descriptors(t):
     g = Front(t, 'gateway', s.endpoint, binary=limited)
     clients = [socket.create_connection(('127.0.0.1', g.port)) for _ in range(120)]
     time.sleep(0.5)
+    for _ in range(20):
+        other = socket.create_connection(('127.0.0.1', g.port), HANG_S / 4, source_address=('127.0.0.2', 0))
+        clients.append(other)
+        other.sendall(b'GET /version HTTP/1.1\r\nHost: x\r\n\r\n')
+        assert other.recv(12) == b'HTTP/1.1 200'
     assert 'deactivated' not in g.log(), g.log()
     for c in clients:
         c.close()
-    g.ctl('put', 'a', 'b')
+    until(lambda: g.ctl('put', 'a', 'b', ok=False)[2] == 0)
     g.stop()
 
 

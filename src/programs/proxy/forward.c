@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "http/share.h"
 
 struct pair;
 
@@ -19,6 +20,7 @@ struct pair {
     struct forward *forward;
     struct side client;
     struct side server;
+    struct http_share share;     /* of the client's address */
     struct proxy_target *target; /* being connected to; NULL: joined, or there is none */
 };
 
@@ -36,7 +38,8 @@ struct forward {
     struct env_listener *listener;
     struct proxy_targets targets;
     struct probe *probes; /* one a target */
-    struct list pairs;
+    struct list pairs;    /* oldest first */
+    struct http_shares *shares;
     size_t pair_count;
     size_t probing; /* connections of probes */
     uint64_t retry_delay_ms;
@@ -141,26 +144,27 @@ static struct side *other_of(struct side *s)
     return s == &s->pair->client ? &s->pair->server : &s->pair->client;
 }
 
-static void side_close(struct side *s)
+static void side_close(struct side *s, uint64_t flush_ms)
 {
     if (s->conn != NULL && !s->is_closing) {
         s->is_closing = true;
-        s->conn->ops->close(s->conn, FORWARD_FLUSH_MS);
+        s->conn->ops->close(s->conn, flush_ms);
     }
 }
 
 static void pair_close(struct pair *p)
 {
-    side_close(&p->client);
-    side_close(&p->server);
+    side_close(&p->client, FORWARD_FLUSH_MS);
+    side_close(&p->server, FORWARD_FLUSH_MS);
 }
 
 static void pair_end(struct pair *p)
 {
     struct forward *f = p->forward;
     list_remove(&p->node);
+    http_share_leave(&p->share);
     mem_free(p);
-    if (f->pair_count-- == f->connections_max && !f->is_stopping) {
+    if (--f->pair_count == f->connections_max && !f->is_stopping) {
         f->listener->ops->hold(f->listener, false);
     }
     stopped_maybe(f);
@@ -218,7 +222,7 @@ static void on_close(void *arg, int err)
     if (other_of(s)->conn == NULL) {
         pair_end(p);
     } else {
-        side_close(other_of(s));
+        side_close(other_of(s), FORWARD_FLUSH_MS);
     }
 }
 
@@ -238,8 +242,32 @@ static void pair_connect(struct pair *p)
         }
     }
     if (err != 0) {
-        side_close(&p->client);
+        side_close(&p->client, FORWARD_FLUSH_MS);
     }
+}
+
+/* Closes without flushing, so that a client that does not read cannot keep its slot. */
+static void pair_evict(struct pair *p)
+{
+    http_share_refused(&p->share, HTTP_SHARE_CONNS, HTTP_SHARE_OVER_ADDRESS,
+                       env_mono_ms(p->forward->env));
+    side_close(&p->client, 0);
+    side_close(&p->server, 0);
+}
+
+/* Returns the newest open pair of an address that exceeds its fair share. NULL: all such pairs are
+ * closing already. */
+static struct pair *newest_over_share(struct forward *f)
+{
+    struct list_node *n = list_last(&f->pairs);
+    for (size_t i = 0; i < f->pair_count; i++, n = n->prev) {
+        struct pair *p = LIST_ENTRY(n, struct pair, node);
+        if (!p->client.is_closing && !p->server.is_closing &&
+            http_share_look(&p->share, HTTP_SHARE_CONNS) == HTTP_SHARE_OVER_ADDRESS) {
+            return p;
+        }
+    }
+    return NULL;
 }
 
 static void on_accept(void *arg, struct env_conn *conn)
@@ -253,10 +281,18 @@ static void on_accept(void *arg, struct env_conn *conn)
     conn->events = &side_events;
     conn->arg = &p->client;
     conn->ops->read_pause(conn);
-    if (++f->pair_count == f->connections_max) {
-        f->listener->ops->hold(f->listener, true);
+    (void)http_share_join(&p->share, f->shares, conn->ops->peer_name(conn));
+    struct pair *evicted = NULL;
+    if (++f->pair_count > f->connections_max) {
+        f->listener->ops->hold(f->listener, true); /* until a pair has ended */
+        evicted = newest_over_share(f);
     }
-    pair_connect(p);
+    if (evicted != NULL) {
+        pair_evict(evicted);
+    }
+    if (evicted != p) {
+        pair_connect(p);
+    }
 }
 
 /* ---- life ---- */
@@ -275,6 +311,8 @@ int forward_create(const struct forward_options *opts, struct forward **out)
         mem_free(f);
         return err;
     }
+    f->shares =
+        http_shares_create(&(struct http_share_options){.connections_max = f->connections_max});
     for (size_t i = 0; i < opts->targets->count; i++) {
         const struct proxy_target *t = &opts->targets->items[i];
         proxy_targets_add(&f->targets, slice_cstr(t->addr), t->priority, t->weight);
@@ -318,6 +356,7 @@ void forward_destroy(struct forward *f)
 {
     ensure(f->is_stopping && f->pair_count == 0 && f->probing == 0);
     proxy_targets_deinit(&f->targets);
+    http_shares_destroy(f->shares);
     mem_free(f->probes);
     mem_free(f);
 }

@@ -12,7 +12,9 @@
  *             What comes on one side is written to the other; while more than FORWARD_QUEUE_BYTES
  *             wait there, the first is not read.  The end of input is passed on as such.  A target
  *             whose connect fails is left out until a connect succeeds, tried every retry_delay_ms.
- * Invariants  I1  at most connections_max pairs; who connects then waits in the listener's queue.
+ * Invariants  I1  at most connections_max pairs, plus one while an eviction is in progress. Above the
+ *                 limit, the newest pair of an address that exceeds its fair share (http/share.h)
+ *                 is closed. That may be the pair that was just accepted.
  *             I2  a pair lives until both connections have had their on_close.
  * Ownership   Targets are copied.   Thread the loop of env.
  * Failure     forward_create: ERR_* of listening.  Without any target a connection is closed.

@@ -126,12 +126,17 @@ static int teardown(void **state)
     return 0;
 }
 
-static void open_client(size_t i)
+static void open_client_from(struct sim_host *host, size_t i)
 {
-    struct env_net *net = sim_host_env(client_host)->net;
+    struct env_net *net = sim_host_env(host)->net;
     assert_int_equal(
         net->ops->connect(net, "proxy:23790", 5000, &end_events, &clients[i], &clients[i].conn), 0);
     sim_advance_ms(sim, 10);
+}
+
+static void open_client(size_t i)
+{
+    open_client_from(client_host, i);
 }
 
 static void write_text(struct end *e, const char *text)
@@ -279,19 +284,28 @@ static void a_client_that_vanishes_while_a_member_is_asked(void **state)
     assert_int_equal(forward_count(forward), 0);
 }
 
-static void above_the_maximum_clients_wait(void **state)
+static void above_the_maximum_addresses_get_a_fair_share(void **state)
 {
     (void)state;
     for (size_t i = 0; i < 5; i++) {
         open_client(i);
     }
     assert_int_equal(forward_count(forward), 3);
-    write_text(&clients[3], "waiting");
     assert_int_equal(served_count[0] + served_count[1], 3);
-    close_end(&clients[0]);
-    close_end(&served[0][0]);
+    for (size_t i = 0; i < 5; i++) {
+        assert_int_equal(clients[i].eofs + clients[i].closes > 0, i >= 3);
+    }
+
+    struct sim_host *other = sim_host_add(sim, "other");
+    open_client_from(other, 5); /* replaces the newest connection of the first address */
+    write_text(&clients[5], "admitted");
+    assert_got(&served[1][1], "admitted");
+    assert_true(clients[2].eofs + clients[2].closes > 0);
+    open_client_from(other, 6); /* exceeds its share of 3 / 2 */
+    assert_true(clients[6].eofs + clients[6].closes > 0);
     assert_int_equal(forward_count(forward), 3);
-    assert_got(&served[1][1], "waiting");
+    write_text(&clients[0], "oldest");
+    assert_got(&served[0][0], "oldest");
 }
 
 static void stopping_flushes_what_was_received(void **state)
@@ -327,7 +341,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_client_that_vanishes_while_a_member_is_asked, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(above_the_maximum_clients_wait, setup, teardown),
+        cmocka_unit_test_setup_teardown(above_the_maximum_addresses_get_a_fair_share, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(stopping_flushes_what_was_received, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
