@@ -5,10 +5,14 @@
  * The results come from the table of conditions (health/conditions.def) and from a read of the store,
  * which completes later. etcd's checks always have a line. Cairn's own checks have one only while they
  * fail, so a healthy member's responses are identical to etcd's.
+ *
+ * These requests need no credentials, and without a quorum a linearizable read waits for seconds. So
+ * concurrent checks share one read of each kind, and cannot fill the core's request queue.
  */
 #include <stdio.h>
 
 #include "base/log.h"
+#include "http/share.h"
 #include "web/internal.h"
 
 enum check_kind { CHECK_SERIALIZABLE, CHECK_LINEARIZABLE, CHECK_CONDITIONS };
@@ -26,13 +30,17 @@ static const struct check readyz_checks[] = {
     {"non_learner", CHECK_CONDITIONS},
 };
 
+enum { WAITERS_SHARED = 1024 }; /* above this many, each client gets only its fair share */
 enum { CHECKS_MAX = ARRAY_LEN(readyz_checks) + CONDITION_COUNT };
 
 struct check_run {
     struct page *page;
     struct check check;
-    bool is_own;     /* etcd has no such check */
-    struct buf text; /* empty: ok */
+    bool is_own;           /* etcd has no such check */
+    struct buf text;       /* empty: ok */
+    struct list_node node; /* in web_probe.waiters while on_read is set */
+    struct web_probe *probe;
+    void (*on_read)(struct check_run *run, int err);
 };
 
 /* One page under way. */
@@ -45,6 +53,52 @@ struct page {
     size_t waiting;
     bool is_verbose;
 };
+
+/* ---- shared reads ---- */
+
+/* May free the page. */
+static void read_finish(struct check_run *run, int err)
+{
+    void (*on_read)(struct check_run * run, int err) = run->on_read;
+    list_remove(&run->node);
+    run->probe->waiter_count--;
+    run->on_read = NULL;
+    on_read(run, err);
+}
+
+static void on_probe_done(void *arg, int err)
+{
+    struct web_probe *probe = arg;
+    struct list done; /* a response can start the next pipelined request, which needs a new read */
+    list_init(&done);
+    list_splice_back(&done, &probe->waiters);
+    probe->is_in_flight = false;
+    while (!list_is_empty(&done)) {
+        read_finish(LIST_ENTRY(list_first(&done), struct check_run, node), err);
+    }
+}
+
+/* Calls on_read once, possibly before it returns. */
+static void read_start(struct check_run *run, bool is_serializable,
+                       void (*on_read)(struct check_run *run, int err))
+{
+    struct web *g = run->page->web;
+    struct web_probe *probe = is_serializable ? &g->serializable_probe : &g->linearizable_probe;
+    if (!is_serializable && probe->waiter_count >= WAITERS_SHARED &&
+        http_share_has_most(net_http_share(run->page->req), HTTP_SHARE_STREAMS, WAITERS_SHARED)) {
+        on_read(run, ERR_RPC_TOO_MANY_REQUESTS);
+        return;
+    }
+    probe->waiter_count++;
+    run->probe = probe;
+    run->on_read = on_read;
+    list_node_init(&run->node);
+    list_push_back(&probe->waiters, &run->node);
+    if (!probe->is_in_flight) {
+        probe->is_in_flight = true;
+        service_probe(g->o.service, is_serializable, on_probe_done, probe);
+    }
+}
 
 /* ---- /health ---- */
 
@@ -64,9 +118,9 @@ static void health_body(struct net_http_req *req, struct web *g, const char *rea
     buf_deinit(&out);
 }
 
-static void health_probed(void *arg, int err)
+static void health_probed(struct check_run *run, int err)
 {
-    struct page *p = arg;
+    struct page *p = run->page;
     if (p->req != NULL && err != 0) {
         char reason[200];
         (void)snprintf(reason, sizeof(reason), "RANGE ERROR:%s", err_text(err));
@@ -123,15 +177,25 @@ void web_health(void *arg, struct net_http_req *req)
     p->web = g;
     p->req = req;
     net_http_set_user(req, p);
-    service_probe(g->o.service, is_serializable, health_probed, p);
+    p->runs[0].page = p;
+    p->count = p->waiting = 1;
+    read_start(&p->runs[0], is_serializable, health_probed);
 }
 
 void web_health_gone(void *arg, struct net_http_req *req)
 {
     (void)arg;
     struct page *p = net_http_user(req);
-    if (p != NULL) {
-        p->req = NULL;
+    if (p == NULL) {
+        return;
+    }
+    p->req = NULL;
+    /* The last read frees the page, so the loop must not use it afterward. */
+    for (size_t i = 0, left = p->waiting; left > 0 && i < p->count; i++) {
+        if (p->runs[i].on_read != NULL) {
+            left--;
+            read_finish(&p->runs[i], ERR_RPC_CONTEXT_CANCELED);
+        }
     }
 }
 
@@ -176,9 +240,8 @@ static void page_write(struct page *p)
     mem_free(p);
 }
 
-static void check_probed(void *arg, int err)
+static void check_probed(struct check_run *run, int err)
 {
-    struct check_run *run = arg;
     if (err != 0) {
         buf_append_cstr(&run->text, err_text(err));
     }
@@ -250,8 +313,7 @@ static void check_start(struct check_run *run)
 {
     if (run->check.kind != CHECK_CONDITIONS) {
         run->page->waiting++;
-        service_probe(run->page->web->o.service, run->check.kind == CHECK_SERIALIZABLE,
-                      check_probed, run);
+        read_start(run, run->check.kind == CHECK_SERIALIZABLE, check_probed);
     }
 }
 

@@ -5,6 +5,7 @@
 #ifndef WEB_INTERNAL_H
 #define WEB_INTERNAL_H
 
+#include "net/page_cache.h"
 #include "web/call.h"
 #include "web/web.h"
 
@@ -13,6 +14,13 @@ enum { WEB_HANDLERS_MAX = 14 };
 /* The CORS headers of one allowed origin. */
 struct web_origin {
     struct net_http_header headers[3];
+};
+
+/* The health checks that wait for one read of the store. */
+struct web_probe {
+    struct list waiters; /* of struct check_run (health.c); at most one per open request */
+    size_t waiter_count;
+    bool is_in_flight;
 };
 
 struct web {
@@ -25,6 +33,8 @@ struct web {
     size_t handler_count;
     struct net_http_handler metrics_handlers[WEB_HANDLERS_MAX];
     size_t metrics_handler_count;
+    struct net_page_cache metrics_page;
+    struct web_probe serializable_probe, linearizable_probe;
 };
 
 /* 405 with Allow: GET unless the method is GET; true when it has answered. */

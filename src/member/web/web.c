@@ -95,13 +95,14 @@ static void version_page(void *arg, struct net_http_req *req)
 static void metrics_page(void *arg, struct net_http_req *req)
 {
     struct web *g = arg;
-    struct buf out = BUF_INIT;
+    struct buf *out = net_page_cache_get(&g->metrics_page, driver_env(g->o.driver));
     static const char *const ok[] = {"200"};
     metrics_set(g->o.metrics, METRIC_PROMHTTP_METRIC_HANDLER_REQUESTS_IN_FLIGHT, 1);
-    metrics_write(g->o.metrics, &out);
+    if (out->len == 0) {
+        metrics_write(g->o.metrics, out);
+    }
     metric_add(metrics_with(g->o.metrics, METRIC_PROMHTTP_METRIC_HANDLER_REQUESTS_TOTAL, ok), 1);
-    net_http_respond(req, 200, metrics_headers, ARRAY_LEN(metrics_headers), buf_slice(&out));
-    buf_deinit(&out);
+    net_http_respond(req, 200, metrics_headers, ARRAY_LEN(metrics_headers), buf_slice(out));
 }
 
 static void unknown_page(void *arg, struct net_http_req *req)
@@ -171,6 +172,8 @@ struct web *web_create(const struct web_options *opts)
 {
     struct web *g = mem_zalloc(sizeof(*g));
     g->o = *opts;
+    list_init(&g->serializable_probe.waiters);
+    list_init(&g->linearizable_probe.waiters);
     web_cors_init(g);
     add_page(g, "/", true, unknown_page);
     add_page(g, "/metrics", true, metrics_page);
@@ -195,6 +198,7 @@ void web_destroy(struct web *g)
     if (g->calls != NULL) {
         web_calls_destroy(g->calls);
     }
+    net_page_cache_deinit(&g->metrics_page);
     mem_free(g->origins);
     mem_free(g);
 }

@@ -209,20 +209,26 @@ static void fill_calls(const struct grpc_server *server, struct metrics *m)
     }
 }
 
-static void on_proxy_metrics(void *arg, struct net_http_req *req)
+static void render_own_metrics(const struct proxy_pages *p, struct buf *out)
 {
-    struct proxy_pages *p = arg;
     struct metrics *m = metrics_create();
-    struct buf body = BUF_INIT;
     fill_calls(p->grpc, m);
     struct proxy_watches_stats w = proxy_watches_count(p->watches);
     metrics_set(m, METRIC_GRPC_PROXY_WATCHERS_COALESCING_TOTAL,
                 w.watches > w.feeds ? (double)(w.watches - w.feeds) : 0);
     metrics_set(m, METRIC_GRPC_PROXY_EVENTS_COALESCING_TOTAL, (double)w.events_shared);
-    metrics_write(m, &body);
-    net_http_respond(req, 200, metrics_headers, 1, buf_slice(&body));
-    buf_deinit(&body);
+    metrics_write(m, out);
     metrics_destroy(m);
+}
+
+static void on_proxy_metrics(void *arg, struct net_http_req *req)
+{
+    struct proxy_pages *p = arg;
+    struct buf *body = net_page_cache_get(&p->own_metrics, p->cluster->env);
+    if (body->len == 0) {
+        render_own_metrics(p, body);
+    }
+    net_http_respond(req, 200, metrics_headers, 1, buf_slice(body));
 }
 
 /* ---- all ---- */

@@ -16,6 +16,7 @@
 #include "proxy/cluster.h"
 #include "proxy/watch.h"
 #include "net/http.h"
+#include "net/page_cache.h"
 
 enum { PAGES_HANDLERS = 5, PAGES_HEALTH_MS = 1000, PAGES_METRICS_MS = 5000 };
 enum { PAGES_FETCHES_MAX = 64 }; /* of /metrics at once: each takes a connection to a member */
@@ -27,6 +28,7 @@ struct proxy_pages {
     const struct proxy_watches *watches;
     size_t next; /* member whose metrics are shown next */
     size_t fetch_count;
+    struct net_page_cache own_metrics;
     struct net_http_handler handlers[PAGES_HANDLERS];
 };
 

@@ -109,6 +109,7 @@ void proxy_stop(struct proxy *p, void (*on_stopped)(void *arg), void *arg)
 void proxy_destroy(struct proxy *p)
 {
     net_server_destroy(p->net);
+    net_page_cache_deinit(&p->pages.own_metrics);
     relays_deinit(&p->relays);
     if (p->pages.self != NULL) {
         client_destroy(p->pages.self);

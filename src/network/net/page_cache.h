@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * net/page_cache: keeps an expensive HTTP response body for one iteration of the event loop.
+ *
+ * A request of 30 bytes can ask for a page that takes a millisecond to render, and one iteration can
+ * read thousands of such requests. They are concurrent, so they share one rendering.
+ */
+#ifndef NET_PAGE_CACHE_H
+#define NET_PAGE_CACHE_H
+
+#include "base/buf.h"
+#include "env/env.h"
+
+struct net_cached_page;
+
+/* A zeroed struct is an empty cache. It must not move while it is in use. */
+struct net_page_cache {
+    struct net_cached_page *page; /* NULL: not requested in this iteration */
+};
+
+/* Returns the body for the current iteration. If it is empty, the caller renders the page into it.
+ * The cache owns the buffer and frees it at the end of the iteration. Never fails.
+ * Thread: the loop of `env`. */
+struct buf *net_page_cache_get(struct net_page_cache *cache, struct env *env);
+
+/* Must be called before the memory of `cache` is freed. Thread: the same loop. */
+void net_page_cache_deinit(struct net_page_cache *cache);
+
+#endif
