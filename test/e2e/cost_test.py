@@ -2,11 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Requests that are small for the client and were expensive for the member.  test/fuzz/cost.h searches for more."""
 import pathlib
+import signal
+import socket
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 import h2raw  # noqa: E402
-from cairn_test import HANG_S, ROOT, free_port, main  # noqa: E402
+from cairn_test import HANG_S, ROOT, free_port, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from grpc_client import Status  # noqa: E402
 from h2client import tls_context  # noqa: E402
@@ -106,6 +108,97 @@ def test_input_of_paused_streams_is_charged(t):
         peer.send(h2raw.frame(h2raw.DATA, 0, stream, h2raw.message(b'\x22\x00' * 8000)) * 60)
     peer.alive()
     assert 'bytes of unfinished requests' in server.log()
+
+
+def test_health_checks_cannot_fill_the_request_queue(t):
+    """Without a quorum, each abandoned check used to leave a read in the queue, and then /livez failed."""
+    certs, port = t.dir / 'certs', free_port()
+    t.run([str(ROOT / 'tools' / 'certs.sh'), str(certs)])
+    cluster = Cluster(t, size=2)
+    member, other = cluster.members
+    # The long election timeout keeps the reads waiting for the whole test.
+    member.args += ['--cert-file', str(certs / 'server.crt'), '--key-file', str(certs / 'server.key'),
+                    '--listen-client-urls', f'{member.url},https://127.0.0.1:{port}', '--election-timeout=20000']
+    cluster.start()
+    other.process.send_signal(signal.SIGSTOP)
+    head = h2raw.block((':method', 'GET'), (':scheme', 'https'), (':path', '/readyz/linearizable_read'), (':authority', 'x'))
+    cancel = h2raw.CANCEL.to_bytes(4, 'big')
+    checks = b''.join(h2raw.frame(h2raw.HEADERS, h2raw.END_HEADERS | h2raw.END_STREAM, stream, head) +
+                      h2raw.frame(h2raw.RST, 0, stream, cancel) for stream in range(1, 10_000, 2))
+    for _ in range(14):  # 70,000 checks; the queue holds 65,536 requests
+        peer = h2raw.Peer(('127.0.0.1', port), wrap=tls_context().wrap_socket)
+        peer.send(checks)
+        peer.alive()
+        peer.close()
+    assert member.get('/livez')[:2] == (200, 'ok\n')
+    assert Caller(member.client_port).outcome(KV + 'Range', message((1, b'k'), (7, 1)))[0] == 0
+    assert member.memory_mib() < 64
+    waiting = [Request(member.client_port, 'GET', '/readyz/linearizable_read') for _ in range(3)]
+    other.process.send_signal(signal.SIGCONT)
+    for r in waiting:
+        assert r.whole().status == 200
+
+
+def open_calls(member, path):
+    label = f'grpc_method="{path.split("/")[-1]}"'
+    signs = {'grpc_server_started_total': 1, 'grpc_server_handled_total': -1}
+    return sum(signs.get(line.split('{')[0], 0) * float(line.split()[-1])
+               for line in member.get('/metrics')[1].splitlines() if label in line)
+
+
+def send_calls(port, path, body, count):
+    """Returns the connection after the member has read all calls."""
+    peer = h2raw.Peer(('127.0.0.1', port))
+    head, data = h2raw.request(path), h2raw.message(body)
+
+    def acknowledged():
+        return peer.until(lambda kind, flags, *_: kind == h2raw.SETTINGS and flags & h2raw.ACK)
+
+    assert acknowledged()
+    for first in range(1, 2 * count, 4000):
+        peer.send(b''.join(h2raw.frame(h2raw.HEADERS, h2raw.END_HEADERS, stream, head) +
+                           h2raw.frame(h2raw.DATA, h2raw.END_STREAM, stream, data)
+                           for stream in range(first, first + 4000, 2)) + h2raw.settings())
+        assert acknowledged()
+    return peer
+
+
+def test_anonymous_calls_cannot_fill_the_request_queue(t):
+    """Without a quorum they wait in the queue. Each connection stays within the share that it has when it is opened."""
+    calls = [('/v3lockpb.Lock/Lock', message((1, b'l'), (2, 7))), (KV + 'Range', message((1, b'k'))),
+             ('/etcdserverpb.Lease/LeaseKeepAlive', message((1, 7))), (AUTH + 'Authenticate', message((1, b'root'), (2, b'x')))]
+    cluster = Cluster(t, size=2, args=['--bcrypt-cost=4', '--election-timeout=5000']).start()
+    Caller(cluster.members[0].client_port).enable_auth()
+    for path, body in calls:
+        member = until('a leader', lambda: [m for m in cluster.members if 'etcd_server_is_leader 1' in m.get('/metrics')[1]])[0]
+        other = next(m for m in cluster.members if m is not member)
+        root = user(member.client_port, b'root')
+        root.put(b'k', b'v')
+        other.process.send_signal(signal.SIGSTOP)
+        peers = [send_calls(member.client_port, path, body, count) for count in (30_000, 24_000, 16_000)]
+        assert member.get('/livez')[0] == 200, path
+        assert root.outcome(KV + 'Range', message((1, b'k'), (7, 1)))[0] == 0, path
+        assert 'Lock' not in path or member.memory_mib() < 100
+        for peer in peers:
+            peer.close()
+        until('the calls have ended', lambda: open_calls(member, path) == 0)
+        other.process.send_signal(signal.SIGCONT)
+        root.close()
+
+
+def test_concurrent_scrapes_share_one_rendering(t):
+    """The page counts the scrapes before it, so pages with the same count come from the same rendering."""
+    server = t.server().start()
+
+    def count_in_page_after(heads):
+        request = b' /metrics HTTP/1.1\r\nHost: x\r\n'
+        with socket.create_connection(('127.0.0.1', server.client_port), HANG_S) as s:
+            s.sendall((b'HEAD' + request + b'\r\n') * heads + b'GET' + request + b'Connection: close\r\n\r\n')
+            name = b'promhttp_metric_handler_requests_total{code="200"}'
+            return [int(line.split()[1]) for line in s.makefile('rb') if line.startswith(name)]
+
+    assert count_in_page_after(20) == [0]
+    assert count_in_page_after(0) == [21]
 
 
 def test_one_connection_cannot_fill_the_login_queue(t):

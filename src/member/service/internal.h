@@ -134,6 +134,12 @@ void service_call_arena_reset(struct service_call *sc);
 /* Returns true if the client has more open streams than its fair share of `bound`, and `used` has
  * reached `bound`. Reserves the upper half of a table of 2 * bound entries for other clients. */
 bool service_exceeds_share(const struct grpc_call *call, size_t used, size_t bound);
+/* Returns true if authentication is on, no user has used the call's connection, and the connection
+ * has other open streams. A single call is exempt, so that a new client can log in. */
+bool service_is_anonymous_burst(struct grpc_call *call);
+/* Returns true if the core's queue has reached CORE_CROWD and this call may not use the reserve
+ * above it. False if call is NULL. */
+bool service_exceeds_queue_share(const struct service *s, struct grpc_call *call);
 /* To the work lane; its done ends with service_job_over: until then the service is there. */
 void service_job_start(struct service *s, struct env_job *job);
 void service_job_over(struct service *s);

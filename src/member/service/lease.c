@@ -163,7 +163,7 @@ static void look_on_message(struct grpc_call *call, struct slice msg)
     }
     *look_of(call) = k;
     FAILPOINT(beforeLookupWhenLeaseTimeToLive);
-    const struct lease_question q = {.id = k->id, .wants_keys = wants_keys != 0};
+    const struct lease_question q = {.id = k->id, .wants_keys = wants_keys != 0, .call = call};
     k->ask = lease_ask_start(service_of(call), &q, look_done, k);
 }
 
@@ -267,7 +267,8 @@ static void keep_alive_on_message(struct grpc_call *call, struct slice msg)
     k->id = (int64_t)id;
     k->header = service_header(s, core_rev(s->core)); /* not above the renewal's own revision */
     service_caller_of(call, &k->caller);
-    const struct lease_question q = {.id = k->id, .is_renewal = true, .caller = &k->caller};
+    const struct lease_question q = {
+        .id = k->id, .is_renewal = true, .caller = &k->caller, .call = call};
     k->ask = lease_ask_start(s, &q, renewed, k);
 }
 

@@ -111,6 +111,7 @@ static void ask_core(struct lease_ask *a)
         a->renewal.caller = a->q.caller;
     }
     a->req.on_reply = on_core_reply;
+    a->req.has_most = a->on_done != NULL && service_exceeds_queue_share(a->service, a->q.call);
     a->is_in_core = true;
     driver_submit(a->service->driver, &a->req);
 }

@@ -28,6 +28,8 @@ struct lease_question {
     bool wants_keys; /* not of a renewal */
     /* Who renews; lives as long as the ask. NULL: another member, which has looked at it. */
     const struct auth_caller *caller;
+    struct grpc_call
+        *call; /* for its share of the queue; valid until the ask is canceled; or NULL */
 };
 
 /* answer: borrowed, NULL when err is not 0; of a renewal only ttl_s. */

@@ -248,8 +248,7 @@ static void to_core(struct login *l, enum core_kind kind)
 {
     core_request_init(&l->req, kind);
     l->req.on_reply = on_core_reply;
-    l->req.has_most = core_is_crowded(l->service->core) &&
-                      http_share_has_most(grpc_call_share(l->call), HTTP_SHARE_STREAMS, CORE_CROWD);
+    l->req.has_most = service_exceeds_queue_share(l->service, l->call);
     l->is_in_core = true;
 }
 

@@ -176,6 +176,22 @@ bool service_exceeds_share(const struct grpc_call *call, size_t used, size_t bou
     return used >= bound && http_share_has_most(grpc_call_share(call), HTTP_SHARE_STREAMS, bound);
 }
 
+bool service_is_anonymous_burst(struct grpc_call *call)
+{
+    const struct service *s = grpc_call_service(call);
+    const struct http_share *share = grpc_call_share(call);
+    return share != NULL && !share->is_user && share->used[HTTP_SHARE_STREAMS] > 1 &&
+           auth_is_enabled(core_auth(s->core)) && service_user(call).len == 0;
+}
+
+/* Fair shares alone do not keep the reserve free: each new connection or address brings a share. */
+bool service_exceeds_queue_share(const struct service *s, struct grpc_call *call)
+{
+    return call != NULL && core_is_crowded(s->core) &&
+           (service_is_anonymous_burst(call) ||
+            http_share_has_most(grpc_call_share(call), HTTP_SHARE_STREAMS, CORE_CROWD));
+}
+
 void service_call_end(struct service_call *sc)
 {
     struct service *s = sc->service;
@@ -238,7 +254,7 @@ void service_call_submit(struct service_call *sc)
     const struct http_share *share = sc->call != NULL ? grpc_call_share(sc->call) : NULL;
     sc->req.client = (uintptr_t)share;
     if (core_is_crowded(sc->service->core)) {
-        sc->req.has_most = http_share_has_most(share, HTTP_SHARE_STREAMS, CORE_CROWD);
+        sc->req.has_most = service_exceeds_queue_share(sc->service, sc->call);
     }
     driver_submit(sc->service->driver, &sc->req);
     service_proposed(sc->call, &sc->req);

@@ -29,7 +29,9 @@ struct session *session_begin(struct grpc_call *call, const struct session_ops *
 {
     struct service *s = grpc_call_service(call);
     size_t count = s->sessions->count;
-    if (count >= LIMIT_SESSIONS || service_exceeds_share(call, count, LIMIT_SESSIONS / 2)) {
+    enum { ANONYMOUS_MAX = 4096 }; /* without a quorum, each holds 7 KiB until it is rejected */
+    if (count >= LIMIT_SESSIONS || service_exceeds_share(call, count, LIMIT_SESSIONS / 2) ||
+        (count >= ANONYMOUS_MAX && service_is_anonymous_burst(call))) {
         service_refuse(call, ERR_RPC_TOO_MANY_REQUESTS);
         return NULL;
     }
