@@ -105,7 +105,6 @@
 #define LIMIT_TLS_HANDSHAKES 4096    /* under way at once on a loop: above, the oldest is closed */
 #define LIMIT_TLS_FLIGHTS 2          /* on the net lane: one is worked on, one is next */
 #define LIMIT_TLS_FILE_BYTES (4u << 20)
-#define LIMIT_TLS_EXTENSIONS 256  /* of a certificate; also its policies */
 #define LIMIT_TLS_KEPT_CERTS 1024 /* certificates of live peers that a reload looks at */
 #define LIMIT_TLS_RELOAD_MS 1000  /* between looks at the files */
 
