@@ -335,7 +335,7 @@ static void on_no_space(struct core *c, bool is_short, bool is_out)
     ensure(is_short != c->is_short_of_space || is_out != c->is_out_of_space); /* changes only */
     ensure(is_short || !is_out);
     if (is_short && !core_disk_is_full(c)) {
-        replica_hand_over_for(c->replica, "the disk of this leader is full");
+        core_disk_filled(c);
     }
     c->is_short_of_space = is_short;
     c->is_out_of_space = is_out;

@@ -72,7 +72,7 @@ static void reserve_check(struct core *c)
         log_info("the disk has enough free space for the database again",
                  LOG_U64("available-bytes", available));
     }
-    s->wants_transfer = is_in_reserve && (s->wants_transfer || !s->is_in_reserve);
+    s->wants_transfer = s->wants_transfer || (is_in_reserve && !s->is_in_reserve);
     s->is_in_reserve = is_in_reserve;
 }
 
@@ -89,14 +89,24 @@ void core_disk_reported(struct core *c, const struct core_disk_report *report)
     backend_disk_space_set(b, is_low, available_bytes(c));
 }
 
+void core_disk_filled(struct core *c)
+{
+    c->space.wants_transfer = true;
+    replica_hand_over_for(c->replica, core_disk_transfer_reason(c));
+}
+
+const char *core_disk_transfer_reason(const struct core *c)
+{
+    return c->space.wants_transfer ? "the disk of this leader is full" : NULL;
+}
+
 void core_disk_tick(struct core *c)
 {
     struct core_disk_space *s = &c->space;
     reserve_check(c);
-    if (s->wants_transfer) {
-        s->wants_transfer = false;
-        replica_hand_over_for(c->replica, "the disk of this leader is full");
-    }
+    /* integrity.c retries the transfer until leadership has moved. A member that is elected with a
+     * full disk keeps leadership, because all disks usually fill together. */
+    s->wants_transfer = s->wants_transfer && core_disk_is_full(c) && replica_leads(c->replica);
     /* A raft snapshot releases old WAL segments, which the driver then purges. */
     if (s->report.is_wal_short && c->now_ms >= s->next_save_ms) {
         s->next_save_ms = c->now_ms + RELEASE_WAL_MS;

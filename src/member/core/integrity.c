@@ -4,7 +4,7 @@
  *
  * Design      A leader with unrepaired pages, an unreadable WAL or a diverged database cannot bring followers up
  *             to date, so it transfers leadership. Transfers back off exponentially, across terms, because the
- *             other members may be in the same state.
+ *             other members may be in the same state. A leader whose disk fills (disk_space.c) does the same.
  * Invariants  is_diverged and is_wal_corrupt stay set until the process ends.
  */
 #include "base/backoff.h"
@@ -83,9 +83,10 @@ static const char *transfer_reason(const struct core *c)
     if (c->now_ms >= c->integrity.pages_intact_ms + REPAIR_GRACE_MS) {
         return "the database of this leader is damaged; transferring leadership";
     }
-    return c->integrity.has_wal_failure
-               ? "the WAL of this leader is corrupt; transferring leadership"
-               : NULL;
+    if (c->integrity.has_wal_failure) {
+        return "the WAL of this leader is corrupt; transferring leadership";
+    }
+    return core_disk_transfer_reason(c);
 }
 
 void core_integrity_tick(struct core *c)

@@ -220,7 +220,7 @@ struct core_disk_space {
     uint64_t capacity_bytes;        /* size of the database plus free space; UINT64_MAX: unknown */
     uint64_t next_save_ms;          /* no forced raft snapshot before */
     bool is_in_reserve;
-    bool wants_transfer; /* of leadership, at the next tick */
+    bool wants_transfer; /* of leadership: the disk filled while this member was the leader */
 };
 
 struct core_stop {
@@ -496,6 +496,10 @@ int core_stop_admit(const struct core *c, const struct core_request *r);
 
 void core_disk_init(struct core *c);
 void core_disk_reported(struct core *c, const struct core_disk_report *report);
+/* A write failed with ENOSPC: a leader starts a leadership transfer at once. */
+void core_disk_filled(struct core *c);
+/* The log message for a leadership transfer that a full disk requires, or NULL. */
+const char *core_disk_transfer_reason(const struct core *c);
 void core_disk_tick(struct core *c);
 /* 0, ERR_RPC_DISK_FULL or ERR_RPC_DELETE_NEEDS_SPACE. */
 int core_disk_admit(const struct core *c, const struct core_proposal *p);

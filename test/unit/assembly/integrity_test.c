@@ -8,6 +8,7 @@
 #include "apply/apply.h"
 #include "assembly/compare.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "mvcc/hash.h"
 
 #define WAL_DIR "d/member/wal"
@@ -350,6 +351,48 @@ static void a_transfer_after_a_wal_failure_is_retried(void **state)
     cluster_destroy(c);
 }
 
+/* Leaves `free_bytes` on the member's disk. */
+static void fill_disk(struct node *n, uint64_t free_bytes)
+{
+    struct sim_disk *disk = sim_host_disk(n->host);
+    sim_disk_capacity_set(disk, sim_disk_used_bytes(disk) + free_bytes);
+}
+
+static bool has_full_disk(void *arg)
+{
+    return core_disk_is_full(node_core(arg));
+}
+
+/* In one of the two runs, the paused follower is the first transferee. */
+static void a_transfer_after_the_disk_fills_is_retried(void **state)
+{
+    (void)state;
+    for (size_t nth = 0; nth < 2; nth++) {
+        struct cluster *c = filled(cluster_create(3, 1));
+        struct node *leader = cluster_leader(c);
+        struct node *paused = cluster_follower(c, nth), *other = cluster_follower(c, 1 - nth);
+        fill_disk(leader, CLUSTER_PAGE);
+        assert_true(sim_run_until(c->sim, has_full_disk, leader, CLUSTER_WAIT_MS));
+        sim_host_pause(paused->host, true);
+        sim_advance_ms(c->sim, 20000);
+        assert_ptr_equal(cluster_leader(c), other);
+        sim_host_pause(paused->host, false);
+        cluster_destroy(c);
+    }
+}
+
+static void leadership_settles_when_all_disks_are_full(void **state)
+{
+    (void)state;
+    struct cluster *c = filled(cluster_create(3, 1));
+    for (struct node *n = c->nodes; n < c->nodes + c->count; n++) {
+        fill_disk(n, CLUSTER_PAGE);
+    }
+    assert_in_range(lines_during(c, MINUTE_MS, "the disk of this leader is full"), 1, 3);
+    assert_int_equal(lines_during(c, MINUTE_MS, "the disk of this leader is full"), 0);
+    cluster_destroy(c);
+}
+
 static void a_follower_catches_up_when_every_wal_is_corrupt(void **state)
 {
     (void)state;
@@ -450,6 +493,8 @@ int main(void)
         cmocka_unit_test(a_rejected_snapshot_is_logged_with_its_reason_and_backs_off),
         cmocka_unit_test(a_leader_with_a_corrupt_wal_transfers_leadership),
         cmocka_unit_test(a_transfer_after_a_wal_failure_is_retried),
+        cmocka_unit_test(a_transfer_after_the_disk_fills_is_retried),
+        cmocka_unit_test(leadership_settles_when_all_disks_are_full),
         cmocka_unit_test(a_follower_catches_up_when_every_wal_is_corrupt),
         cmocka_unit_test(leadership_transfers_back_off_when_all_members_are_corrupt),
         cmocka_unit_test(the_hash_of_a_compaction_is_rate_limited),
