@@ -225,6 +225,7 @@ def test_a_fenced_leader_does_not_vote(t):
     second.kill()
     expect_condition(first, 'no_leader')
     expect_rejected(first, 'put', 'a', '2')
+    assert 'failed to process Raft message' not in leader.log()  # it would bury the recovery instruction
     assert leader.stop() == -signal.SIGTERM
 
 

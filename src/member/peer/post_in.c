@@ -105,8 +105,11 @@ void peer_post_in_end(void *arg, struct net_http_req *req)
     if (err == ERR_CORRUPT) {
         log_warn("failed to unmarshal Raft message", LOG_STR("remote-addr", net_http_peer(req)));
         post_refuse(in, "error unmarshalling raft message");
-    } else if (err == ERR_MISMATCH || err == ERR_CLOSED || err == ERR_MALFORMED ||
-               err == ERR_INVALID || err == ERR_NOMEM) {
+    } else if (err == ERR_CLOSED) {
+        /* Not logged: peers keep sending to a fenced member, which would bury its recovery instruction. */
+        post_refuse(in, NULL);
+    } else if (err == ERR_MISMATCH || err == ERR_MALFORMED || err == ERR_INVALID ||
+               err == ERR_NOMEM) {
         log_warn("failed to process Raft message", LOG_STR("remote-addr", net_http_peer(req)),
                  LOG_ERR(err));
         post_refuse(in, NULL);
