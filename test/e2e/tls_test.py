@@ -610,6 +610,21 @@ def test_peers_named_by_dns(t):
     all_have(members, 'k', 'v')
 
 
+def test_a_rejected_peer_certificate_is_explained_to_the_dialer(t):
+    """The listener checks the certificate's address after the handshake and closes without a TLS alert."""
+    c = certs_of(t).cert('far', 'far', 'IP:10.9.9.9')
+    shutil.copy(c.path('ca.crt'), t.dir / 'peer-ca.crt')
+    peers = [free_port() for _ in range(3)]
+    inactive = 'peer became inactive (message send to peer failed)'
+    listener = Member(t, c, 0, peers, []).start(wait=False)
+    listener.wait_line(inactive)
+    dialer = Member(t, c, 1, peers, ['--peer-client-cert-file', c.path('far.crt'),
+                                     '--peer-client-key-file', c.path('far.key')]).start(wait=False)
+    dialer.wait_line(inactive, 'may have rejected the peer certificate')
+    listener.wait_line('rejected connection on peer endpoint', count=10)
+    assert 'input ends too early' not in dialer.log(), dialer.log()[-3000:]
+
+
 def test_peer_of_nobody(t):
     """A wrong address in the certificate, another CA, plain text: closed, and told in the log."""
     c = certs_of(t).cert('far', 'far', 'IP:10.9.9.9')

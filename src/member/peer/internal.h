@@ -108,6 +108,7 @@ struct peer_pipe {
     struct peer_post *post; /* under way */
     uint64_t used_ms;
     int status;
+    bool has_response; /* since the pipe was opened, so the peer accepts our certificate */
 };
 
 struct peer_pipeline {
@@ -201,6 +202,10 @@ void peer_activate(struct peer *p);
 void peer_deactivate(struct peer *p, const char *action, int err);
 /* why: of the TLS connection; "": the error says it all. */
 void peer_deactivate_why(struct peer *p, const char *action, int err, const char *why);
+/* Explains why `client` failed with `err` before a response arrived; "" if `err` says it all. The
+ * text is valid while `client` is. */
+const char *peer_no_response_reason(const struct peer *p, const struct net_http_client *client,
+                                    int err);
 /* The URL in use did not work. */
 void peer_url_rotate(struct peer *p);
 void peer_version_heard(struct peer *p, struct slice text);

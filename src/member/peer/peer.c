@@ -118,6 +118,20 @@ void peer_deactivate_why(struct peer *p, const char *action, int err, const char
              LOG_STR("action", action), LOG_STR("error", trouble));
 }
 
+/* A listener checks the address in a certificate after the handshake and closes the connection
+ * without a TLS alert. */
+const char *peer_no_response_reason(const struct peer *p, const struct net_http_client *client,
+                                    int err)
+{
+    const char *tls_error = net_http_client_tls_error(client);
+    if (tls_error[0] == 0 && err == ERR_TRUNCATED && p->urls.count > 0 &&
+        url_is_secure(p->urls.items[p->url % p->urls.count])) {
+        return "closed without a response; it may have rejected the peer certificate (search its "
+               "log for 'rejected connection')";
+    }
+    return tls_error;
+}
+
 void peer_version_heard(struct peer *p, struct slice text)
 {
     struct semver v;

@@ -26,6 +26,7 @@ static void pipe_close(struct peer_pipe *pipe)
 {
     net_http_client_destroy(pipe->client);
     pipe->client = NULL;
+    pipe->has_response = false;
     if (pipe->post != NULL) {
         post_free(pipe->post);
         pipe->post = NULL;
@@ -38,7 +39,9 @@ static void post_failed(struct peer_pipe *pipe, int err)
     p->stats.sent_failures++;
     p->pipeline.retry_ms = now_of(p) + PEER_REDIAL_MIN_MS;
     peer_report_add(p->transport, p->id, PEER_REPORT_UNREACHABLE);
-    peer_deactivate(p, "post", err);
+    bool has_no_response = pipe->client != NULL && !pipe->has_response;
+    peer_deactivate_why(p, "post", err,
+                        has_no_response ? peer_no_response_reason(p, pipe->client, err) : "");
     peer_url_rotate(p);
     pipe_close(pipe);
 }
@@ -49,6 +52,7 @@ static void on_response(void *arg, const struct h1_head *head)
 {
     struct peer_pipe *pipe = arg;
     pipe->status = head->status;
+    pipe->has_response = true;
     peer_version_heard(pipe->peer, h1_head_get(head, "X-Server-Version"));
 }
 

@@ -148,11 +148,10 @@ static void on_down(void *arg, int err)
     struct peer_reader *r = arg;
     bool was_open = r->is_open, is_end = err == ERR_CLOSED || err == ERR_TRUNCATED;
     if (!was_open) {
+        peer_deactivate_why(r->peer, "dial", err, peer_no_response_reason(r->peer, r->client, err));
         peer_url_rotate(r->peer);
-    }
-    if (!was_open || !is_end) {
-        peer_deactivate_why(r->peer, was_open ? "read" : "dial", err,
-                            net_http_client_tls_error(r->client));
+    } else if (!is_end) {
+        peer_deactivate_why(r->peer, "read", err, net_http_client_tls_error(r->client));
     }
     over(r, !was_open);
     if (was_open) {
