@@ -142,7 +142,7 @@ MUTANTS = [
        'return b->tail.ops.end > b->taken_ops || b->sealed_index > b->taken_index;\n    }\n    const')]),
     ('stop-forgets-readers', 'our bug 6: a member that stops does not wait for what it reads for its clients',
      'stop-while-reading',
-     [('src/member/service/service.c', 'if (on_ended != NULL && s->jobs == 0 && s->open_calls == 0) {', 'if (on_ended != NULL) {')]),
+     [('src/member/service/call.c', 'if (on_ended != NULL && s->jobs == 0 && s->open_calls == 0) {', 'if (on_ended != NULL) {')]),
     ('office-kept', 'a stopping leader hands nothing over', 'leaders-leave',
      [('src/consensus/replica/leadership.c', 'if (!replica_leads(r) || r->is_ending || to == 0) {', 'if (to != UINT64_MAX) {')]),
     ('stop-before-file', 'a stop does not wait until the file has what was applied', 'leaders-leave',

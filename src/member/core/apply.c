@@ -10,7 +10,7 @@
  */
 #include "base/failpoint.h"
 #include "core/internal.h"
-#include "core/v2_check.h"
+#include "core/v2_data.h"
 #include "membership/v2store.h"
 
 /* A compaction is answered when its records are gone, if the client asked for that. */

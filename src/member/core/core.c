@@ -7,7 +7,7 @@
 
 #include "base/lane.h"
 #include "core/internal.h"
-#include "core/v2_check.h"
+#include "core/v2_data.h"
 #include "membership/v2store.h"
 
 /* ---- life ---- */

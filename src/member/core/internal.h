@@ -272,7 +272,7 @@ struct core {
     struct core_cluster cluster;     /* cluster.c */
     struct core_versions versions;   /* version.c */
     struct core_stop stop;           /* stop.c */
-    uint64_t v2_warned_ms;           /* v2_check.c */
+    uint64_t v2_warned_ms;           /* v2_data.c */
 };
 
 static inline struct core_own *core_own_of(struct core_request *r)

@@ -6,20 +6,10 @@
 
 #include "base/log.h"
 #include "base/strs.h"
-#include "core/internal.h"
+#include "core/v2_data.h"
 #include "membership/v2store.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
-
-enum { WARN_INTERVAL_MS = 60000 };
-
-/* etcd 3.6's text, which upgrade scripts look for. */
-#define DETECTED                                                                                   \
-    "detected disallowed custom content in v2store for stage --v2-deprecation=write-only"
-#define ADVICE                                                                                     \
-    "Cairn cannot keep v2 data. With etcd 3.5, migrate and delete the v2 keys, users and roles, "  \
-    "then force a raft snapshot (--snapshot-count=1). To discard them instead, start with "        \
-    "--v2-deprecation=write-only-skip-check"
 
 /* No etcd 3.5 can use a directory of a newer cluster, so most starts need not read the WAL twice. */
 static bool is_newer_than_3_5(struct env_disk *disk, const char *snap_dir)
@@ -125,23 +115,8 @@ int v2_check_directory(const struct driver_config *config, char *text)
         return 0;
     }
     (void)snprintf(text, DRIVER_TEXT_BYTES,
-                   DETECTED ": found in the %s; nothing was changed. " ADVICE
-                            ". Data directory: %s",
+                   V2_DETECTED ": found in the %s; nothing was changed. " V2_ADVICE
+                               ". Data directory: %s",
                    place, config->data_dir);
     return ERR_UNSUPPORTED;
-}
-
-bool v2_check_stop(struct core *c, raft_index index)
-{
-    if (c->config.discards_v2_data) {
-        if (c->v2_warned_ms == 0 || c->now_ms >= c->v2_warned_ms + WARN_INTERVAL_MS) {
-            c->v2_warned_ms = c->now_ms;
-            log_warn("the cluster holds data of the v2 API, which this member discards",
-                     LOG_U64("index", index));
-        }
-        return false;
-    }
-    log_error(DETECTED, LOG_U64("index", index), LOG_STR("next", ADVICE));
-    core_fail(c, ERR_UNSUPPORTED, "the cluster holds data of the v2 API");
-    return true;
 }

@@ -21,9 +21,4 @@
  * the start that follows reports those. Thread: main, before the directory is opened. */
 MUST_USE int v2_check_directory(const struct driver_config *config, char *text);
 
-/* Handles v2 data in the committed entry or received snapshot at `index`. Returns true after
- * failing the core: the caller must not apply it. Returns false if it may be discarded.
- * Thread: main loop. */
-MUST_USE bool v2_check_stop(struct core *c, raft_index index);
-
 #endif

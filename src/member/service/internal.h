@@ -266,6 +266,11 @@ void login_on_cancel(struct grpc_call *call, int err);
 /* monitor.c */
 void monitor_create(struct service *s);
 void monitor_destroy(struct service *s);
+void monitor_start(struct service *s);
+void monitor_stop(struct service *s);
+
+/* Frees the pooled calls. */
+void calls_destroy(struct service *s);
 /* watch.c */
 void watches_create(struct service *s);
 /* Ends all streams. */

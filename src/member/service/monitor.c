@@ -13,7 +13,6 @@
 
 #include "base/log.h"
 #include "service/internal.h"
-#include "service/lease_ask.h"
 
 enum monitor_timer { MONITOR_PERIODIC, MONITOR_COMPACT, MONITOR_TIMERS };
 
@@ -310,7 +309,7 @@ void monitor_destroy(struct service *s)
     s->monitor = NULL;
 }
 
-void service_start(struct service *s)
+void monitor_start(struct service *s)
 {
     struct monitor *m = s->monitor;
     if (s->o.corrupt_check_ms > 0) {
@@ -319,11 +318,9 @@ void service_start(struct service *s)
     }
     arm(m, MONITOR_PERIODIC);
     arm(m, MONITOR_COMPACT);
-    compactor_start(s);
-    logins_start(s);
 }
 
-void service_stop(struct service *s)
+void monitor_stop(struct service *s)
 {
     struct monitor *m = s->monitor;
     m->is_stopped = true;
@@ -336,20 +333,6 @@ void service_stop(struct service *s)
             m->asks[i].ask = NULL;
         }
     }
-    promotions_stop(s);
-    lease_asks_stop(s);
-    leader_wishes_stop(s);
-    token_waits_stop(s);
-    logins_stop(s);
-    watches_stop(s);
-    sessions_stop(s);
-    compactor_stop(s);
-}
-
-void service_diverged(struct service *s)
-{
-    watches_stop(s);
-    sessions_stop(s);
 }
 
 void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),

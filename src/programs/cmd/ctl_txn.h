@@ -14,21 +14,10 @@
 #define CMD_CTL_TXN_H
 
 #include "cmd/cli.h"
+#include "cmd/ctl_rc.h"
 #include "wire/kv.h"
 
 enum { CTL_WORDS_MAX = 4096 };
-
-struct ctl_fail {
-    int rc;
-    struct buf text;
-    struct buf before;
-    bool is_delayed_del; /* a `del` of a range without --range was seen: caller waits 2 s */
-};
-
-void ctl_fail_init(struct ctl_fail *f);
-void ctl_fail_deinit(struct ctl_fail *f);
-/* Sets rc and text; returns rc. */
-PRINTF_LIKE(3, 4) int ctl_fail(struct ctl_fail *f, int rc, const char *fmt, ...);
 
 /* Cuts a line into words as txn and interactive watch do: "..." with escapes, '...' as it is, runs
  * of other characters.  0, or rc 3 for a bad escape. */

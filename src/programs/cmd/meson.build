@@ -1,6 +1,6 @@
 # The tools.  cli, print and ctl_txn are pure (base and wire only): tests and fuzzers link cmd_pure.
 cmd_pure_lib = static_library('cairn_cmd_pure',
-  files('cli.c', 'cli_complete.c', 'cli_env.c', 'cli_flag.c', 'cli_help.c', 'ctl_kv_req.c', 'ctl_txn.c',
+  files('cli.c', 'cli_complete.c', 'cli_env.c', 'cli_flag.c', 'cli_help.c', 'ctl_kv_req.c', 'ctl_rc.c', 'ctl_txn.c',
     'ctl_watch_req.c', 'doctor.c', 'doctor_checks.c', 'kube.c', 'persona.c', 'print.c', 'print_auth.c',
     'print_cluster.c', 'print_json.c', 'print_kv.c', 'print_table.c', 'print_text.c', 'size.c', 'top.c', 'trouble.c', 'undo.c'),
   include_directories: inc, dependencies: [base_dep, wire_dep, proto_dep])

@@ -6,7 +6,7 @@
 #define CMD_UTL_CMDS_H
 
 #include "cmd/cli.h"
-#include "cmd/ctl_txn.h"
+#include "cmd/ctl_rc.h"
 #include "env/env.h"
 
 struct utl {

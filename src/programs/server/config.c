@@ -11,7 +11,6 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "membership/initial.h"
-#include "server/memory.h"
 #include "base/url.h"
 #include "tls/cipher.h"
 
@@ -847,4 +846,10 @@ void config_deinit(struct config *c)
     mem_free(c->advertise_peer);
     mem_free(c->advertise_client);
     *c = (struct config){.flags = c->flags};
+}
+
+uint64_t server_memory_limit(uint64_t asked)
+{
+    uint64_t all = os_memory_total();
+    return asked != 0 ? asked : all - all / 4;
 }

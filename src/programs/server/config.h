@@ -9,12 +9,26 @@
 #ifndef SERVER_CONFIG_H
 #define SERVER_CONFIG_H
 
+#include "assembly/assembly.h"
 #include "base/strs.h"
 #include "os/log_sink.h"
 #include "server/flags.h"
-#include "server/server.h"
 
 enum { CONFIG_IP_MAX = 46 };
+
+struct server_config {
+    struct assembly_config member; /* events, arg and bounds are set by the server */
+    uint64_t slow_request_ns;      /* a unary call above it is told */
+    bool is_metrics_extensive;
+    const char *audit_log; /* "": none */
+    bool audit_reads;
+    uint64_t audit_bytes_max;    /* of its file */
+    uint32_t audit_files_max;    /* old ones */
+    const char *feature_gates;   /* the checked list; of the flags, outlives the server */
+    struct server_tls *tls;      /* what is watched for new files; NULL: none */
+    bool is_existing;            /* --initial-cluster-state=existing: a first start joins */
+    void (*on_ready)(void *arg); /* the member serves; arg of server_create */
+};
 
 struct config {
     struct flags *flags;
@@ -79,5 +93,8 @@ void config_log_starting(const struct config *c, bool is_initialized);
 void config_log_serving(const struct config *c, uint64_t member_id, int64_t quota_bytes);
 /* "closing etcd server", "closed etcd server". */
 void config_log_closing(const struct config *c, const char *msg);
+
+/* The limit that is meant: asked, or the default when that is 0. */
+uint64_t server_memory_limit(uint64_t asked);
 
 #endif

@@ -17,12 +17,6 @@ enum {
     TELL_MS = 60000,
 };
 
-uint64_t server_memory_limit(uint64_t asked)
-{
-    uint64_t all = os_memory_total();
-    return asked != 0 ? asked : all - all / 4;
-}
-
 static void press(struct server_memory *m, bool is_pressed, uint64_t own)
 {
     uint64_t now_ms = env_mono_ms(m->env);

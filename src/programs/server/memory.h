@@ -41,8 +41,6 @@ struct server_memory {
     void *arg;
 };
 
-/* The limit that is meant: asked, or the default when that is 0. */
-uint64_t server_memory_limit(uint64_t asked);
 void server_memory_start(struct server_memory *m, struct env *env,
                          const struct assembly_parts *parts, uint64_t limit);
 /* on_stopped(arg) once, perhaps at once: then the parts may go.  Also when it was never started. */

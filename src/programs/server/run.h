@@ -16,6 +16,7 @@
 
 #include "membership/join.h"
 #include "server/config.h"
+#include "server/server.h"
 #include "server/tls.h"
 
 enum {

@@ -11,20 +11,7 @@
 #define SERVER_SERVER_H
 
 #include "assembly/assembly.h"
-
-struct server_config {
-    struct assembly_config member; /* events, arg and bounds are set by the server */
-    uint64_t slow_request_ns;      /* a unary call above it is told */
-    bool is_metrics_extensive;
-    const char *audit_log; /* "": none */
-    bool audit_reads;
-    uint64_t audit_bytes_max;    /* of its file */
-    uint32_t audit_files_max;    /* old ones */
-    const char *feature_gates;   /* the checked list; of the flags, outlives the server */
-    struct server_tls *tls;      /* what is watched for new files; NULL: none */
-    bool is_existing;            /* --initial-cluster-state=existing: a first start joins */
-    void (*on_ready)(void *arg); /* the member serves; arg of server_create */
-};
+#include "server/config.h"
 
 struct server;
 struct server_tls;
