@@ -95,7 +95,7 @@ sim-mutants: all
 
 ## corruption  5,000 random corruptions of a database beside lagging peers: no wrong byte, no divergence (ARGS="500 7": count, first seed)
 corruption: all
-	@$(BUILD)/test/unit/assembly/corruption_test $(or $(ARGS),5000)
+	@$(BUILD)/test/unit/node/corruption_test $(or $(ARGS),5000)
 
 ## sim-asan  the same seeds under the address and undefined behaviour sanitizers: nothing to report, the same traces
 sim-asan: all

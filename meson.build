@@ -40,11 +40,12 @@ endif
 # (docs/architecture.md); tools/layers.py refuses an include that goes up.
 floors = {
   'common': ['base', 'env', 'wire', 'metrics', 'os'],
-  'network': ['tls', 'http', 'grpc', 'net', 'object'],
+  'network': ['tls', 'http', 'grpc', 'net', 'objstore'],
   'consensus': ['raft', 'replica', 'wal', 'snap'],
   'store': ['bolt', 'backend', 'schema', 'lease', 'auth', 'mvcc'],
-  'member': ['usage', 'health', 'membership', 'restore', 'backup', 'apply', 'machine', 'core', 'peer', 'service', 'web', 'assembly'],
-  'programs': ['client', 'proxy', 'server', 'cmd'],
+  'member': ['usage', 'health', 'membership', 'restore', 'backup', 'apply', 'state_machine', 'core', 'driver', 'peer',
+    'service', 'httpapi', 'integrity', 'node', 'auto_restore'],
+  'programs': ['client', 'cli', 'config', 'server', 'proxy', 'utl', 'ctl', 'main'],
 }
 inc_paths = ['.', 'include']
 foreach floor, folders : floors

@@ -1,9 +1,9 @@
 # The programs: build/bin/.  Beside each stands a link of etcd's name.
-cairn_exe = executable('cairn', '../src/programs/cmd/server_main.c', '../src/programs/cmd/server_advice.c',
-  '../src/programs/cmd/server_check.c', '../src/programs/cmd/server_values.c',
-  dependencies: [cmd_proxy_dep, server_dep], link_args: server_link_args, install: true)
-cairnctl_exe = executable('cairnctl', '../src/programs/cmd/ctl_main.c', dependencies: cmd_ctl_dep, install: true)
-cairnutl_exe = executable('cairnutl', '../src/programs/cmd/utl_main.c', dependencies: cmd_utl_dep, install: true)
+cairn_exe = executable('cairn', '../src/programs/main/server_main.c', '../src/programs/main/server_advice.c',
+  '../src/programs/main/server_check.c',
+  dependencies: [proxy_cmd_dep, server_dep], link_args: server_link_args, install: true)
+cairnctl_exe = executable('cairnctl', '../src/programs/main/ctl_main.c', dependencies: ctl_dep, install: true)
+cairnutl_exe = executable('cairnutl', '../src/programs/main/utl_main.c', dependencies: utl_dep, install: true)
 
 installed += [cairn_exe, cairnctl_exe, cairnutl_exe]
 
@@ -23,7 +23,7 @@ if is_etcd_too
   endforeach
 endif
 
-server_man = executable('cairn_server_man', '../src/programs/cmd/server_man.c', dependencies: [cmd_proxy_dep, server_dep],
+server_man = executable('cairn_server_man', '../src/programs/main/server_man.c', dependencies: [proxy_cmd_dep, server_dep],
   build_by_default: false)
 installed += custom_target('cairn_man_page', output: 'cairn.1', command: [server_man], capture: true, install: true,
   install_dir: get_option('mandir') / 'man1')

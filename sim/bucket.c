@@ -5,7 +5,7 @@
 
 #include "base/array.h"
 #include "base/prng.h"
-#include "object/private.h"
+#include "objstore/private.h"
 
 /* The clock of the bucket begins as the hosts' do, with 2026. */
 static const int64_t wall_begin_ns = INT64_C(1767225600) * 1000000000;

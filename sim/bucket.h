@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/bucket: a store of backups that lies, under a seed (object/object.h).
+ * sim/bucket: a store of backups that lies, under a seed (objstore/objstore.h).
  *
  * Problem     Real stores lose the answers of what they did, do it a minute after the caller has
  *             given up, list yesterday's names, and are emptied by strangers.  Whoever backs up
@@ -11,12 +11,12 @@
  *             comes even when the caller's machine has died.
  * Ownership   Stores are closed by object_close, before the bucket is destroyed.
  * Thread      one.
- * See         test/unit/object/bucket_test.c
+ * See         test/unit/objstore/bucket_test.c
  */
 #ifndef SIM_BUCKET_H
 #define SIM_BUCKET_H
 
-#include "object/object.h"
+#include "objstore/objstore.h"
 #include "sim/sim.h"
 
 /* Chances are out of a thousand calls; all 0: an honest and fast one. */

@@ -3,7 +3,7 @@
 
 #include "auth/auth.h"
 #include "auth/password.h"
-#include "assembly/backup.h"
+#include "node/backup.h"
 #include "base/err.h"
 #include "base/lane.h"
 #include "core/internal.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/member: one whole member on a simulated host, as assembly/assembly puts it together.
+ * sim/member: one whole member on a simulated host, as node/node puts it together.
  *
  * Problem     After a power cut a member cannot just be freed: it ends on a retired host
  *             (sim_host_replace), and nobody may hear of it any more.
@@ -11,7 +11,7 @@
 #ifndef SIM_MEMBER_H
 #define SIM_MEMBER_H
 
-#include "assembly/assembly.h"
+#include "node/node.h"
 
 struct sim_bucket;
 struct sim_host;

@@ -5,8 +5,8 @@ sim_lib = static_library('cairn_sim',
   include_directories: inc, dependencies: [env_dep])
 sim_dep = declare_dependency(link_with: sim_lib, dependencies: [env_dep])
 bucket_lib = static_library('cairn_bucket', files('bucket.c'), include_directories: inc,
-  dependencies: [sim_dep, object_dep])
-bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, object_dep])
+  dependencies: [sim_dep, objstore_dep])
+bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, objstore_dep])
 
 # The simulator: whole members on it.
 if get_option('tests')
@@ -14,7 +14,7 @@ if get_option('tests')
     'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'order.c', 'pages.c', 'past.c', 'permit.c', 'quota.c', 'recover.c', 'repair.c', 'restore.c', 'revive.c', 'revive_machine.c', 'rot.c', 'run.c', 'scenario.c', 'ship.c', 'task.c', 'ship_try.c', 'slots.c', 'stops.c',
     'trace.c', 'truth.c', 'truth_auth.c', 'watch.c')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
-    dependencies: [sim_dep, bucket_dep, assembly_dep, restore_dep, threads_dep])
+    dependencies: [sim_dep, bucket_dep, auto_restore_dep, restore_dep, threads_dep])
 
   # 200 seeds (the first 50 in `make test`), every scenario, and runs that must be equal.
   foreach first : ['1', '51', '101', '151']

@@ -7,11 +7,11 @@
  * Design      With copies of the disks, in a world of their own: the run does not notice.
  * Invariants  What that disk gives has every entry that was ever committed, and the revision that
  *             is called certain is the one that the model has there.
- * See         core/salvage.h, restore/survivor.h
+ * See         driver/salvage.h, restore/survivor.h
  */
 #include <inttypes.h>
 
-#include "core/salvage.h"
+#include "driver/salvage.h"
 #include "restore/survivor.h"
 #include "sim/disk.h"
 #include "sim/run.h"
@@ -90,7 +90,7 @@ static void loop_run(void *arg)
 {
     struct loop *l = arg;
     bool is_done = sim_run_until(sim_of(l->sim), is_over, l, SALVAGE_MS);
-    ensure(is_done); /* core/salvage gives up before */
+    ensure(is_done); /* driver/salvage gives up before */
 }
 
 static void loop_stop(void *arg)

@@ -6,7 +6,7 @@
  * Its next start is judged as any other: it has the others' state, its term and vote, and all that it has
  * acknowledged.  Without faults the repair succeeds.
  */
-#include "assembly/repair.h"
+#include "node/repair.h"
 
 #include "base/lane.h"
 #include "sim/disk.h"

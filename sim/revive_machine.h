@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * sim/revive_machine: the processes of a machine that has lost its disk: the shipped automatic
- * restore (assembly/revive.h), and then a member of the restored cluster.
+ * restore (auto_restore/auto_restore.h), and then a member of the restored cluster.
  *
  * Design      The restore blocks, so it runs as a task (sim/task.h).  It cannot be stopped in the
  *             middle: after a power cut it runs to its end on the retired host, which reaches
@@ -11,7 +11,7 @@
 #ifndef SIM_REVIVE_MACHINE_H
 #define SIM_REVIVE_MACHINE_H
 
-#include "assembly/revive.h"
+#include "auto_restore/auto_restore.h"
 #include "sim/run.h"
 
 struct revive_process {

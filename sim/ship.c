@@ -13,7 +13,7 @@
  */
 #include <inttypes.h>
 
-#include "assembly/backup.h"
+#include "node/backup.h"
 #include "backup/check.h"
 #include "backup/reservation.h"
 #include "schema/schema.h"

@@ -11,7 +11,7 @@
  */
 #include <inttypes.h>
 
-#include "assembly/backup.h"
+#include "node/backup.h"
 #include "sim/bucket.h"
 #include "sim/run.h"
 

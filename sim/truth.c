@@ -12,7 +12,7 @@
  *   file behind the own log       applied_look
  *   leases never early            lease_look
  */
-#include "assembly/compare.h"
+#include "integrity/divergence_check.h"
 #include "base/array.h"
 #include "core/internal.h"
 

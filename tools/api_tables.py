@@ -5,7 +5,7 @@
 usage: tools/api_tables.py ROUTES.def FILE.proto...        (the build runs it; the table goes to stdout)
 
 Taken is what the requests and answers of the routes lead to.  Of the language of .proto files this reads what api/ uses,
-and refuses the rest.  web/desc.h says what the rows mean; test/unit/web/desc_test.c compares them with protoc's.
+and refuses the rest.  httpapi/desc.h says what the rows mean; test/unit/httpapi/desc_test.c compares them with protoc's.
 """
 import re
 import sys

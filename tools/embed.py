@@ -10,7 +10,7 @@ import sys
 TYPES = {'.html': 'text/html; charset=utf-8', '.css': 'text/css; charset=utf-8',
          '.js': 'text/javascript; charset=utf-8', '.svg': 'image/svg+xml'}
 
-print('/* Made by tools/embed.py out of console/, for web/console.c. */')
+print('/* Made by tools/embed.py out of console/, for httpapi/console.c. */')
 for path in map(pathlib.Path, sys.argv[1:]):
     print(f'ASSET("{path.name}", "{TYPES[path.suffix]}",')
     data = path.read_bytes()

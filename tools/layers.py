@@ -10,12 +10,13 @@ import sys
 
 FLOORS = {
     'common': {'base': 0, 'env': 1, 'wire': 1, 'metrics': 1, 'os': 2},
-    'network': {'tls': 2, 'http': 2, 'grpc': 3, 'net': 4, 'object': 5},
+    'network': {'tls': 2, 'http': 2, 'grpc': 3, 'net': 4, 'objstore': 5},
     'consensus': {'raft': 1, 'replica': 2, 'wal': 2, 'snap': 3},
     'store': {'bolt': 2, 'backend': 3, 'schema': 4, 'lease': 5, 'auth': 5, 'mvcc': 6},
-    'member': {'usage': 2, 'health': 2, 'membership': 5, 'restore': 6, 'backup': 7, 'apply': 7, 'machine': 8, 'core': 9, 'peer': 10, 'service': 10,
-               'web': 11, 'assembly': 12},
-    'programs': {'client': 5, 'proxy': 11, 'server': 13, 'cmd': 14},
+    'member': {'usage': 2, 'health': 2, 'membership': 5, 'restore': 6, 'backup': 7, 'apply': 7, 'state_machine': 8,
+               'core': 9, 'driver': 10, 'peer': 10, 'service': 11, 'httpapi': 12, 'integrity': 12, 'node': 13,
+               'auto_restore': 14},
+    'programs': {'client': 5, 'cli': 5, 'config': 14, 'server': 15, 'proxy': 16, 'utl': 16, 'ctl': 17, 'main': 18},
 }
 LAYER = {folder: number for folders in FLOORS.values() for folder, number in folders.items()}
 FLOOR = {folder: i for i, folders in enumerate(FLOORS.values()) for folder in folders}
@@ -23,9 +24,9 @@ FLOOR = {folder: i for i, folders in enumerate(FLOORS.values()) for folder in fo
 ONLY = {'raft': {'base'}, 'replica': {'base', 'raft'}, 'base': set(), 'metrics': {'base'}, 'wire': {'base'}}
 # Who may see os: the programs, and nobody else (the server gets it from cmd or server/).
 # The state machine knows an index, a term and bytes, and not where they come from.
-NEVER = {'machine': {'replica', 'wal', 'snap', 'raft'}}
+NEVER = {'state_machine': {'replica', 'wal', 'snap', 'raft'}}
 VALUES = {'raft/types.h'}  # plain values: for everybody
-OS_SEEN_BY = {'server', 'cmd', 'os'}
+OS_SEEN_BY = {'config', 'server', 'utl', 'ctl', 'main', 'os'}
 # Files with a reason of their own.
 ALLOW = {('src/programs/client/api.c', 'os')}
 PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
@@ -69,7 +70,7 @@ def main():
                 bad.append(f'{where}: {folder} includes {seen}, which is on a floor above')
             elif LAYER[seen] >= LAYER[folder]:
                 bad.append(f'{where}: {folder} ({LAYER[folder]}) includes {seen} ({LAYER[seen]})')
-            elif seen == 'os' and folder not in OS_SEEN_BY:
+            elif seen == 'os' and folder not in OS_SEEN_BY and not path.match('proxy/cmd*'):
                 bad.append(f'{where}: os is seen by {sorted(OS_SEEN_BY)} only')
     print('\n'.join(bad) if bad else 'layers: ok')
     return 1 if bad else 0

@@ -14,7 +14,7 @@ import pathlib
 import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-FOLDERS = ['raft', 'core', 'apply', 'mvcc', 'backend', 'wal', 'bolt', 'lease', 'peer', 'auth']
+FOLDERS = ['raft', 'core', 'driver', 'apply', 'mvcc', 'backend', 'wal', 'bolt', 'lease', 'peer', 'auth']
 
 
 def simulate(build, seeds):

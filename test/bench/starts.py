@@ -37,7 +37,7 @@ FILL_S = INDEX_S = 7200  # hang limits: until the database of the largest size i
 PUTS = 20000
 SECS_MOST, BYTES_A_KEY_MOST = 2, 50  # of ten million keys
 
-# As machine/index.c has them: when a new index file is due.
+# As state_machine/index.c has them: when a new index file is due.
 INDEX_KEY_BYTES, INDEX_BYTES_LEAST, INDEX_RECORD_BYTES = 32, 128 * MIB, 256
 VALUE_MOST, RECORD_BYTES = 700, 70  # of a put; of its record besides the value
 
@@ -179,7 +179,7 @@ class Run:
         each = max(min(self.size.value, VALUE_MOST) + RECORD_BYTES, INDEX_RECORD_BYTES)
         self.load(server, '--op', 'put', '--keys', self.size.keys, '--count', due * 98 // 100 // each)
         server.stop()
-        assert self.index_files() <= files, 'the next index file was written: machine/index.c has other bounds'
+        assert self.index_files() <= files, 'the next index file was written: state_machine/index.c has other bounds'
 
     def row(self, name, state, server, got):
         secs, disk, asked, cpu = got

@@ -8,25 +8,25 @@ test('crash-selftest', executable('crash_selftest', files('selftest.c'), include
 crash_test_inc = [inc, include_directories('../lib')]
 member_crash_sources = files('member_crash.c', 'member_model.c', '../lib/member_fixture.c')
 member_crash = executable('member_crash', member_crash_sources, include_directories: crash_test_inc,
-  dependencies: [crash_dep, assembly_dep])
+  dependencies: [crash_dep, node_dep])
 foreach group : ['basic', 'files', 'compact', 'odd', 'double', 'mutants', 'cut']
   test('crash-' + group, member_crash, args: group, suite: 'crash', timeout: 900)
 endforeach
 
 install_crash = executable('install_crash', 'install_crash.c', '../lib/cluster_fixture.c',
-  include_directories: crash_test_inc, dependencies: [crash_dep, core_dep, restore_dep])
+  include_directories: crash_test_inc, dependencies: [crash_dep, driver_dep, restore_dep])
 foreach group : ['once', 'again', 'cut']
   test('crash-install-' + group, install_crash, args: group, suite: 'crash', timeout: 900)
 endforeach
 
 restore_crash = executable('restore_crash', 'restore_crash.c', '../lib/member_fixture.c',
-  include_directories: crash_test_inc, dependencies: [crash_dep, assembly_dep, restore_dep])
+  include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, restore_dep])
 foreach group : ['new', 'volumes', 'cut', 'errors', 'alarms']
   test('crash-restore-' + group, restore_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
 beside_crash = executable('beside_crash', 'beside_crash.c', '../lib/member_fixture.c',
-  include_directories: crash_test_inc, dependencies: [crash_dep, assembly_dep, restore_dep])
+  include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, restore_dep])
 foreach group : ['inside', 'outside', 'cut']
   test('crash-beside-' + group, beside_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
@@ -36,9 +36,9 @@ foreach mutant : ['SEAL_PAST_DURABLE', 'META_FIRST']
   mutant_exe = executable('member_crash_' + mutant.to_lower(), member_crash_sources,
     '../../src/store/backend/backend.c', '../../src/store/backend/batch.c', '../../src/store/backend/deferred.c', '../../src/store/backend/rev.c',
     '../../src/store/backend/space.c', '../../src/store/backend/tail.c', '../../src/store/backend/view.c',
-    '../../src/member/core/apply.c', '../../src/member/machine/commit.c', '../../src/store/bolt/commit.c',
+    '../../src/member/core/apply.c', '../../src/member/state_machine/commit.c', '../../src/store/bolt/commit.c',
     include_directories: crash_test_inc, c_args: '-DCAIRN_MUTANT_' + mutant,
-    dependencies: [crash_dep, assembly_dep])
+    dependencies: [crash_dep, node_dep])
   test('crash-mutant-' + mutant.to_lower(), mutant_exe, args: 'mutants', suite: 'crash',
     timeout: 600)
 endforeach

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A member whose stored data differs from the majority stops serving, and a leader with a corrupt page does not
-block a follower.  test/unit/assembly/integrity_test.c has further cases."""
+block a follower.  test/unit/node/integrity_test.c has further cases."""
 import base64
 import pathlib
 import shutil

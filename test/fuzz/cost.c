@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "assembly/assembly.h"
+#include "node/node.h"
 #include "auth/password.h"
 #include "base/bytes.h"
 #include "base/limits.h"

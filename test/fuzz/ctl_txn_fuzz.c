@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cmd/ctl_txn.h"
+#include "ctl/txn.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

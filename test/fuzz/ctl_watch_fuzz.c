@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cmd/ctl_watch_req.h"
+#include "ctl/watch_req.h"
 
 enum { LONGER = 3 }; /* a byte that is no UTF-8 becomes U+FFFD */
 

@@ -4,7 +4,7 @@
  * Deps: cmd_pure_dep.
  */
 #include "base/assert.h"
-#include "cmd/kube.h"
+#include "utl/kube.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,16 +5,16 @@ if get_option('fuzz')
     'backup_cms': [backup_dep, crypto_dep], 'backup_name': [backup_dep], 'backup_object': [backup_dep],
     'backup_origin': [backup_dep], 'backup_seal': [backup_dep], 'backup_word': [backup_dep],
     'bolt_open': [bolt_dep, sim_dep], 'bolt_page': [bolt_dep],
-    'ctl_txn': [cmd_pure_dep], 'ctl_watch': [cmd_pure_dep],
-    'election_req': [service_dep, proto_dep], 'web_json': [web_json_dep],
-    'gotext': [base_dep], 'kube': [cmd_pure_dep], 'grpc_frame': [grpc_dep], 'hpack': [http_dep], 'http1': [http_dep],
+    'ctl_txn': [ctl_pure_dep], 'ctl_watch': [ctl_pure_dep],
+    'election_req': [service_dep, proto_dep], 'web_json': [httpapi_json_dep],
+    'gotext': [base_dep], 'kube': [utl_dep], 'grpc_frame': [grpc_dep], 'hpack': [http_dep], 'http1': [http_dep],
     'hpack_diff': [http_dep, nghttp2_dep], 'http2_diff': [http_dep, nghttp2_dep],
     'http2_client': [http_dep], 'http2_server': [grpc_dep], 'member_json': [membership_dep, schema_dep, backend_dep],
     'metrics_read': [metrics_dep], 'peer_body': [membership_dep, schema_dep, backend_dep, wire_dep], 'peer_message': [peer_dep],
     'peer_message_stream': [peer_dep], 'peer_msgapp_stream': [peer_dep],
     'peer_port': [peer_dep, sim_dep], 'peer_probe': [peer_dep],
     'proxy_keys': [proxy_dep],
-    'quota_file': [core_dep], 'raft_confchange': [raft_dep], 'rollcall': [backup_dep], 's3_answer': [object_dep], 's3_secret': [object_dep], 'snap_load': [snap_dep],
+    'quota_file': [driver_dep], 'raft_confchange': [raft_dep], 'rollcall': [backup_dep], 's3_answer': [objstore_dep], 's3_secret': [objstore_dep], 'snap_load': [snap_dep],
     'srv_answer': [os_dep],
     'tls_cert': [tls_dep, ssl_dep, crypto_dep], 'tls_feed': [tls_dep, ssl_dep, crypto_dep],
     'usage_key': [usage_dep], 'v2json': [membership_dep, schema_dep, backend_dep], 'wal_open': [wal_dep],
@@ -44,7 +44,7 @@ if get_option('fuzz')
   endforeach
   foreach name : ['cost_grpc', 'cost_http1', 'cost_http2', 'cost_proxy']
     executable(name + '_fuzz', [name + '_fuzz.c', 'cost.c', 'cost_input.c', 'cost_meter.c'],
-      include_directories: inc, dependencies: [assembly_dep, proxy_dep, sim_dep, zlib_dep],
+      include_directories: inc, dependencies: [node_dep, proxy_dep, sim_dep, zlib_dep],
       c_args: ['-fsanitize=fuzzer'], link_args: cost_link_args)
   endforeach
   # The fake stands before the real backend's library in the link, so its functions are taken.

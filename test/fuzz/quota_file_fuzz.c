@@ -3,7 +3,7 @@
  * A quota that a file keeps.  What is taken comes back the same.
  * Deps: core_dep.
  */
-#include "core/quota_file.h"
+#include "driver/quota_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

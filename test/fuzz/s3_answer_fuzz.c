@@ -3,7 +3,7 @@
  * What a store says it holds, or why it refuses: names come out valid and ascending, texts plain.
  * deps: object_dep
  */
-#include "object/s3_answer.h"
+#include "objstore/s3_answer.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,8 +3,8 @@
  * Credentials as a file, a machine or STS has them: what is taken can stand in a header.
  * deps: object_dep
  */
-#include "object/s3_config.h"
-#include "object/s3_secret.h"
+#include "objstore/s3_config.h"
+#include "objstore/s3_secret.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,9 +8,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "web/json_in.h"
-#include "web/json_out.h"
-#include "web/json_scan.h"
+#include "httpapi/json_in.h"
+#include "httpapi/json_out.h"
+#include "httpapi/json_scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
  * The server's configuration file: YAML or JSON of any kind gives values or a text, never a crash.
  * deps: server_dep
  */
-#include "server/flags.h"
+#include "config/flags.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

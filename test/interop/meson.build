@@ -2,4 +2,4 @@
 executable('peer_member', 'peer_member.c', '../lib/peer_node.c', '../lib/raft_store.c',
   include_directories: inc, dependencies: [peer_dep, os_dep])
 # A store of backups by hand, for s3_test.py.
-executable('object_shell', 'object_shell.c', include_directories: inc, dependencies: [object_dep, os_dep])
+executable('object_shell', 'object_shell.c', include_directories: inc, dependencies: [objstore_dep, os_dep])

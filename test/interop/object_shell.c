@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "object/object.h"
+#include "objstore/objstore.h"
 #include "os/os.h"
 
 enum { LINE_BYTES = 4096, TEXT_BYTES = 64 };

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""S3 repositories (src/network/object) against moto, which checks signatures, with and without TLS, and against real MinIO and
+"""S3 repositories (src/network/objstore) against moto, which checks signatures, with and without TLS, and against real MinIO and
 SeaweedFS servers.  Those are taken from PATH, or installed from conda-forge if micromamba is available."""
 import http.client
 import json

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cluster_fixture: several whole members (core/driver) on one simulated world, in one thread, with
+ * cluster_fixture: several whole members (driver/driver) on one simulated world, in one thread, with
  * a transport in memory that can delay, drop, reorder and cut by a seed.
  *
  *     struct cluster_fixture f;
@@ -17,7 +17,7 @@
 #define CLUSTER_FIXTURE_H
 
 #include "base/prng.h"
-#include "core/driver.h"
+#include "driver/driver.h"
 #include "sim/disk.h"
 #include "sim/sim.h"
 

@@ -6,7 +6,7 @@ from cairn_test import HANG_S, ROOT, until
 
 # The names under which `doctor` prints a condition if one of its own checks covers it.
 DOCTOR_CHECKS = re.findall(r'\{"([\w-]+)", DOCTOR_\w+,[^{}]*?\.covers = "(\w+)"',
-                           (ROOT / 'src/programs/cmd/doctor_checks.c').read_text()) + [('backup', 'backup_')]
+                           (ROOT / 'src/programs/ctl/doctor_checks.c').read_text()) + [('backup', 'backup_')]
 SEVERITIES = ['note', 'warning', 'critical']
 
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * member_fixture: a whole member (assembly/assembly over the simulated env) in one thread, for unit
+ * member_fixture: a whole member (node/node over the simulated env) in one thread, for unit
  * and crash tests: start it on a disk, ask it, stop it, let it die.
  *
  *     struct member_fixture m;
@@ -16,7 +16,7 @@
 #ifndef MEMBER_FIXTURE_H
 #define MEMBER_FIXTURE_H
 
-#include "assembly/assembly.h"
+#include "node/node.h"
 #include "sim/disk.h"
 #include "sim/sim.h"
 

@@ -123,7 +123,7 @@
 #define LIMIT_ASK_POOL 8                        /* idle connections of questions to peers */
 #define LIMIT_PEER_SMALL_BODY_BYTES (64u << 10) /* of /leases and the like, as etcd */
 
-/* Stores outside the cluster (object/object.h). */
+/* Stores outside the cluster (objstore/objstore.h). */
 #define LIMIT_OBJECT_BYTES (64u << 20) /* in memory as a whole */
 #define LIMIT_OBJECT_NAME_BYTES 200
 #define LIMIT_OBJECT_NAMES 1000            /* of one answer, as S3 */

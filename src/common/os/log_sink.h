@@ -44,7 +44,7 @@ struct os_log_sink;
 
 /* For lines that nobody said anything about and that go to stderr: OS_LOG_PLAIN or OS_LOG_COLOUR
  * where a person looks on (NO_COLOR is honoured), otherwise what a pipe gets.  Whether the program
- * speaks to people at all is the caller's to know (cmd/persona.h). */
+ * speaks to people at all is the caller's to know (cli/persona.h). */
 enum os_log_format os_log_format_for_people(enum os_log_format otherwise);
 void os_log_sink_create(enum os_log_format format, struct os_log_sink **out);
 /* "default", "stderr", "stdout", "systemd/journal" (stderr, which systemd reads) or a path, opened

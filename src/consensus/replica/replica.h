@@ -7,7 +7,7 @@
  *             and a stop want leadership elsewhere.  None of it depends on keys.
  * Design      A pure function of its events like raft itself: calls bring in what happened,
  *             replica_take() says what raft has decided, replica_work_take() what is to be done.
- *             Somebody else applies what is committed (machine/machine.h) and says how far he is.
+ *             Somebody else applies what is committed (state_machine/state_machine.h) and says how far he is.
  *
  *               propose -> append (write, sync) -> appended -> news.committed -> applied
  *

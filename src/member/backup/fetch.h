@@ -15,7 +15,7 @@
 #include "backup/cms.h"
 #include "backup/timeline.h"
 #include "env/wait.h"
-#include "object/object.h"
+#include "objstore/objstore.h"
 
 /* How the calling program spells the settings that an error message recommends. */
 struct backup_setting_names {

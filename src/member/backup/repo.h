@@ -11,7 +11,7 @@
 #define BACKUP_REPO_H
 
 #include "backup/seal.h"
-#include "object/object.h"
+#include "objstore/objstore.h"
 
 struct backup_repo {
     /* In. */

@@ -20,7 +20,7 @@
  * Invariants  I1 a first revision belongs to at most one cluster ID.
  *             I2 each member of that cluster is restored at most once.
  * Thread      that of the loop, which f->wait drives; not from inside an event.
- * Failure     The errors of object/object.h, with the text appended to why.  ERR_NET and ERR_IO are
+ * Failure     The errors of objstore/objstore.h, with the text appended to why.  ERR_NET and ERR_IO are
  *             retried a few times first.
  * See         docs/backup-format.md; test/e2e/restore_guard_test.py; sim/revive.c
  */

@@ -21,7 +21,7 @@
 #define BACKUP_SURVEY_H
 
 #include "backup/origin.h"
-#include "object/object.h"
+#include "objstore/objstore.h"
 
 enum { SURVEY_LIVES_MAX = 64, SURVEY_EACH_MS = 60000, SURVEY_RETRY_MS = 10000 };
 

@@ -55,11 +55,11 @@ struct core_config {
     bool revokes_first;             /* PriorityRequest: LIMIT_APPLY_GAP_REVOKE */
     bool ignores_strangers;         /* apply_options */
     bool has_persisted_checkpoints; /* LeaseCheckpointPersist: whatever the cluster version */
-    bool discards_v2_data;          /* instead of refusing to run (core/v2_check.h) */
+    bool discards_v2_data;          /* instead of refusing to run (driver/v2_check.h) */
     bool is_read_only;              /* what would change something is refused: ERR_RPC_READ_ONLY */
 };
 
-/* What the data directory held; made by the driver (core/boot.h). */
+/* What the data directory held; made by the driver (driver/boot.h). */
 struct core_boot {
     struct epoch *epoch; /* stays the driver's; changed by the core only */
     const struct raft_boot *raft;
@@ -198,7 +198,7 @@ struct core_update {
     struct list jobs;                /* core_job.node */
     struct backend_batch *batch;     /* to the backend lane, or NULL */
     struct list sends;               /* core_send.node: to the transport */
-    struct replica_install *install; /* put the database in place (core/boot.h), or NULL */
+    struct replica_install *install; /* put the database in place (driver/boot.h), or NULL */
     uint64_t wake_ms;                /* take again then; UINT64_MAX = an event will tell */
     bool has_more;                   /* more to do now: take again after handling this */
     bool became_ready;               /* the member may serve (once): core/cluster.c says when */

@@ -11,7 +11,7 @@
 #ifndef CORE_REQUEST_H
 #define CORE_REQUEST_H
 
-#include "machine/machine.h"
+#include "state_machine/state_machine.h"
 
 struct core;
 struct core_line;

@@ -2,7 +2,7 @@
  *
  * core/send: what slow members need besides messages: snapshots for those that the log cannot
  * bring up to date, and old entries for those that it can.  And for those who ask, for their own
- * database is damaged (core/repair).
+ * database is damaged (driver/repair).
  *
  * Problem     A snapshot must be one state, and the member applies on while it is read and sent.
  * Design      It is the database as the newest view shows it once everything is in there that was

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stops the core when the cluster replicates data of etcd's v2 API. See core/v2_check.h.
+ * Stops the core when the cluster replicates data of etcd's v2 API. See driver/v2_check.h.
  */
 #ifndef CORE_V2_DATA_H
 #define CORE_V2_DATA_H

@@ -6,14 +6,14 @@
  *   question   1 from bytes | 2 to bytes, none: to the end
  *   answer     1 record { 1 key bytes | 2 value bytes }, again and again, in order
  *
- * And of /members/digest/v1 (assembly/compare.h), all varints:
+ * And of /members/digest/v1 (integrity/divergence_check.h), all varints:
  *
  *   request    1 first revision | 2 its sub-revision | 3 last revision
  *   response   1 member ID | 2 Raft index | 3 revision | 4 compaction | 5 hash
  *
  * Ownership   What is read lies in the body. Thread any. Limits the caller's, on the body.
  * Failure     ERR_MALFORMED.
- * See         test/fuzz/peer_body_fuzz.c; assembly/mend.h
+ * See         test/fuzz/peer_body_fuzz.c; integrity/page_repair.h
  */
 #ifndef MEMBER_RECORD_BODY_H
 #define MEMBER_RECORD_BODY_H

@@ -11,7 +11,7 @@
  *             the old cluster's value, as the reference leaves it.
  * Failure     What was made is removed again: the directory is as it was before.  Killed at any
  *             point: see place.h.
- * See         storage-formats 5.4-5.6; test/unit/cmd/utl_test.c
+ * See         storage-formats 5.4-5.6; test/unit/utl/utl_test.c
  */
 #include "restore/restore.h"
 

@@ -6,7 +6,7 @@
  * Ownership   Everything given is borrowed for the call.
  * Thread      any (blocking disk calls).
  * Failure     ERR_*, the text in reason; then what was made is gone again.
- * See         storage-formats 5.4-5.6; test/unit/cmd/utl_test.c, test/crash/restore_crash.c
+ * See         storage-formats 5.4-5.6; test/unit/utl/utl_test.c, test/crash/restore_crash.c
  */
 #ifndef RESTORE_RESTORE_H
 #define RESTORE_RESTORE_H

@@ -16,7 +16,7 @@
 #ifndef SERVICE_SERVICE_H
 #define SERVICE_SERVICE_H
 
-#include "core/driver.h"
+#include "driver/driver.h"
 #include "grpc/grpc.h"
 #include "health/conditions.h"
 #include "schema/level.h"

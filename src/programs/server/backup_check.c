@@ -4,7 +4,7 @@
  *
  * Problem     It needs memory for each key and hours of a slow disk, and a member must neither be
  *             killed for it nor wait.
- * Design      `cairn backup-check LIFE FILE` (cmd/server_check.c) is this program again, as the
+ * Design      `cairn backup-check LIFE FILE` (main/server_check.c) is this program again, as the
  *             last of all on the machine.  It writes what it finds into the store, from where the
  *             metrics have it; here it is only begun, and ended with the member.
  * Thread      main loop.

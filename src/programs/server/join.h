@@ -12,7 +12,7 @@
 #define SERVER_JOIN_H
 
 #include "membership/join.h"
-#include "server/config.h"
+#include "config/config.h"
 
 MUST_USE int server_join(struct env *env, const struct config *config, struct join_result *out,
                          struct buf *error);

@@ -4,7 +4,7 @@
  */
 #include "server/memory.h"
 
-#include "assembly/assembly.h"
+#include "node/node.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "os/os.h"

@@ -5,12 +5,12 @@
 #include <stdio.h>
 
 #include "apply/apply.h"
-#include "assembly/backup.h"
+#include "node/backup.h"
 #include "base/limits.h"
 #include "lease/lessor.h"
 #include "mvcc/watch.h"
 #include "os/os.h"
-#include "server/flags.h"
+#include "config/flags.h"
 #include "server/internal.h"
 
 static void on_timing(void *arg, enum driver_timing what, uint64_t ns)

@@ -14,7 +14,7 @@
 #include "client/watch.h"
 #include "membership/initial.h"
 #include "os/os.h"
-#include "server/redact.h"
+#include "config/redact.h"
 #include "wire/response.h"
 
 enum { RETRY_DOUBLINGS_MAX = 8, MS_PER_S = 1000 };

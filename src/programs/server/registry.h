@@ -19,7 +19,7 @@
 #ifndef SERVER_REGISTRY_H
 #define SERVER_REGISTRY_H
 
-#include "server/config.h"
+#include "config/config.h"
 
 /* config.initial_cluster: this member alone before, the whole cluster after. */
 MUST_USE int server_register(struct env *env, struct config *config, struct buf *error);

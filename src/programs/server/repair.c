@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "assembly/repair.h"
+#include "node/repair.h"
 #include "base/log.h"
-#include "core/repair.h"
+#include "driver/repair.h"
 #include "os/os.h"
 #include "server/run.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/revive: runs the automatic restore (assembly/revive.h) with this process's flags.
+ * server/revive: runs the automatic restore (auto_restore/auto_restore.h) with this process's flags.
  */
-#include "assembly/revive.h"
+#include "auto_restore/auto_restore.h"
 
 #include <string.h>
 

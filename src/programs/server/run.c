@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "os/os.h"
 #include "server/ending.h"
-#include "server/redact.h"
+#include "config/redact.h"
 #include "server/join.h"
 #include "server/registry.h"
 

@@ -15,7 +15,7 @@
 #define SERVER_RUN_H
 
 #include "membership/join.h"
-#include "server/config.h"
+#include "config/config.h"
 #include "server/server.h"
 #include "server/tls.h"
 

@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "os/os.h"
 #include "server/internal.h"
-#include "server/redact.h"
+#include "config/redact.h"
 #include "server/tls.h"
 
 enum {

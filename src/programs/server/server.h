@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/server: a member in a process: what assembly/assembly has not and a simulated world needs
+ * server/server: a member in a process: what node/node has not and a simulated world needs
  * not: metrics, systemd, TLS files that are renewed.
  *
  * Ownership   server_create .. server_destroy; the env is the caller's. Thread main loop.
@@ -10,8 +10,8 @@
 #ifndef SERVER_SERVER_H
 #define SERVER_SERVER_H
 
-#include "assembly/assembly.h"
-#include "server/config.h"
+#include "node/node.h"
+#include "config/config.h"
 
 struct server;
 struct server_tls;

@@ -4,7 +4,7 @@
  */
 #include "server/tell.h"
 
-#include "assembly/assembly.h"
+#include "node/node.h"
 #include "base/log.h"
 #include "os/os.h"
 #include "peer/peer.h"

@@ -15,7 +15,7 @@
 #define SERVER_TLS_H
 
 #include "net/tls_profile.h"
-#include "server/config.h"
+#include "config/config.h"
 
 enum server_tls_end {
     SERVER_TLS_OK,

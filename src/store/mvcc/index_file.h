@@ -22,7 +22,7 @@
  * Ownership   struct mvcc_index_file is the caller's from begin to end.
  * Thread      pack: main loop; write: a work thread, never both at once. load: any.
  * Failure     A file that cannot be read whole is as good as none: the records are there.
- * See         docs/architecture.md, Storage; machine/index.c; test/unit/mvcc/index_file_test.c
+ * See         docs/architecture.md, Storage; state_machine/index.c; test/unit/mvcc/index_file_test.c
  */
 #ifndef MVCC_INDEX_FILE_H
 #define MVCC_INDEX_FILE_H

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "assembly/backup.h"
+#include "node/backup.h"
 #include "backup/check.h"
 #include "base/err.h"
 #include "base/prng.h"

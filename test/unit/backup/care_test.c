@@ -10,7 +10,7 @@
 #include "backup/sweep.h"
 #include "base/err.h"
 #include "sim/bucket.h"
-#include "test/unit/object/bed.h"
+#include "test/unit/objstore/bed.h"
 
 enum { DAY_S = 24 * 3600, PIECES = 3 };
 #define NOW_S INT64_C(1766232000)

@@ -5,23 +5,23 @@ foreach name : ['name', 'marks', 'pack', 'plan', 'build', 'keep', 'origin', 'rol
 endforeach
 test('backup_ship', executable('backup_ship_test', 'ship_test.c', '../../lib/member_fixture.c',
   include_directories: [inc, include_directories('../../lib')],
-  dependencies: [assembly_dep, bucket_dep, cmocka_dep]),
+  dependencies: [node_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
 test('backup_heir', executable('backup_heir_test', 'heir_test.c',
   include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
-test('backup_care', executable('backup_care_test', 'care_test.c', '../object/bed.c',
+test('backup_care', executable('backup_care_test', 'care_test.c', '../objstore/bed.c',
   include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit')
 test('backup_cms', executable('backup_cms_test', 'cms_test.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [backup_dep, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
 test('backup_audit', executable('backup_audit_test', 'audit_test.c', '../../lib/member_fixture.c',
   include_directories: [inc, include_directories('../../lib')],
-  dependencies: [assembly_dep, bucket_dep, cmocka_dep]),
+  dependencies: [node_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
 test('backup_model', executable('backup_model_test', 'model_test.c', 'model_world.c', 'model_copy.c',
   '../../lib/member_fixture.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],
-  dependencies: [assembly_dep, bucket_dep, crypto_dep, cmocka_dep]),
+  dependencies: [node_dep, bucket_dep, crypto_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
 test('backup_seal', executable('backup_seal_test', 'seal_test.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],

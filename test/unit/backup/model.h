@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "assembly/backup.h"
+#include "node/backup.h"
 #include "backup/fetch.h"
 #include "base/prng.h"
 #include "certs.h"

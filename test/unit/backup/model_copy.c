@@ -8,7 +8,7 @@
 #include "base/array.h"
 #include "base/err.h"
 #include "model.h"
-#include "object/private.h"
+#include "objstore/private.h"
 #include "wire/kv.h"
 
 static struct model_copy *copy_of(struct object_store *o)

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "backup/name.h"
-#include "object/object.h"
+#include "objstore/objstore.h"
 
 #define LIFE "0001-9f2c41d07be6a855/"
 #define IMAGE_DIR LIFE "image/0000000000047900112-20261219T180000Z-77aa01bc/"

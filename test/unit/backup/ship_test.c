@@ -20,7 +20,7 @@
 #include "base/prng.h"
 #include "member_fixture.h"
 #include "schema/schema.h"
-#include "assembly/backup.h"
+#include "node/backup.h"
 #include "sim/bucket.h"
 
 enum { KEYS = 9, STATES_MAX = 4096, INTERVAL_MS = 4000, POINTS = 10 };

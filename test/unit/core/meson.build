@@ -1,10 +1,10 @@
 core_test_inc = [inc, include_directories('../../lib')]
-core_test_deps = [core_dep, sim_dep, cmocka_dep]
+core_test_deps = [driver_dep, sim_dep, cmocka_dep]
 foreach name, more : {'member': ['member_case.c'], 'queue': ['member_case.c'],
     'quota': ['member_case.c'], 'request': ['member_case.c'], 'soak': []}
   test('core_' + name, executable('core_' + name + '_test', name + '_test.c', more,
     '../../lib/member_fixture.c', include_directories: core_test_inc,
-    dependencies: [assembly_dep, core_test_deps]), suite: 'unit', timeout: 300)
+    dependencies: [node_dep, core_test_deps]), suite: 'unit', timeout: 300)
 endforeach
 foreach name : ['auth', 'cluster', 'lease', 'leave', 'watch']
   test('core_' + name, executable('core_' + name + '_test', name + '_test.c',

@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "cluster_fixture.h"
-#include "core/salvage.h"
+#include "driver/salvage.h"
 #include "restore/survivor.h"
 
 enum { RUN_MS = 100000, PUTS = 60, SEEDS = 25 };

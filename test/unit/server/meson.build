@@ -1,11 +1,7 @@
-foreach name : ['audit', 'flags', 'config']
+foreach name : ['audit']
   test('server_' + name, executable('server_' + name + '_test', name + '_test.c',
       include_directories: inc, dependencies: [server_dep, cmocka_dep]), suite: 'unit')
 endforeach
-
-test('server_settings', executable('server_settings_test', 'settings_test.c',
-    files('../../../src/programs/cmd/server_values.c'),
-    include_directories: inc, dependencies: [server_dep, cmocka_dep]), suite: 'unit')
 
 test('server_tls', executable('server_tls_test', 'tls_test.c',
     files('../../lib/certs.c', '../../lib/memfs.c'),

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * auto_restore/auto_restore: automatic restore (disaster recovery).  Before a machine without data becomes a
+ * member, this decides whether it starts normally, restores a backup, or must not start.
+ *
+ * Problem     After a disaster all machines start empty, in any order, without an operator.  On
+ *             every other day the same settings must do no harm.
+ * Design      auto_restore.c       the decision; then restore, wait for the peers, reserve, and start
+ *             make.c  reads the repository and builds a staged data directory
+ *             ask.c   polls the peers: /cairn/restore, /members
+ *             page.c  serves /cairn/restore, /livez and /readyz in the meantime
+ *
+ *             The decisions are in backup/rollcall.h, the staging in restore/beside.h.  The server
+ *             and the simulator both call revive_run, which drives the loop while it blocks.
+ * Invariants  I1 with a restore requested, no new cluster is created.
+ *             I2 the staged directory is activated only after its reservation is written
+ *             (backup/reservation.h), unless the operator chose the first revision.  A restore that
+ *             fails or still waits reserves nothing.
+ * See         test/e2e/revive_test.py, test/e2e/restore_guard_test.py, sim/revive.c;
+ *             docs/restore.md
+ */
+#ifndef AUTO_RESTORE_AUTO_RESTORE_H
+#define AUTO_RESTORE_AUTO_RESTORE_H
+
+#include "node/node.h"
+#include "backup/fetch.h"
+#include "restore/beside.h"
+
+/* All pointers are borrowed for the call.  Unset strings are "". */
+struct revive_options {
+    const struct assembly_config *config; /* of the future member: env, name, listeners, TLS */
+    const struct strs *peer_urls;         /* --initial-advertise-peer-urls */
+    bool is_existing;                     /* --initial-cluster-state=existing */
+    struct restore_beside beside;         /* the member's directories */
+
+    /* How to read the repository to restore from; store is NULL if none is configured.  wait must
+     * have all three functions.  revive_run sets key, on_progress and arg in its own copy. */
+    struct backup_fetch source;
+    bool has_restore_from; /* the new members are those of --initial-cluster */
+    bool is_clone;         /* the source is not --backup-to, and its cluster may be running */
+    struct object_store *destination; /* --backup-to of a clone; otherwise NULL */
+
+    const char *restore;    /* --restore */
+    const char *without;    /* --restore-without */
+    const char *key_file;   /* --restore-key-file */
+    uint64_t abandon;       /* --restore-abandon */
+    int64_t start_revision; /* --restore-start-revision */
+
+    /* Each may be NULL.  on_status reports progress at most every 10 s.  is_canceled is polled
+     * while waiting for the peers; true ends the call and keeps the staged directory. */
+    void (*on_status)(void *arg, const char *text);
+    bool (*is_canceled)(void *arg);
+    void *arg;
+};
+
+struct revive_result {
+    bool is_restored; /* false: start as a new or joining member; the rest is 0 */
+    uint64_t cluster_id;
+    int64_t revision; /* of the recovery point */
+    int64_t fence;    /* first revision of the restored cluster */
+};
+
+/* Returns true if the member has no data, so that revive_run must be called.  Otherwise removes
+ * what an earlier restore left in the data directory.  Blocks on the disk. */
+bool revive_is_needed(const struct restore_beside *b);
+
+/* Runs the automatic restore.  Blocks until all peers agree, which has no time limit.
+ *
+ * Returns 0 if the member may start.  Otherwise it must not: ERR_EXISTS for a refusal, ERR_CLOSED
+ * if canceled, or the error of the repository or disk; why says what to do.  A failed download or
+ * build leaves nothing in the data directory.
+ * Thread: that of the loop, not from inside an event; the directory is built on a worker. */
+MUST_USE int revive_run(const struct revive_options *options, struct revive_result *out,
+                        struct buf *why);
+
+#endif

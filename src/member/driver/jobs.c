@@ -1,0 +1,973 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * driver/jobs: the driver's work on the lanes: WAL, file commits, cold reads, hashes, purging.
+ *
+ * Problem     Disks block, the main loop must not, and the order of durable steps is a contract.
+ * Design      What is to be done in order has one job that is used again (log, commit, spare,
+ *             purge, install); what waits meanwhile goes with its next run. Reads have a job each.
+ * Invariants  J1 a job's struct is its lane's between submit and done. J2 behind a write that
+ *             failed nothing is written, and nothing is told to be durable.
+ * Thread      *_run on its lane, everything else on the main loop; asserted.
+ */
+#include "base/failpoint.h"
+#include "base/lane.h"
+#include "base/log.h"
+#include "core/conditions.h"
+#include "driver/internal.h"
+#include "driver/quota_file.h"
+#include "membership/v2store.h"
+#include "snap/snap.h"
+
+enum {
+    HASH_RUN_RECORDS = 100000,
+    HASH_SLICE_BYTES = 1 << 20, /* of a compaction's hash, per run on the work lane */
+    HASH_BUDGET_UNIT_BYTES = 64 << 10,
+    HASH_BUDGET_RETRY_MS = 20,
+    SPARE_RETRY_MS = 1000,
+    COMMIT_RETRY_MS = 1000,
+    LOG_READ_RETRY_MS = 1000,
+    LATE_MS = 5, /* from an answer until the log says that its entry is committed */
+};
+
+/* ---- log lane ---- */
+
+/* A snapshot from the leader: its database is in place as .snap.db already (storage-formats 4.4).
+ */
+static int log_install(struct driver *d, const struct replica_install *in)
+{
+    ensure(in->meta.index > 0);
+    FAILPOINT(raftBeforeSaveSnap);
+    int err =
+        snap_save(d->env->disk, d->snap_dir, buf_slice(&in->v2_json), &in->meta, d->log.emission);
+    if (err == 0) {
+        FAILPOINT(raftBeforeWALSaveSnaphot);
+        err = wal_append_snapshot(d->wal, &in->meta);
+    }
+    FAILPOINT(raftAfterSaveSnap);
+    return err;
+}
+
+/* How far the log is committed is no news that anybody waits for: it goes with the next write, or a
+ * little later by itself.  A single client would wait for two jobs of the lane in place of one. */
+static bool can_wait(const struct replica_append *a)
+{
+    return !a->must_sync && !a->needs_ack && a->message_count == 0;
+}
+
+/* And the next write takes it along: one call for both. */
+static bool is_passed_on(const struct driver *d, const struct replica_append *a)
+{
+    if (!can_wait(a) || a->entry_count > 0 || a->install != NULL ||
+        &a->node == list_last(&d->log.appends)) {
+        return false;
+    }
+    struct replica_append *next = LIST_ENTRY(a->node.next, struct replica_append, node);
+    if (next->install != NULL || next->is_probe) {
+        return false;
+    }
+    next->hard = next->has_hard ? next->hard : a->hard;
+    next->has_hard |= a->has_hard;
+    return true;
+}
+
+static int log_append_all(struct driver *d, bool *must_sync)
+{
+    int err = 0;
+    LIST_FOREACH (&d->log.appends, n) {
+        struct replica_append *a = LIST_ENTRY(n, struct replica_append, node);
+        ensure(!a->is_probe || a->entry_count == 0);
+        if (is_passed_on(d, a)) {
+            continue;
+        }
+        if (err == 0 && a->install != NULL) {
+            err = log_install(d, a->install);
+        }
+        if (err == 0) {
+            err = a->is_probe ? wal_touch(d->wal)
+                              : wal_append(d->wal, a->entries, a->entry_count,
+                                           a->has_hard ? &a->hard : NULL);
+        }
+        *must_sync |= a->must_sync;
+    }
+    return err != 0 ? err : wal_write(d->wal);
+}
+
+/* Behind the sync of an installation: what only the old log needed. */
+static void log_release(struct driver *d)
+{
+    ensure(d->log.append_err == 0);
+    LIST_FOREACH (&d->log.appends, n) {
+        const struct replica_append *a = LIST_ENTRY(n, struct replica_append, node);
+        if (a->install != NULL) {
+            FAILPOINT(raftBeforeApplySnap);
+            FAILPOINT(raftAfterApplySnap); /* raft's own copy is in memory: no step between them */
+            wal_release_to(d->wal, a->install->meta.index);
+            FAILPOINT(raftAfterWALRelease);
+        }
+    }
+}
+
+static int log_save(struct driver *d, const struct replica_save *s)
+{
+    ensure(d->log.append_err == 0); /* J2 */
+    int err =
+        snap_save(d->env->disk, d->snap_dir, buf_slice(&s->v2_json), &s->meta, d->log.emission);
+    if (err == ERR_NO_SPACE) {
+        return ERR_AGAIN; /* the log names no such file yet, and has all that a start needs */
+    }
+    if (err == 0) {
+        FAILPOINT(raftBeforeWALSaveSnaphot);
+        err = wal_append_snapshot(d->wal, &s->meta);
+    }
+    if (err == 0) {
+        wal_release_to(d->wal, s->meta.index);
+        err = snap_release_dbs(d->env->disk, d->snap_dir, s->meta.index);
+    }
+    return err;
+}
+
+/* Without bytes it was the look at the disk that an idle member takes. */
+static void way_tell(const struct driver *d, uint64_t bytes, uint64_t sync_ns)
+{
+    if (bytes == 0 || d->is_log_apart || d->config.no_sync) {
+        env_way_idle(&d->env->disk->way);
+    } else {
+        env_way_synced(&d->env->disk->way, bytes, sync_ns);
+    }
+}
+
+static void log_write_and_save(struct driver *d)
+{
+    struct log_job *l = &d->log;
+    bool must_sync = false;
+    wal_emission_set(d->wal, l->emission);
+    uint64_t t0 = driver_now_ns(d), bytes_before = wal_bytes_written(d->wal);
+    env_way_take(&d->env->disk->way);
+    if (!list_is_empty(&l->appends)) {
+        FAILPOINT(raftBeforeSave);
+    }
+    l->append_err = log_append_all(d, &must_sync);
+    uint64_t t1 = driver_now_ns(d);
+    if (l->append_err == 0 && must_sync) {
+        l->append_err = wal_sync(d->wal);
+    }
+    env_way_leave(&d->env->disk->way);
+    if (!list_is_empty(&l->appends)) {
+        FAILPOINT(raftAfterSave);
+    }
+    if (l->append_err == 0) {
+        log_release(d);
+    }
+    uint64_t t2 = driver_now_ns(d);
+    l->write_ns = t1 - t0;
+    l->did_sync = must_sync;
+    l->sync_ns = t2 - t1;
+    if (must_sync) {
+        way_tell(d, wal_bytes_written(d->wal) - bytes_before, l->sync_ns);
+    }
+    l->save_err = l->append_err;
+    if (l->save != NULL && l->append_err == 0) {
+        l->save_err = log_save(d, l->save);
+        l->save_ns = driver_now_ns(d) - t2;
+    }
+}
+
+/* The WAL is verified before every write, so no request that arrives after a removal is acknowledged. It is
+ * verified again after an error, which a removal during the job would cause. */
+static void log_run(struct env_job *job)
+{
+    ensure_lane(LANE_LOG);
+    struct driver *d = container_of(job, struct driver, log.job);
+    struct log_job *l = &d->log;
+    ensure(l->is_running);
+    l->spare_err = l->has_spare ? wal_spare_end(d->wal, &d->spare.spare) : 0;
+    wal_keep_free_set(d->wal, l->keep_free_bytes);
+    l->lost_err = l->is_fenced ? 0 : wal_verify_active(d->wal);
+    if (l->is_fenced || l->lost_err != 0) {
+        l->append_err = l->save_err = ERR_CLOSED;
+        l->did_sync = false;
+    } else {
+        log_write_and_save(d);
+        l->lost_err = l->save_err != 0 ? wal_verify_active(d->wal) : 0;
+    }
+    l->has_lost_segment = l->checks_all && wal_has_lost_segment(d->wal);
+    l->wants_spare = l->may_spare && l->append_err == 0 && (!d->spare.is_running || l->has_spare) &&
+                     wal_spare_begin(d->wal, &d->spare.spare);
+    l->is_short = wal_is_short_of_space(d->wal);
+    l->is_out = wal_is_out_of_space(d->wal);
+}
+
+static void purge_start(struct driver *d);
+
+static void log_saved(struct driver *d, struct replica_save *save)
+{
+    ensure(!d->log.is_running);
+    raft_index index = save->meta.index;
+    struct core_event ev = {.type = CORE_EV_SAVED, .save = save, .err = d->log.save_err};
+    if (d->log.save_err == 0) {
+        log_info("saved snapshot to disk", LOG_U64("snapshot-index", index));
+        driver_timed(d, DRIVER_SNAP_SAVE, d->log.save_ns);
+        purge_start(d);
+    }
+    driver_step(d, &ev);
+}
+
+static void log_tell_appended(struct driver *d)
+{
+    ensure(!d->log.is_running);
+    struct list done;
+    list_init(&done);
+    LIST_FOREACH (&d->log.appends, n) {
+        list_remove(n);
+        list_push_back(&done, n);
+    }
+    LIST_FOREACH (&done, n) {
+        list_remove(n);
+        struct core_event ev = {.type = CORE_EV_APPENDED,
+                                .append = LIST_ENTRY(n, struct replica_append, node),
+                                .err = d->log.append_err};
+        driver_step(d, &ev);
+    }
+}
+
+static void spare_submit(struct driver *d);
+
+/* Log and database may lie on two disks; either is enough. */
+static void space_look(struct driver *d)
+{
+    bool is_short = d->is_log_short || d->commit.is_short;
+    if (is_short != d->was_short || d->is_log_out != d->was_out) {
+        d->was_short = is_short;
+        d->was_out = d->is_log_out;
+        struct core_event ev = {
+            .type = CORE_EV_NO_SPACE, .is_short = d->was_short, .is_out = d->was_out};
+        driver_step(d, &ev);
+    }
+}
+
+static void log_done(struct env_job *job)
+{
+    ensure_lane(LANE_LOOP);
+    struct driver *d = container_of(job, struct driver, log.job);
+    struct log_job *l = &d->log;
+    ensure(l->is_running);
+    if (l->lost_err != 0) {
+        driver_fence(d, "the active WAL segment", d->wal_dir, l->lost_err);
+    } else if (l->save != NULL && l->append_err == 0 && l->save_err == ERR_NOT_FOUND) {
+        driver_fence(d, "a data file", d->snap_dir, l->save_err); /* before files.c has noticed */
+    }
+    l->is_running = false;
+    if (l->has_spare) {
+        l->has_spare = false;
+        d->spare.is_running = false;
+        d->spare.is_made = false;
+        d->stats.wal_preallocation_err = l->spare_err;
+        if (l->spare_err != 0) {
+            d->spare_retry_ms = env_mono_ms(d->env) + SPARE_RETRY_MS;
+        }
+    }
+    if (l->checks_all) {
+        d->stats.has_lost_wal_segment = l->has_lost_segment;
+    }
+    if (l->append_err != 0 && !d->is_fenced) {
+        l->has_failed = true;
+        log_error("failed to write the WAL", LOG_STR("dir", d->wal_dir), LOG_ERR(l->append_err),
+                  LOG_STR("detail", wal_error(d->wal)));
+    }
+    if (l->did_sync) {
+        d->stats.wal_syncs++;
+        driver_timed(d, DRIVER_WAL_SYNC, l->sync_ns);
+        pace_synced(&d->pace, l->sync_ns);
+        driver_timed(d, DRIVER_WAL_WRITE, l->write_ns);
+    }
+    d->stats.wal_bytes = wal_bytes_written(d->wal);
+    driver_stages_durable(d);
+    log_tell_appended(d);
+    if (l->save != NULL) {
+        struct replica_save *save = l->save;
+        l->save = NULL;
+        log_saved(d, save);
+    }
+    d->is_log_short = l->is_short;
+    d->is_log_out = l->is_out;
+    space_look(d);
+    if (l->wants_spare) {
+        spare_submit(d);
+    }
+    driver_log_start(d);
+    driver_schedule(d);
+}
+
+/* After a failure nothing is written any more: what waits is answered, not tried. */
+static void log_refuse(struct driver *d)
+{
+    ensure(d->is_failed || d->log.has_failed);
+    LIST_FOREACH (&d->appends, n) {
+        list_remove(n);
+        struct core_event ev = {.type = CORE_EV_APPENDED,
+                                .append = LIST_ENTRY(n, struct replica_append, node),
+                                .err = ERR_CLOSED};
+        driver_step(d, &ev);
+    }
+    if (d->save != NULL) {
+        struct core_event ev = {.type = CORE_EV_SAVED, .save = d->save, .err = ERR_CLOSED};
+        d->save = NULL;
+        driver_step(d, &ev);
+    }
+}
+
+static bool has_log_work(const struct driver *d)
+{
+    LIST_FOREACH (&d->appends, n) {
+        if (d->is_leaving || !can_wait(LIST_ENTRY(n, struct replica_append, node))) {
+            return true;
+        }
+    }
+    return d->save != NULL || d->spare.is_made || d->wants_log_job || d->files.wants_wal_check;
+}
+
+void driver_log_late(struct env_timer *t)
+{
+    struct driver *d = container_of(t, struct driver, late);
+    if (!list_is_empty(&d->appends)) {
+        d->wants_log_job = true;
+        driver_log_start(d);
+    }
+}
+
+void driver_log_start(struct driver *d)
+{
+    struct log_job *l = &d->log;
+    if (has_log_work(d)) {
+        driver_stages_waiting(d);
+    }
+    if (l->is_running) {
+        return;
+    }
+    ensure(list_is_empty(&l->appends));
+    ensure(l->save == NULL);
+    if (d->is_failed || l->has_failed) {
+        log_refuse(d);
+    }
+    if (!has_log_work(d)) {
+        if (!list_is_empty(&d->appends) && !d->late.is_active) {
+            d->env->exec->ops->timer_start(d->env->exec, &d->late, LATE_MS);
+        }
+        return;
+    }
+    LIST_FOREACH (&d->appends, n) {
+        list_remove(n);
+        list_push_back(&l->appends, n);
+    }
+    d->env->exec->ops->timer_stop(d->env->exec, &d->late); /* all goes with this job */
+    driver_stages_writing(d, &l->appends);
+    l->save = d->save;
+    d->save = NULL;
+    l->has_spare = d->spare.is_made;
+    l->may_spare = !d->is_failed && env_mono_ms(d->env) >= d->spare_retry_ms;
+    l->is_fenced = d->is_fenced;
+    l->checks_all = d->files.wants_wal_check;
+    l->keep_free_bytes = d->is_log_apart ? 0 : core_disk_reserve_bytes(d->core);
+    d->wants_log_job = d->files.wants_wal_check = false;
+    l->emission = d->level.rules->emission;
+    l->is_running = true;
+    l->job.run = log_run;
+    l->job.done = log_done;
+    d->env->exec->ops->submit(d->env->exec, ENV_LANE_LOG, &l->job);
+}
+
+/* ---- the next segment, ahead ---- */
+
+static void spare_run(struct env_job *job)
+{
+    ensure_lane(LANE_WORK);
+    wal_spare_run(&container_of(job, struct spare_job, job)->spare);
+}
+
+static void spare_done(struct env_job *job)
+{
+    struct driver *d = container_of(job, struct driver, spare.job);
+    ensure(d->spare.is_running);
+    ensure(!d->spare.is_made);
+    d->spare.is_made = true;
+    driver_log_start(d);
+    driver_schedule(d);
+}
+
+static void spare_submit(struct driver *d)
+{
+    ensure(!d->spare.is_running);
+    d->spare.is_running = true;
+    d->spare.job.run = spare_run;
+    d->spare.job.done = spare_done;
+    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &d->spare.job);
+}
+
+/* Writes stand still for want of space: only a new try can tell that there is some again. */
+void driver_spare_retry(struct driver *d)
+{
+    bool is_missing = d->is_log_short || d->stats.wal_preallocation_err != 0;
+    if (is_missing && !d->is_fenced && !d->spare.is_running &&
+        env_mono_ms(d->env) >= d->spare_retry_ms) {
+        d->wants_log_job = true;
+        driver_log_start(d);
+    }
+}
+
+void driver_spare_start(struct driver *d)
+{
+    if (wal_spare_begin(d->wal, &d->spare.spare)) {
+        spare_submit(d);
+    }
+}
+
+/* ---- backend lane ---- */
+
+static void commit_run(struct env_job *job)
+{
+    struct driver *d = container_of(job, struct driver, commit.job);
+    ensure_lane(LANE_BACKEND);
+    ensure(d->commit.batch != NULL);
+    uint64_t t0 = driver_now_ns(d);
+    d->commit.err = backend_batch_commit(d->commit.batch);
+    d->commit.ns = driver_now_ns(d) - t0;
+    d->commit.free_bytes = driver_free_bytes(d);
+}
+
+/* What is in the log is safe there; the batch stays as it is until the disk takes it. */
+static void commit_wait(struct driver *d)
+{
+    if (!d->commit.is_short) {
+        log_error("the disk has no room for the database file: writes wait until it has",
+                  LOG_STR("dir", d->snap_dir));
+    }
+    d->commit.is_short = true;
+    d->commit.retry_ms = env_mono_ms(d->env) + COMMIT_RETRY_MS;
+    space_look(d);
+    if (d->commit.failures++ == 0) {
+        purge_start(d);
+    }
+    driver_disk_report(d, d->commit.free_bytes);
+}
+
+static void commit_done(struct env_job *job)
+{
+    ensure_lane(LANE_LOOP);
+    struct driver *d = container_of(job, struct driver, commit.job);
+    if (d->commit.err == ERR_AGAIN && !d->is_stopping && !d->is_failed) {
+        commit_wait(d);
+        return;
+    }
+    if (d->commit.is_short && d->commit.err == 0) {
+        log_info("the disk has room for the database file again");
+        d->commit.is_short = false;
+        space_look(d);
+    }
+    if (d->commit.err != 0) {
+        char text[BOLT_ERROR_TEXT_BYTES];
+        backend_error_text(d->epoch->backend, text, sizeof(text));
+        log_error("failed to commit to the database file", LOG_ERR(d->commit.err),
+                  LOG_STR("detail", text));
+    }
+    d->stats.commits++;
+    driver_timed(d, DRIVER_COMMIT, d->commit.ns);
+    struct core_event ev = {
+        .type = CORE_EV_COMMITTED, .batch = d->commit.batch, .err = d->commit.err};
+    d->commit.batch = NULL;
+    driver_step(d, &ev);
+    d->commit.failures = 0;
+    driver_disk_report(d, d->commit.free_bytes);
+    pace_filled(&d->pace, core_quota_percent(d->core));
+    driver_space_told(d);
+}
+
+static void commit_submit(struct driver *d)
+{
+    ensure(d->commit.batch != NULL);
+    d->commit.retry_ms = 0;
+    d->commit.job.run = commit_run;
+    d->commit.job.done = commit_done;
+    d->env->exec->ops->submit(d->env->exec, ENV_LANE_BACKEND, &d->commit.job);
+}
+
+void driver_commit_start(struct driver *d, struct backend_batch *batch)
+{
+    ensure(d->commit.batch == NULL);
+    d->commit.batch = batch;
+    commit_submit(d);
+}
+
+void driver_commit_retry(struct driver *d)
+{
+    if (d->commit.retry_ms != 0 &&
+        (env_mono_ms(d->env) >= d->commit.retry_ms || d->is_stopping || d->is_failed)) {
+        commit_submit(d);
+    }
+}
+
+void driver_commit_drop(struct driver *d)
+{
+    if (d->commit.retry_ms != 0) {
+        (void)!backend_batch_done(d->epoch->backend, d->commit.batch, ERR_CLOSED);
+    }
+}
+
+/* ---- work lane ---- */
+
+/* The hash of a compaction is read in slices, within the background I/O budget. */
+struct hash_progress {
+    int64_t budget_bytes; /* negative after a record that was larger than the rest */
+    uint8_t next_key[BACKEND_TOMBSTONE_BYTES];
+    size_t next_key_len; /* 0: the first record */
+};
+
+struct work_job {
+    struct env_job job;
+    struct list_node node;
+    struct driver *driver;
+    struct core_job *core_job;
+    struct wal_cursor cursor;  /* LOG_READ */
+    int64_t quota_flag_bytes;  /* KEEP_QUOTA */
+    struct hash_progress hash; /* HASH of a compaction */
+    uint64_t ns;
+    struct env_timer
+        again; /* FETCH: a lost page was met; LOG_READ: it failed again; HASH: no budget */
+    unsigned tries;
+    const struct epoch *epoch; /* that the job reads; its view keeps it open */
+};
+
+struct view_records {
+    struct bolt_cursor cursor;
+    bool is_started;
+    struct hash_progress *progress; /* NULL: no rate limit */
+};
+
+static bool is_compaction_hash(const struct core_job *job)
+{
+    return job->kind == CORE_JOB_HASH && job->request == NULL;
+}
+
+/* Charges a record to the budget. ERR_AGAIN: the next slice starts with this record. */
+static int record_charge(struct hash_progress *p, const struct bolt_item *item)
+{
+    if (p->budget_bytes > 0) {
+        p->budget_bytes -= (int64_t)(item->key.len + item->value.len);
+        return 0;
+    }
+    if (item->key.len == 0 || item->key.len > sizeof(p->next_key)) {
+        return ERR_MALFORMED;
+    }
+    memcpy(p->next_key, item->key.data, item->key.len);
+    p->next_key_len = item->key.len;
+    return ERR_AGAIN;
+}
+
+static int next_record(void *arg, struct slice *key, struct slice *value)
+{
+    struct view_records *v = arg;
+    struct hash_progress *p = v->progress;
+    struct bolt_item item;
+    int err;
+    if (v->is_started) {
+        err = bolt_cursor_next(&v->cursor, &item);
+    } else if (p != NULL && p->next_key_len > 0) {
+        err = bolt_cursor_seek(&v->cursor, slice_make(p->next_key, p->next_key_len), &item);
+    } else {
+        err = bolt_cursor_first(&v->cursor, &item);
+    }
+    v->is_started = true;
+    if (err == 0 && p != NULL) {
+        err = record_charge(p, &item);
+    }
+    if (err == 0) {
+        *key = item.key;
+        *value = item.value;
+    }
+    return err;
+}
+
+/* ERR_AGAIN: the hash of a compaction has used up its budget. */
+static int run_hash(struct work_job *w)
+{
+    struct core_job *job = w->core_job;
+    ensure(job->hash != NULL);
+    struct bolt_tx *tx = backend_view_tx(job->view);
+    struct bolt_bucket *bucket;
+    int err = bolt_bucket_open(tx, NULL, BOLT_READ_SCAN, slice_cstr("key"), &bucket);
+    if (err != 0) {
+        return err;
+    }
+    bool is_background = is_compaction_hash(job);
+    struct view_records records = {.progress = is_background ? &w->hash : NULL};
+    bolt_cursor_init(&records.cursor, tx, bucket,
+                     BOLT_READ_SCAN | (is_background ? BOLT_READ_GENTLE : 0));
+    struct mvcc_source source = {next_record, &records};
+    do {
+        err = mvcc_hash_run(job->hash, &source, is_background ? SIZE_MAX : HASH_RUN_RECORDS);
+    } while (err == ERR_AGAIN && !is_background);
+    bolt_cursor_release(&records.cursor);
+    return err;
+}
+
+/* What belongs to the database that the view shows, out of the view itself. */
+static int send_fill(struct core_send *s)
+{
+    ensure(s->view != NULL);
+    struct schema_boot schema;
+    struct membership ms;
+    membership_init(&ms);
+    int err = schema_boot_load(backend_view_tx(s->view), &schema);
+    if (err == 0) {
+        err = membership_load(&ms, &schema);
+    }
+    if (err == 0) {
+        err = membership_conf_state(&ms, &s->meta.conf);
+    }
+    if (err == 0 && (schema.consistent_index == 0 || schema.term == 0)) {
+        err = ERR_AGAIN; /* a file of 3.5 without a term: after the next commit */
+    }
+    if (err == 0) {
+        s->meta.index = schema.consistent_index;
+        s->meta.term = schema.term;
+        v2store_encode(&s->v2_json, &ms, schema.cluster_version);
+    }
+    schema_boot_deinit(&schema);
+    membership_deinit(&ms);
+    return err;
+}
+
+static int run_log_read(struct work_job *w)
+{
+    struct driver *d = w->driver;
+    struct core_job *job = w->core_job;
+    const struct raft_log_read *read = &job->read;
+    ensure(job->entries == NULL);
+    ensure(read->lo < read->hi);
+    struct wal_detail detail = {""};
+    struct wal_options o = {.disk = d->env->disk, .dir = d->wal_dir, .detail = &detail};
+    struct wal_contents c;
+    wal_contents_init(&c);
+    int err = wal_read_range(&o, read->lo, read->hi, (size_t)read->bytes_max, &w->cursor, &c);
+    if (err == 0) {
+        job->entries = c.entries;
+        job->entry_count = c.count;
+    } else {
+        log_warn("failed to read old entries from the WAL", LOG_HEX("to", read->to),
+                 LOG_U64("index", read->lo), LOG_ERR(err), LOG_STR("detail", detail.text));
+        wal_contents_deinit(&c);
+    }
+    return err;
+}
+
+static int run_keep_quota(const struct work_job *w)
+{
+    const struct quota_file q = {.quota_bytes = w->core_job->quota_bytes,
+                                 .flag_bytes = w->quota_flag_bytes};
+    return quota_file_write(w->driver->env->disk, w->driver->config.data_dir, &q);
+}
+
+static void work_run(struct env_job *j)
+{
+    struct work_job *w = container_of(j, struct work_job, job);
+    struct core_job *job = w->core_job;
+    ensure_lane(LANE_WORK);
+    uint64_t t0 = driver_now_ns(w->driver);
+    switch (job->kind) {
+    case CORE_JOB_FETCH: job->err = mvcc_fetch_run(job->fetch, job->view); break;
+    case CORE_JOB_SORT: job->err = mvcc_plan_sort_run(job->sort, job->view); break;
+    case CORE_JOB_HASH: job->err = run_hash(w); break;
+    case CORE_JOB_HASH_ALL:
+        job->err = mvcc_hash_all(backend_view_tx(job->view), &job->hash_all);
+        break;
+    case CORE_JOB_SEND: job->err = send_fill(job->send); break;
+    case CORE_JOB_LOG_READ: job->err = run_log_read(w); break;
+    case CORE_JOB_KEEP_QUOTA: job->err = run_keep_quota(w); break;
+    case CORE_JOB_INDEX: job->err = machine_index_run(job->index); break;
+    }
+    w->ns = driver_now_ns(w->driver) - t0;
+}
+
+/* Of this member, else a free one, else any. */
+static struct log_cursor *cursor_of(struct driver *d, uint64_t to)
+{
+    ensure(to != 0);
+    struct log_cursor *free = &d->cursors[to % DRIVER_CURSORS_MAX];
+    for (size_t i = 0; i < DRIVER_CURSORS_MAX; i++) {
+        if (d->cursors[i].to == to) {
+            return &d->cursors[i];
+        }
+        free = d->cursors[i].to == 0 ? &d->cursors[i] : free;
+    }
+    *free = (struct log_cursor){.to = to};
+    return free;
+}
+
+static void work_timed(struct driver *d, const struct work_job *w)
+{
+    if (w->core_job->kind == CORE_JOB_HASH_ALL) {
+        driver_timed(d, DRIVER_HASH_ALL, w->ns);
+    } else if (w->core_job->kind == CORE_JOB_HASH && w->core_job->request != NULL) {
+        driver_timed(d, DRIVER_HASH_REV, w->ns);
+    }
+}
+
+static void work_again(struct env_timer *t)
+{
+    struct work_job *w = container_of(t, struct work_job, again);
+    struct core_job *job = w->core_job;
+    w->tries++;
+    /* A corrupt page that a commit has replaced is never repaired. The values that a committed entry
+     * needs are in the newest view too. */
+    if (job->kind == CORE_JOB_FETCH && job->request == NULL && w->epoch == w->driver->epoch) {
+        backend_view_unpin(job->view);
+        job->view = backend_view_pin(w->epoch->backend);
+    }
+    w->driver->env->exec->ops->submit(w->driver->env->exec, ENV_LANE_WORK, &w->job);
+}
+
+/* Submits the next slice of a compaction's hash as soon as the budget allows. */
+static void hash_continue(struct env_timer *t)
+{
+    struct work_job *w = container_of(t, struct work_job, again);
+    struct driver *d = w->driver;
+    /* A stop cancels the hash, which only its next slice notices. Near the quota, the limit would
+     * delay the removal that frees space, and it could make a waiting client time out. */
+    bool is_unlimited = d->is_stopping || d->is_failed || pace_is_urgent(&d->pace) ||
+                        core_is_compaction_awaited(d->core);
+    struct pace *pace = is_unlimited ? NULL : &d->pace;
+    uint64_t units = (uint64_t)(HASH_SLICE_BYTES - w->hash.budget_bytes) / HASH_BUDGET_UNIT_BYTES;
+    units = pace_take(pace, PACE_COMPACTION, units, HASH_BUDGET_UNIT_BYTES, env_mono_ms(d->env));
+    w->hash.budget_bytes += (int64_t)(units * HASH_BUDGET_UNIT_BYTES);
+    if (w->hash.budget_bytes < HASH_SLICE_BYTES / 2) { /* each slice reads one leaf again */
+        w->again.fire = hash_continue;
+        d->env->exec->ops->timer_start(d->env->exec, &w->again, HASH_BUDGET_RETRY_MS);
+        return;
+    }
+    /* An old view would pin free pages. The newest one has the same records up to the compaction
+     * revision, because the compaction removes nothing until its hash ends. */
+    if (w->epoch == d->epoch) {
+        backend_view_unpin(w->core_job->view);
+        w->core_job->view = backend_view_pin(w->epoch->backend);
+    }
+    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &w->job);
+}
+
+static void work_done(struct env_job *j)
+{
+    ensure_lane(LANE_LOOP);
+    struct work_job *w = container_of(j, struct work_job, job);
+    struct driver *d = w->driver;
+    if (is_compaction_hash(w->core_job) && w->core_job->err == ERR_AGAIN) {
+        hash_continue(&w->again);
+        return;
+    }
+    if (w->core_job->kind == CORE_JOB_FETCH &&
+        driver_waits_for_page(d, w->core_job->err, w->tries)) {
+        w->again.fire = work_again;
+        d->env->exec->ops->timer_start(d->env->exec, &w->again, DRIVER_LOST_PAUSE_MS);
+        return;
+    }
+    if (w->core_job->kind == CORE_JOB_LOG_READ) {
+        struct log_cursor *cursor = cursor_of(d, w->core_job->read.to);
+        bool has_failed_again = cursor->has_failed && w->core_job->err != 0;
+        cursor->at = w->cursor;
+        cursor->has_failed = w->core_job->err != 0;
+        if (has_failed_again && w->tries == 0 && !d->is_stopping && !d->is_failed) {
+            w->again.fire = work_again; /* Raft would repeat the read with every heartbeat */
+            d->env->exec->ops->timer_start(d->env->exec, &w->again, LOG_READ_RETRY_MS);
+            return;
+        }
+    }
+    work_timed(d, w);
+    struct core_event ev = {.type = CORE_EV_JOB_DONE, .job = w->core_job};
+    list_remove(&w->node);
+    mem_free(w);
+    driver_step(d, &ev);
+}
+
+void driver_job_start(struct driver *d, struct core_job *job)
+{
+    ensure(!list_node_is_linked(&job->node));
+    struct work_job *w = mem_zalloc(sizeof(*w));
+    w->driver = d;
+    w->core_job = job;
+    w->epoch = d->epoch;
+    w->hash.budget_bytes = HASH_SLICE_BYTES; /* a small database is hashed without a delay */
+    w->quota_flag_bytes = d->config.quota_bytes;
+    if (job->kind == CORE_JOB_LOG_READ) {
+        w->cursor = cursor_of(d, job->read.to)->at;
+    }
+    w->job.run = work_run;
+    w->job.done = work_done;
+    list_push_back(&d->jobs, &w->node);
+    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &w->job);
+}
+
+/* ---- a received database (storage-formats 4.4 step 3) ---- */
+
+static void install_run(struct env_job *job)
+{
+    ensure_lane(LANE_BACKEND);
+    struct driver *d = container_of(job, struct driver, install.job);
+    struct install_job *in = &d->install;
+    raft_index index = in->install->meta.index;
+    FAILPOINT(applyBeforeOpenSnapshot);
+    in->err = snap_db_install(d->env->disk, d->snap_dir, index);
+    if (in->err == 0) {
+        in->err = epoch_open(in->epoch, in->text);
+        FAILPOINT(applyAfterOpenSnapshot);
+    }
+    if (in->err == 0 && in->epoch->schema.consistent_index != index) {
+        in->err = ERR_MISMATCH;
+    }
+    if (in->err == 0) {
+        backend_committed_index_init(in->epoch->backend, index, in->epoch->schema.term);
+        in->err = epoch_load(in->epoch, in->seed, in->text);
+    }
+    if (in->err == 0) {
+        in->err = snap_release_dbs(d->env->disk, d->snap_dir, index);
+    }
+}
+
+static void install_done(struct env_job *job)
+{
+    ensure_lane(LANE_LOOP);
+    struct driver *d = container_of(job, struct driver, install.job);
+    struct install_job *in = &d->install;
+    struct epoch *e = in->epoch;
+    ensure(e != d->epoch);
+    struct core_event ev = {.type = CORE_EV_INSTALLED, .installed = e, .err = in->err};
+    if (in->err != 0) {
+        log_error("failed to put the leader's database in place", LOG_ERR(in->err),
+                  LOG_STR("detail", in->text));
+        driver_step(d, &ev);
+        list_push_back(&d->old_epochs, &e->node);
+    } else {
+        driver_step(d, &ev);
+        list_push_back(&d->old_epochs, &d->epoch->node);
+        d->epoch = e;
+        driver_compaction_opened(d);
+        driver_space_opened(d);
+        driver_scrub_opened(d);
+        buf_clear(&d->conf_written);
+    }
+    epoch_schema_drop(e);
+    in->epoch = NULL;
+    in->install = NULL;
+    purge_start(d);
+}
+
+void driver_install_start(struct driver *d, struct replica_install *install)
+{
+    struct install_job *in = &d->install;
+    ensure(in->install == NULL);
+    ensure(d->commit.batch == NULL); /* nobody writes the file */
+    in->install = install;
+    in->epoch = mem_alloc(sizeof(*in->epoch));
+    epoch_init(in->epoch, &d->database);
+    in->seed = driver_random(d);
+    in->text[0] = 0;
+    in->job.run = install_run;
+    in->job.done = install_done;
+    d->env->exec->ops->submit(d->env->exec, ENV_LANE_BACKEND, &in->job);
+}
+
+void driver_epochs_sweep(struct driver *d)
+{
+    LIST_FOREACH (&d->old_epochs, n) {
+        struct epoch *e = LIST_ENTRY(n, struct epoch, node);
+        ensure(e != d->epoch);
+        if (e->store == NULL || e->backend == NULL || !epoch_is_read(e)) {
+            list_remove(n);
+            epoch_close(e);
+            mem_free(e);
+        }
+    }
+}
+
+static int check_auth(struct bolt_tx *tx)
+{
+    struct auth_store *auth = auth_store_create(NULL, NULL);
+    const char *bucket;
+    int err = auth_store_load(auth, tx, &bucket);
+    auth_store_destroy(auth);
+    return err;
+}
+
+int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index index)
+{
+    struct bolt_tx *tx;
+    struct schema_boot schema;
+    struct membership ms;
+    int err = bolt_look_begin(disk, path, NULL, &tx);
+    if (err != 0) {
+        return err;
+    }
+    membership_init(&ms);
+    err = schema_boot_load(tx, &schema);
+    if (err == 0 && schema.consistent_index != index) {
+        err = ERR_MISMATCH;
+    }
+    if (err == 0) {
+        err = membership_load(&ms, &schema);
+    }
+    if (err == 0) {
+        err = check_auth(tx);
+    }
+    if (err == 0) {
+        /* Whoever sends it may not know yet what his disk has lost, and the own database is gone
+         * when this one is in its place. */
+        err = bolt_scrub_all(tx);
+    }
+    membership_deinit(&ms);
+    schema_boot_deinit(&schema);
+    bolt_look_end(tx);
+    return err;
+}
+
+/* ---- old files ---- */
+
+static void purge_run(struct env_job *job)
+{
+    ensure_lane(LANE_WORK);
+    struct driver *d = container_of(job, struct driver, purge.job);
+    struct env_disk *disk = d->env->disk;
+    int err = wal_purge(disk, d->wal_dir, d->purge.wals_kept);
+    if (err == 0) {
+        err = snap_purge(disk, d->snap_dir, d->config.max_snapshots);
+    }
+    if (err != 0) {
+        /* Old files left behind harm nobody; the next purge tries again. */
+        log_warn("failed to purge old files", LOG_STR("dir", d->wal_dir), LOG_ERR(err));
+    }
+}
+
+static void purge_done(struct env_job *job)
+{
+    struct driver *d = container_of(job, struct driver, purge.job);
+    ensure(d->purge.is_running);
+    d->purge.is_running = false;
+    driver_schedule(d);
+    if (d->purge.is_wanted) {
+        purge_start(d);
+    }
+}
+
+static void purge_start(struct driver *d)
+{
+    if (d->is_fenced) {
+        return;
+    }
+    if (d->purge.is_running) {
+        d->purge.is_wanted = true;
+        return;
+    }
+    /* On a full disk only the segments that a restart needs stay. --max-wals=0 keeps all of them. */
+    bool is_short = d->is_log_short || (d->commit.is_short && !d->is_log_apart);
+    d->purge.wals_kept = is_short && d->config.max_wals > 0 ? 1 : d->config.max_wals;
+    d->purge.is_wanted = false;
+    d->purge.is_running = true;
+    d->purge.job.run = purge_run;
+    d->purge.job.done = purge_done;
+    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &d->purge.job);
+}

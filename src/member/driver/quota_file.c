@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "driver/quota_file.h"
+
+#include <inttypes.h>
+
+#include "base/json.h"
+#include "base/log.h"
+
+enum { DIR_MODE = 0700, FILE_MODE = 0600 };
+
+static char *path_of(const char *data_dir)
+{
+    return env_path_join(data_dir, "member/cairn/quota");
+}
+
+void quota_file_text(const struct quota_file *q, struct buf *out)
+{
+    buf_printf(out, "{\"quota\":%" PRId64 ",\"flag\":%" PRId64 "}\n", q->quota_bytes,
+               q->flag_bytes);
+}
+
+int quota_file_parse(struct slice text, struct quota_file *out)
+{
+    struct json_reader j;
+    struct buf key = BUF_INIT;
+    struct quota_file q = {0};
+    unsigned seen = 0;
+    json_init(&j, text);
+    if (json_object_begin(&j)) {
+        while (json_object_next(&j, &key)) {
+            if (json_key_is(&key, "quota")) {
+                seen |= json_i64(&j, &q.quota_bytes) ? 1 : 0;
+            } else if (json_key_is(&key, "flag")) {
+                seen |= json_i64(&j, &q.flag_bytes) ? 2 : 0;
+            } else {
+                (void)json_skip(&j);
+            }
+        }
+    }
+    buf_deinit(&key);
+    if (json_end(&j) != 0 || seen != 3) {
+        return ERR_MALFORMED;
+    }
+    *out = q;
+    return 0;
+}
+
+int quota_file_write(struct env_disk *disk, const char *data_dir, const struct quota_file *q)
+{
+    struct buf text = BUF_INIT;
+    char *path = path_of(data_dir), *dir = env_path_dir(path);
+    quota_file_text(q, &text);
+    int err = env_mkdir_all(disk, dir, DIR_MODE);
+    err = err != 0 ? err : env_write_file(disk, path, buf_slice(&text), FILE_MODE);
+    mem_free(dir);
+    mem_free(path);
+    buf_deinit(&text);
+    return err;
+}
+
+int64_t quota_file_take(struct env_disk *disk, const char *data_dir, int64_t flag_bytes)
+{
+    struct buf text = BUF_INIT;
+    struct quota_file q = {.quota_bytes = flag_bytes, .flag_bytes = flag_bytes};
+    char *path = path_of(data_dir);
+    int err = env_read_file(disk, path, QUOTA_FILE_BYTES_MAX, &text);
+    err = err != 0 ? err : quota_file_parse(buf_slice(&text), &q);
+    if (err != 0 && err != ERR_NOT_FOUND) {
+        log_warn("the quota that was set while the member ran cannot be read: the flag's counts",
+                 LOG_STR("path", path), LOG_ERR(err));
+    } else if (q.flag_bytes != flag_bytes) {
+        (void)disk->ops->unlink(disk, path); /* or it would count again with the old flag */
+        q.quota_bytes = flag_bytes;
+    } else if (q.quota_bytes != flag_bytes) {
+        log_info("the quota is what it was set to while the member ran",
+                 LOG_I64("quota-size-bytes", q.quota_bytes), LOG_I64("flag", flag_bytes));
+    }
+    mem_free(path);
+    buf_deinit(&text);
+    return q.quota_bytes;
+}

@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * driver/stages: where the time of writes went.
+ *
+ * Problem     A slow write may have waited for the main loop, the disk, the other members or its
+ *             neighbours; a look at the clock at each step of each request would cost more than
+ *             it tells.
+ * Design      Entries become durable by jobs of the log lane, and are applied and answered by
+ *             turns. So there is a mark for each job, and a turn's requests of one job count
+ *             alike, with the waiting of the first one.
+ * Invariants  T1 marks rise in index; what a new leader writes over takes its marks along. T2 there
+ *             is none for what was applied before this turn.
+ */
+#include "base/lane.h"
+#include "driver/internal.h"
+
+enum {
+    STAGES_MARKS_MAX = 1024
+}; /* jobs ahead of what is applied; above, the last one stands for more */
+
+/* One job: entries up to last, behind those of the mark before. */
+struct stages_mark {
+    raft_index last;
+    uint64_t begun_ns; /* the first of them waited for the lane */
+    uint64_t durable_ns;
+};
+
+/* Requests of one mark that one turn answers. */
+struct stages_run {
+    const struct stages_mark *mark; /* NULL: none */
+    uint64_t submitted_ns;          /* of the first */
+    uint64_t count;
+};
+
+struct driver_stages {
+    driver_stage_fn hook;
+    void *arg;
+    struct stages_mark marks[STAGES_MARKS_MAX]; /* a ring */
+    size_t first;
+    size_t count;
+    uint64_t waiting_ns; /* since when entries wait for the lane; 0: none do */
+    uint64_t take_ns;    /* of the last turn that applied something: its begin */
+    uint64_t taken_ns;   /* ... and its end */
+    struct stages_run run;
+    uint64_t answered; /* in this turn */
+};
+
+static struct stages_mark *mark_at(struct driver_stages *s, size_t i)
+{
+    ensure(i < s->count);
+    return &s->marks[(s->first + i) % STAGES_MARKS_MAX];
+}
+
+void driver_stages_hook(struct driver *d, driver_stage_fn hook, void *arg)
+{
+    ensure_lane(LANE_LOOP);
+    ensure(d->stages == NULL);
+    d->stages = mem_zalloc(sizeof(*d->stages));
+    d->stages->hook = hook;
+    d->stages->arg = arg;
+}
+
+void driver_stages_end(struct driver *d)
+{
+    mem_free(d->stages);
+    d->stages = NULL;
+}
+
+void driver_stages_waiting(struct driver *d)
+{
+    struct driver_stages *s = d->stages;
+    if (s != NULL && s->waiting_ns == 0 && !list_is_empty(&d->appends)) {
+        s->waiting_ns = driver_now_ns(d);
+    }
+}
+
+static void mark_push(struct driver_stages *s, raft_index first, raft_index last)
+{
+    ensure(first > 0 && first <= last);
+    while (s->count > 0 && mark_at(s, s->count - 1)->last >= first) { /* T1 */
+        s->count--;
+    }
+    if (s->count == STAGES_MARKS_MAX) {
+        mark_at(s, s->count - 1)->last = last;
+        return;
+    }
+    s->count++;
+    *mark_at(s, s->count - 1) = (struct stages_mark){.last = last, .begun_ns = s->waiting_ns};
+}
+
+void driver_stages_writing(struct driver *d, const struct list *appends)
+{
+    struct driver_stages *s = d->stages;
+    raft_index first = 0, last = 0;
+    if (s == NULL) {
+        return;
+    }
+    LIST_FOREACH (appends, n) {
+        const struct replica_append *a = LIST_ENTRY(n, struct replica_append, node);
+        if (a->entry_count > 0) {
+            raft_index from = a->entries[0].index;
+            first = first == 0 || from < first ? from : first;
+            last = a->entries[a->entry_count - 1].index;
+        }
+    }
+    if (last > 0) {
+        mark_push(s, first, last);
+    }
+    s->waiting_ns = 0;
+}
+
+void driver_stages_durable(struct driver *d)
+{
+    struct driver_stages *s = d->stages;
+    uint64_t now = s == NULL || s->count == 0 ? 0 : driver_now_ns(d);
+    for (size_t i = now == 0 ? 0 : s->count; i-- > 0 && mark_at(s, i)->durable_ns == 0;) {
+        mark_at(s, i)->durable_ns = now;
+    }
+}
+
+void driver_stages_applied(struct driver *d, uint64_t begin_ns, uint64_t end_ns)
+{
+    ensure(begin_ns <= end_ns);
+    if (d->stages != NULL) {
+        d->stages->take_ns = begin_ns;
+        d->stages->taken_ns = end_ns;
+    }
+}
+
+static void observe(const struct driver_stages *s, enum driver_stage stage, uint64_t from,
+                    uint64_t to, uint64_t count)
+{
+    s->hook(s->arg, stage, to > from ? to - from : 0, count);
+}
+
+static void run_end(struct driver_stages *s)
+{
+    const struct stages_run *r = &s->run;
+    if (r->mark == NULL) {
+        return;
+    }
+    ensure(r->count > 0);
+    uint64_t in_log = r->mark->begun_ns > r->submitted_ns ? r->mark->begun_ns : r->submitted_ns;
+    observe(s, DRIVER_STAGE_QUEUE, r->submitted_ns, in_log, r->count);
+    observe(s, DRIVER_STAGE_LOG, in_log, r->mark->durable_ns, r->count);
+    observe(s, DRIVER_STAGE_PEERS, r->mark->durable_ns, s->take_ns, r->count);
+    observe(s, DRIVER_STAGE_APPLY, s->take_ns, s->taken_ns, r->count);
+    s->answered += r->count;
+    s->run = (struct stages_run){.mark = NULL};
+}
+
+/* What is applied is answered in its order: the first mark that reaches it is its own. */
+void driver_stages_answer(struct driver *d, const struct core_request *r)
+{
+    struct driver_stages *s = d->stages;
+    if (s == NULL || r->log_index == 0) {
+        return;
+    }
+    while (s->count > 0 && mark_at(s, 0)->last < r->log_index) {
+        run_end(s);
+        s->first = (s->first + 1) % STAGES_MARKS_MAX;
+        s->count--;
+    }
+    if (s->count == 0) { /* written before anybody wanted to know */
+        return;
+    }
+    if (s->run.mark == NULL) {
+        s->run = (struct stages_run){.mark = mark_at(s, 0), .submitted_ns = r->submitted_ns};
+    }
+    s->run.count++;
+}
+
+void driver_stages_answered(struct driver *d)
+{
+    struct driver_stages *s = d->stages;
+    if (s == NULL) {
+        return;
+    }
+    run_end(s);
+    if (s->answered > 0) {
+        observe(s, DRIVER_STAGE_ANSWER, s->taken_ns, driver_now_ns(d), s->answered);
+        s->answered = 0;
+    }
+    raft_index applied = core_applied_index(d->core);
+    while (s->count > 0 && mark_at(s, 0)->last <= applied) { /* T2 */
+        s->first = (s->first + 1) % STAGES_MARKS_MAX;
+        s->count--;
+    }
+}

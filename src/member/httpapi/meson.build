@@ -1,0 +1,31 @@
+console_files = []
+foreach name : ['style.css', 'icon.svg', 'api.js', 'dom.js', 'charts.js', 'costs.js', 'overview.js', 'value.js', 'keys.js', 'watch.js', 'main.js']
+  console_files += meson.project_source_root() / 'console' / name
+endforeach
+
+web_protos = []
+foreach name : ['header', 'mvccpb', 'kv', 'watch', 'lease', 'cluster', 'maintenance',
+    'authpb', 'auth', 'v3lockpb', 'v3electionpb', 'top', 'backup']
+  web_protos += meson.project_source_root() / 'api' / name + '.proto'
+endforeach
+# web/messages.def
+messages_def = custom_target('web_messages', output: 'messages.def', capture: true,
+  command: [find_program(meson.project_source_root() / 'tools/api_tables.py'), '@INPUT@'],
+  input: ['routes.def'] + web_protos)
+
+# The console's files as arrays.
+console_def = custom_target('web_console', output: 'console.def', capture: true,
+  command: [find_program(meson.project_source_root() / 'tools/embed.py'), '@INPUT@'],
+  input: [meson.project_source_root() / 'console/index.html'] + console_files)
+
+# What knows no member: for unit tests and the fuzz target.
+httpapi_json_lib = static_library('cairn_web_json', files('answer.c', 'call.c', 'desc.c', 'json_in.c',
+    'json_in_old.c', 'json_out.c', 'json_scan.c', 'json_text.c', 'path.c'), messages_def,
+  include_directories: inc, dependencies: [net_dep, grpc_dep])
+httpapi_json_dep = declare_dependency(link_with: httpapi_json_lib, sources: messages_def,
+  dependencies: [net_dep, grpc_dep])
+
+httpapi_lib = static_library('cairn_httpapi', files('access.c', 'console.c', 'debug.c', 'httpapi.c', 'health.c'), console_def,
+  include_directories: inc, dependencies: [httpapi_json_dep, service_dep, net_dep, metrics_dep])
+httpapi_dep = declare_dependency(link_with: httpapi_lib,
+  dependencies: [httpapi_json_dep, service_dep, net_dep, metrics_dep])

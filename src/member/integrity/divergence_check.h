@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * integrity/divergence_check: the background divergence check. Each member compares its stored records with the majority.
+ *
+ * Design      A pass reads the database in chunks of 1 MiB (mvcc/digest.h), at most four per second. For each
+ *             chunk the member requests the digest of one voter after another until a majority is on one side:
+ *
+ *                 a majority agrees, or all that can be compared do    next chunk
+ *                 a majority agrees on another digest                  on_diverged
+ *                 some differ, without a majority                      disputed; retry with backoff
+ *                 no peer can be compared                              retry with backoff
+ *
+ *             A peer that lags, is at another compaction, or lacks the endpoint (etcd, Cairn 0.2.0) is not
+ *             counted. A diverged member refuses digest requests, so it is not counted either. A dispute also
+ *             ends when all members that differed have been removed from the cluster.
+ *             A pass starts after a start, after every repair, and after a rest of 1 to 20 minutes.
+ *             At 1 GB it takes about 5 minutes, so a difference is found within about 30.
+ * Invariants  A member judges only itself. Nothing is proposed and no alarm is raised.
+ * Ownership   The caller's struct, zeroed, with the fields marked In.
+ * Thread      main loop; digests are read on the work lane.
+ * Limits      One own chunk at a time, and COMPARE_RESPONSES_MAX for peers.
+ * See         test/unit/node/integrity_test.c, test/e2e/divergence_test.py
+ */
+#ifndef INTEGRITY_DIVERGENCE_CHECK_H
+#define INTEGRITY_DIVERGENCE_CHECK_H
+
+#include "driver/driver.h"
+#include "membership/record_body.h"
+#include "net/ask.h"
+
+struct peer_request;
+
+enum {
+    COMPARE_FIRST_MS = 10000, /* from the start to the first pass */
+    COMPARE_CHUNK_MS = 250,   /* between two chunks */
+    COMPARE_REST_MIN_MS = 60000,
+    COMPARE_REST_MAX_MS = 20 * 60000,
+    COMPARE_RESPONSES_MAX = 8,
+};
+
+struct assembly_compare {
+    /* In. */
+    struct driver *driver;
+    const struct net_tls_factory *tls; /* of peers; NULL: no URL wants it */
+    struct net_ask_pool *pool;         /* NULL: none is kept */
+    uint64_t rest_ms;                  /* between two passes; 0: by the length of a pass */
+    void (*on_diverged)(void *arg);    /* at most once */
+    void *arg;
+    /* Out. */
+    uint64_t passes;  /* completed */
+    bool is_disputed; /* a peer holds other data, and no majority decides which is right */
+    /* Private: the pass. */
+    struct env_timer timer;
+    struct digest_request chunk; /* from_main 0: no pass is running */
+    uint64_t began_ms;
+    unsigned failures; /* consecutive attempts at this chunk */
+    bool wants_pass;   /* another one, without a rest */
+    /* Private: the chunk. */
+    struct digest_response own;
+    struct backend_rev next;
+    uint64_t voters[RAFT_MEMBERS_MAX]; /* the other ones */
+    size_t voter_count;
+    size_t majority;
+    size_t first; /* offset of the voter that is requested first */
+    size_t requested;
+    size_t agreeing; /* includes this member, if it votes */
+    bool has_agreeing_peer;
+    uint64_t differing[RAFT_MEMBERS_MAX]; /* what each contradicting voter holds */
+    size_t differing_count;
+    uint64_t opponents[RAFT_MEMBERS_MAX]; /* IDs of the voters that differed in any attempt */
+    size_t opponent_count;
+    struct net_ask *ask; /* NULL: no request is open */
+    /* Private: lifecycle. */
+    bool is_reading;
+    unsigned responses; /* being read for peers */
+    bool is_stopped;
+    void (*on_ended)(void *arg);
+};
+
+/* Schedules the first pass. */
+void assembly_compare_start(struct assembly_compare *c);
+/* Starts a pass now, or directly after the running one. Call it after a repair. */
+void assembly_compare_soon(struct assembly_compare *c);
+/* Calls on_ended(c->arg) once, possibly from inside, when no worker reads for it any more. */
+void assembly_compare_stop(struct assembly_compare *c, void (*on_ended)(void *arg));
+/* Handles a peer's request and completes `r`, now or later. `body` is borrowed for the call. */
+void assembly_compare_respond(struct assembly_compare *c, struct slice body,
+                              struct peer_request *r);
+
+#endif

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * state_machine/read: what is applied is read: who may, and plans and transactions step by step.
+ */
+#include "state_machine/internal.h"
+#include "mvcc/txn_read.h"
+
+int machine_identify(struct machine *m, const struct auth_caller *caller, struct auth_who *who,
+                     uint64_t *out_revision)
+{
+    int err = auth_identify(m->epoch->auth, caller, m->now_ms, who);
+    if (err == 0) {
+        *out_revision = who->revision;
+    }
+    return err;
+}
+
+bool machine_is_permit_old(const struct machine *m, uint64_t revision)
+{
+    return revision != 0 && revision != auth_revision(m->epoch->auth);
+}
+
+static struct mvcc_values *values_of(struct machine *m, struct mvcc_values **values)
+{
+    if (*values == NULL) {
+        *values = mvcc_values_create(m->epoch->store);
+    }
+    return *values;
+}
+
+int machine_range_step(struct machine *m, struct mvcc_plan *plan, struct mvcc_values **values)
+{
+    int err = 0;
+    if (!plan->is_built) {
+        err = mvcc_plan_build(plan, MACHINE_PLAN_KEYS);
+        if (err != 0) {
+            return err;
+        }
+    }
+    ensure(plan->is_built);
+    if (plan->needs_sort) { /* on a work thread */
+        err = mvcc_plan_sort_begin(plan);
+        if (err != 0) {
+            mvcc_plan_end(plan);
+        }
+        return err;
+    }
+    if (plan->needs_values) {
+        err = mvcc_plan_values(plan, values_of(m, values));
+        if (err == ERR_COLD) {
+            return err;
+        }
+        if (err == 0) {
+            err = mvcc_plan_sort_values(plan, *values);
+        }
+        if (err != 0) {
+            mvcc_plan_end(plan);
+        }
+    }
+    return err;
+}
+
+int machine_txn_read(struct machine *m, const struct wire_txn_req *txn, struct mvcc_txn_read **read,
+                     struct buf *response, int64_t *out_rev)
+{
+    if (*read == NULL) {
+        *read = mvcc_txn_read_begin(m->epoch->store, txn, response);
+    }
+    ensure(*read != NULL);
+    *out_rev = mvcc_txn_read_rev(*read);
+    return mvcc_txn_read_step(*read, MACHINE_PLAN_KEYS);
+}

@@ -1,5 +1,0 @@
-object_lib = static_library('cairn_object',
-  files('file.c', 'file_list.c', 'file_task.c', 'http.c', 'object.c', 'proxy.c', 's3.c', 's3_answer.c', 's3_config.c', 's3_giver.c', 's3_keys.c',
-    's3_place.c', 's3_refusal.c', 's3_request.c', 's3_secret.c', 'sigv4.c'),
-  include_directories: inc, dependencies: [base_dep, env_dep, net_dep, crypto_dep])
-object_dep = declare_dependency(link_with: object_lib, dependencies: [base_dep, env_dep, net_dep, crypto_dep])

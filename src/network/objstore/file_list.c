@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * objstore/file_list: the files below a folder, in the order of their whole names.
+ *
+ * A folder "a" stands behind a file "a-b", because '-' is smaller than '/'.  So each name of a
+ * folder is looked at twice, once as a file and once with a slash behind it, in the order of both;
+ * what it is is asked of the disk when its turn has come, so a page out of a large folder costs the
+ * names of that page.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "objstore/file_task.h"
+#include "objstore/private.h"
+
+enum { LEFTOVER_MS = 86400000, TMP_NAME_BYTES = 1 + 16 + 4 };
+
+struct entry {
+    char *name;
+    bool is_seen, is_there;
+    struct env_stat stat;
+};
+
+/* An entry as a file or as a folder. */
+struct item {
+    struct entry *entry;
+    bool as_folder;
+};
+
+struct folder {
+    struct file_task *task;
+    const char *name; /* "" is the root */
+    struct entry *entries;
+    size_t count, cap;
+};
+
+/* ---- names of one folder ---- */
+
+static bool is_leftover(const char *name)
+{
+    return strlen(name) == TMP_NAME_BYTES && name[0] == '.' &&
+           strspn(name + 1, "0123456789abcdef") == 16 && strcmp(name + 17, ".tmp") == 0;
+}
+
+static const char *path_in(const struct folder *f, const char *name, struct buf *out)
+{
+    (void)file_task_path(f->task, f->name, out);
+    buf_printf(out, "/%s", name);
+    return buf_cstr(out);
+}
+
+/* Of a put that was killed.  One under way elsewhere that is a day old will fail and be repeated.
+ */
+static void leftover_remove(const struct folder *f, const char *name)
+{
+    struct env *env = f->task->env;
+    struct buf path = BUF_INIT;
+    struct env_stat st;
+    int64_t now_ms = env->clock->ops->wall_ns(env->clock) / 1000000;
+    if (env->disk->ops->stat(env->disk, path_in(f, name, &path), &st) == 0 && st.changed_ms != 0 &&
+        now_ms - st.changed_ms > LEFTOVER_MS) {
+        (void)env->disk->ops->unlink(env->disk, buf_cstr(&path));
+        if (f->name[0] != '\0') { /* it may have been all that kept the folder */
+            (void)env->disk->ops->rmdir(env->disk, file_task_path(f->task, f->name, &path));
+        }
+    }
+    buf_deinit(&path);
+}
+
+static int on_name(void *arg, const char *name)
+{
+    struct folder *f = arg;
+    if (f->task->cleans && is_leftover(name)) {
+        leftover_remove(f, name);
+    }
+    if (!object_name_is_valid(name) ||
+        strlen(f->name) + 1 + strlen(name) > LIMIT_OBJECT_NAME_BYTES) {
+        return 0;
+    }
+    ARRAY_ROOM(f->entries, f->count, f->cap, 64);
+    f->entries[f->count++] = (struct entry){.name = mem_strdup(name)};
+    return 0;
+}
+
+static int item_compare(const void *left, const void *right)
+{
+    const struct item *a = left, *b = right;
+    const char *x = a->entry->name, *y = b->entry->name;
+    while (*x != '\0' && *x == *y) {
+        x++;
+        y++;
+    }
+    int c = *x != '\0' ? *x : (a->as_folder ? '/' : 0),
+        d = *y != '\0' ? *y : (b->as_folder ? '/' : 0);
+    return c != d ? c - d : (int)a->as_folder - (int)b->as_folder;
+}
+
+/* ---- the walk ---- */
+
+static int folder_walk(struct file_task *t, const char *name);
+
+/* False: all that it can give has been given by earlier answers. */
+static bool is_wanted(const struct file_task *t, const char *whole, bool as_folder)
+{
+    return strcmp(whole, t->after) > 0 ||
+           (as_folder && !t->folders && strncmp(whole, t->after, strlen(whole)) == 0);
+}
+
+static int entry_look(struct folder *f, struct entry *e)
+{
+    struct env_disk *disk = f->task->env->disk;
+    if (e->is_seen) {
+        return 0;
+    }
+    struct buf path = BUF_INIT;
+    int err = disk->ops->stat(disk, path_in(f, e->name, &path), &e->stat);
+    buf_deinit(&path);
+    e->is_seen = true;
+    e->is_there = err == 0;
+    bool is_gone = err == ERR_NOT_FOUND || err == ERR_INVALID; /* or a loop of links */
+    return err == 0 || is_gone ? 0 : file_task_fail(f->task, err, "look at", e->name);
+}
+
+static int item_visit(struct folder *f, const struct item *i)
+{
+    struct file_task *t = f->task;
+    char whole[LIMIT_OBJECT_NAME_BYTES + 2];
+    (void)snprintf(whole, sizeof(whole), "%s%s%s%s", f->name, f->name[0] == '\0' ? "" : "/",
+                   i->entry->name, i->as_folder ? "/" : "");
+    if (!is_wanted(t, whole, i->as_folder) || (t->folders && !i->as_folder)) {
+        return 0;
+    }
+    int err = entry_look(f, i->entry);
+    const struct env_stat *st = &i->entry->stat;
+    /* A link is listed but not entered.  Hiding it could hide the newest data; reading it fails. */
+    bool is_folder = st->is_dir && (t->folders || !st->is_link);
+    if (err != 0 || !i->entry->is_there || is_folder != i->as_folder) {
+        return err;
+    }
+    if (i->as_folder && !t->folders) {
+        whole[strlen(whole) - 1] = '\0';
+        return folder_walk(t, whole);
+    }
+    (void)object_answer_name(&t->answer, whole, i->as_folder || st->is_link ? 0 : st->size);
+    return 0;
+}
+
+static int items_visit(struct folder *f)
+{
+    struct item *items = mem_alloc_array(2 * f->count + 1, sizeof(items[0]));
+    for (size_t i = 0; i < f->count; i++) {
+        items[2 * i] = (struct item){&f->entries[i], false};
+        items[2 * i + 1] = (struct item){&f->entries[i], true};
+    }
+    qsort(items, 2 * f->count, sizeof(items[0]), item_compare);
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < 2 * f->count; i++) {
+        if (f->task->answer.is_more || atomic_load(&f->task->is_over)) {
+            break;
+        }
+        err = item_visit(f, &items[i]);
+    }
+    mem_free(items);
+    return err;
+}
+
+/* Calls itself once a '/' of a name, whose length has a bound. */
+static int folder_walk(struct file_task *t, const char *name)
+{
+    struct env_disk *disk = t->env->disk;
+    struct folder f = {.task = t, .name = name};
+    struct buf path = BUF_INIT;
+    int err = disk->ops->list(disk, file_task_path(t, name, &path), on_name, &f);
+    if (err == ERR_NOT_FOUND) { /* removed since, or never there */
+        err = file_task_root_check(t);
+    } else if (err != 0) {
+        err = file_task_fail(t, err, "list", name);
+    } else {
+        err = items_visit(&f);
+    }
+    for (size_t i = 0; i < f.count; i++) {
+        mem_free(f.entries[i].name);
+    }
+    mem_free(f.entries);
+    buf_deinit(&path);
+    return err;
+}
+
+void file_task_list(struct file_task *t)
+{
+    (void)folder_walk(t, t->name);
+}

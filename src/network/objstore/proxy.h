@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * objstore/proxy: selects an HTTP proxy from HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
+ *
+ * The variables are read as Go's net/http reads them, in upper or lower case.  NO_PROXY is a
+ * comma-separated list of "*", domains (with their subdomains; ".example.com" matches only those),
+ * IP addresses and CIDR blocks, each name or address with an optional port.  One difference: a
+ * loopback server is reached through a proxy that is itself on loopback.
+ *
+ * Thread      any; no I/O.
+ * See         test/unit/objstore/s3_config_test.c
+ */
+#ifndef OBJSTORE_PROXY_H
+#define OBJSTORE_PROXY_H
+
+#include "objstore/objstore.h"
+
+struct object_proxy {
+    char *addr;          /* "host:port"; NULL: connect directly */
+    char *authorization; /* value of Proxy-Authorization, a secret; NULL: none */
+};
+
+/* Selects the proxy for the server at `addr` ("host:port").  Returns 0, or ERR_INVALID with the
+ * reason appended to *why, which never repeats the variable's value.  *out is always initialized. */
+MUST_USE int object_proxy_select(const struct object_options *o, const char *addr, bool is_tls,
+                                 struct object_proxy *out, struct buf *why);
+void object_proxy_deinit(struct object_proxy *p);
+
+#endif

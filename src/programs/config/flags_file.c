@@ -1,0 +1,418 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * config/flags_file: the configuration file, as Go's encoding/json puts it into etcd's structs.
+ *
+ * The objects inside the file (client-transport-security, socket-options ...) are sections: their
+ * keys are "outer.inner" in the table of flags.  First every value is put in its place by its type,
+ * keys in byte order; then those are read that have a form of their own (gates, URLs), in etcd's
+ * order.  So of several mistakes the one is told that etcd tells.
+ */
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/err.h"
+#include "base/gotext.h"
+#include "config/file_value.h"
+#include "config/flags.h"
+
+enum { KEY_BYTES_MAX = 256 };
+
+struct reader {
+    struct flags *flags;
+    struct buf *error;                         /* the first one */
+    const struct file_value *late[FLAG_COUNT]; /* texts that are read at the end */
+    bool has_bad_section;                      /* peer-transport-security is null */
+};
+
+/* In this order etcd reads what has a form of its own. */
+static const enum flag_id late_flags[] = {
+    FLAG_ID_FEATURE_GATES,
+    FLAG_ID_LISTEN_PEER_URLS,
+    FLAG_ID_LISTEN_CLIENT_URLS,
+    FLAG_ID_LISTEN_CLIENT_HTTP_URLS,
+    FLAG_ID_INITIAL_ADVERTISE_PEER_URLS,
+    FLAG_ID_ADVERTISE_CLIENT_URLS,
+    FLAG_ID_LISTEN_METRICS_URLS,
+    FLAG_ID_CORS,
+    FLAG_ID_INITIAL_CLUSTER_STATE,
+};
+
+static bool find_key(const char *key, enum flag_id *out)
+{
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        const struct flag_spec *s = flag_spec((enum flag_id)i);
+        if (s->file_key[0] != 0 && strcasecmp(s->file_key, key) == 0) {
+            *out = (enum flag_id)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+static const char *kind_name(enum file_kind kind)
+{
+    switch (kind) {
+    case FILE_BOOL: return "bool";
+    case FILE_INT:
+    case FILE_FLOAT: return "number";
+    case FILE_ARRAY: return "array";
+    case FILE_OBJECT: return "object";
+    case FILE_NULL:
+    case FILE_STRING: return "string";
+    }
+    return "string";
+}
+
+static const char *go_type(enum flag_id id)
+{
+    switch (flag_spec(id)->type) {
+    case FLAG_BOOL: return "bool";
+    case FLAG_INT: return id == FLAG_ID_QUOTA_BACKEND_BYTES ? "int64" : "int";
+    case FLAG_UINT:
+        return id == FLAG_ID_SNAPSHOT_COUNT || id == FLAG_ID_SNAPSHOT_CATCHUP_ENTRIES ? "uint64"
+                                                                                      : "uint";
+    case FLAG_UINT32: return "uint32";
+    case FLAG_DURATION: return "time.Duration";
+    case FLAG_STRING:
+    case FLAG_CHOICE:
+    case FLAG_URLS:
+    case FLAG_ORIGINS:
+    case FLAG_STRINGS:
+    case FLAG_UNIQUE:
+    case FLAG_GATES: return "string";
+    }
+    return "string";
+}
+
+/* Where Go keeps a key: its struct and the way to it are part of the error text. */
+static void go_field(const char *key, struct buf *out)
+{
+    static const char *const json_keys[] = {
+        "listen-peer-urls",        "listen-client-urls",
+        "listen-client-http-urls", "cors",
+        "advertise-client-urls",   "initial-advertise-peer-urls",
+        "host-whitelist",          "client-transport-security",
+        "peer-transport-security", "feature-gates"};
+    const char *dot = strchr(key, '.');
+    bool is_security = strstr(key, "transport-security") != NULL;
+    bool is_json = is_security;
+    for (size_t i = 0; i < ARRAY_LEN(json_keys); i++) {
+        is_json = is_json || strcmp(key, json_keys[i]) == 0;
+    }
+    const char *owner = "configYAML";
+    if (dot != NULL && is_security) {
+        owner = "securityConfig";
+    } else if (dot != NULL && strstr(key, "TLSInfo") != NULL) {
+        owner = "TLSInfo";
+    } else if (strncmp(key, "socket-options.", 15) == 0) {
+        owner = "SocketOpts";
+    } else if (strncmp(key, "discovery-config.client.secure.", 31) == 0) {
+        owner = "SecureConfig";
+    } else if (strncmp(key, "discovery-config.client.auth.", 29) == 0) {
+        owner = "AuthConfig";
+    } else if (strncmp(key, "discovery-config.client.", 24) == 0) {
+        owner = "ConfigSpec";
+    } else if (strncmp(key, "discovery-config.", 17) == 0) {
+        owner = "DiscoveryConfig";
+    }
+    buf_printf(out, "%s.%s.%s", owner, is_json ? "configJSON" : "Config", key);
+}
+
+/* Go keeps the first mistake and goes on. */
+static void type_error(struct reader *r, const char *found, const char *key, const char *type)
+{
+    struct buf field = BUF_INIT;
+    if (r->error->len == 0) {
+        go_field(key, &field);
+        buf_printf(
+            r->error,
+            "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal %s into Go "
+            "struct field %s of type %s",
+            found, buf_cstr(&field), type);
+    }
+    buf_deinit(&field);
+}
+
+static bool is_list_flag(enum flag_id id)
+{
+    return id == FLAG_ID_LOG_OUTPUTS || id == FLAG_ID_CIPHER_SUITES ||
+           id == FLAG_ID_PEER_CERT_ALLOWED_CN || id == FLAG_ID_PEER_CERT_ALLOWED_HOSTNAME ||
+           id == FLAG_ID_CLIENT_CERT_ALLOWED_CN || id == FLAG_ID_CLIENT_CERT_ALLOWED_HOSTNAME ||
+           id == FLAG_ID_DISCOVERY_ENDPOINTS;
+}
+
+static bool is_late_flag(enum flag_id id)
+{
+    for (size_t i = 0; i < ARRAY_LEN(late_flags); i++) {
+        if (late_flags[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- one value ---- */
+
+/* A value whose type fits but that no flag can hold. */
+static void set_plain(struct reader *r, enum flag_id id, const char *text)
+{
+    struct buf reason = BUF_INIT;
+    if (flag_set(r->flags, id, text, FLAG_BY_FILE, &reason) != 0 && r->error->len == 0) {
+        buf_append_slice(r->error, buf_slice(&reason));
+    }
+    buf_deinit(&reason);
+}
+
+/* 1.5, -1 or too large for the field. */
+static bool fits_number(enum flag_id id, const struct file_value *v)
+{
+    int64_t n;
+    uint64_t u;
+    enum flag_type t = flag_spec(id)->type;
+    if (t == FLAG_UINT || t == FLAG_UINT32) {
+        return gotext_parse_uint(v->text, 10, t == FLAG_UINT32 ? 32 : 64, &u) == 0;
+    }
+    return gotext_parse_int(v->text, 10, 64, &n) == 0;
+}
+
+static void set_number(struct reader *r, enum flag_id id, const struct file_value *v)
+{
+    struct buf text = BUF_INIT;
+    if (!fits_number(id, v)) {
+        buf_printf(&text, "number %s", (const char *)v->text.data);
+        type_error(r, buf_cstr(&text), flag_spec(id)->file_key, go_type(id));
+    } else {
+        buf_printf(&text, "%s%s", (const char *)v->text.data,
+                   flag_spec(id)->type == FLAG_DURATION ? "ns" : "");
+        set_plain(r, id, buf_cstr(&text));
+    }
+    buf_deinit(&text);
+}
+
+/* Our lists are texts with commas, and a text ends at its first 0. */
+static bool fits_text(struct reader *r, enum flag_id id, const struct file_value *v)
+{
+    bool has_zero = memchr(v->text.data, 0, v->text.len) != NULL;
+    bool has_comma = is_list_flag(id) && memchr(v->text.data, ',', v->text.len) != NULL;
+    if ((has_zero || has_comma) && r->error->len == 0) {
+        buf_printf(r->error, "%s: a value must not contain a %s", flag_spec(id)->file_key,
+                   has_zero ? "zero byte" : "comma");
+    }
+    return !has_zero && !has_comma;
+}
+
+static void set_text(struct reader *r, enum flag_id id, const struct file_value *v)
+{
+    if (!fits_text(r, id, v)) {
+        return;
+    }
+    if (is_late_flag(id)) {
+        r->late[id] = v;
+    } else if (id == FLAG_ID_V2_DEPRECATION &&
+               !slice_equal_cstr(v->text, "write-only-skip-check")) {
+        r->flags->values[id].source = FLAG_BY_FILE; /* etcd accepts any other text and ignores it */
+    } else if (id != FLAG_ID_HOST_WHITELIST || v->text.len > 0) {
+        set_plain(r, id, (const char *)v->text.data);
+    }
+}
+
+static void set_list(struct reader *r, enum flag_id id, const struct file_value *v)
+{
+    struct buf list = BUF_INIT;
+    for (size_t i = 0; i < v->count; i++) {
+        const struct file_value *item = v->items[i];
+        if (item->kind != FILE_STRING && item->kind != FILE_NULL) {
+            type_error(r, kind_name(item->kind), flag_spec(id)->file_key, "string");
+        } else if (fits_text(r, id, item)) {
+            /* Go decodes over the default: a null leaves what is there. */
+            const char *kept = i == 0 ? flag_spec(id)->def : "";
+            buf_printf(&list, "%s%s", i > 0 ? "," : "",
+                       item->kind == FILE_NULL ? kept : (const char *)item->text.data);
+        }
+    }
+    if (v->count > 0) {
+        set_plain(r, id, buf_cstr(&list));
+    }
+    buf_deinit(&list);
+}
+
+static void set_value(struct reader *r, enum flag_id id, const struct file_value *v)
+{
+    const char *type = is_list_flag(id) ? "[]string" : go_type(id);
+    if (v->kind == FILE_NULL) {
+        return; /* the default stays */
+    }
+    if (is_list_flag(id) && v->kind == FILE_ARRAY) {
+        set_list(r, id, v);
+    } else if (strcmp(type, "string") == 0 && v->kind == FILE_STRING) {
+        set_text(r, id, v);
+    } else if (strcmp(type, "bool") == 0 && v->kind == FILE_BOOL) {
+        set_plain(r, id, (const char *)v->text.data);
+    } else if (strcmp(type, "bool") != 0 && strcmp(type, "string") != 0 && !is_list_flag(id) &&
+               (v->kind == FILE_INT || v->kind == FILE_FLOAT)) {
+        set_number(r, id, v);
+    } else {
+        type_error(r, kind_name(v->kind), flag_spec(id)->file_key, type);
+    }
+}
+
+/* ---- objects ---- */
+
+static const struct section {
+    const char *key;
+    const char *type;
+} sections[] = {
+    {"client-transport-security", "embed.securityConfig"},
+    {"peer-transport-security", "embed.securityConfig"},
+    {"socket-options", "transport.SocketOpts"},
+    {"discovery-config", "v3discovery.DiscoveryConfig"},
+    {"discovery-config.client", "clientv3.ConfigSpec"},
+    {"discovery-config.client.secure", "clientv3.SecureConfig"},
+    {"discovery-config.client.auth", "clientv3.AuthConfig"},
+    {"ClientTLSInfo", "transport.TLSInfo"}, /* fields without a key of their own */
+    {"PeerTLSInfo", "transport.TLSInfo"},
+};
+
+static const struct section *find_section(const char *key)
+{
+    for (size_t i = 0; i < ARRAY_LEN(sections); i++) {
+        if (strcasecmp(sections[i].key, key) == 0) {
+            return &sections[i];
+        }
+    }
+    return NULL;
+}
+
+/* experimental-*: a gate, or another name of a flag. */
+static void set_old(struct reader *r, size_t old, const struct file_value *v)
+{
+    struct buf reason = BUF_INIT;
+    if (flag_old_id(old) != FLAG_ID_FEATURE_GATES) {
+        r->flags->old_uses[old]++;
+        set_value(r, flag_old_id(old), v);
+    } else if (v->kind != FILE_BOOL && v->kind != FILE_NULL) {
+        type_error(r, kind_name(v->kind), flag_old_name(old), "bool");
+    } else if (v->kind == FILE_BOOL &&
+               flag_old_set(r->flags, old, (const char *)v->text.data, FLAG_BY_FILE, &reason) !=
+                   0 &&
+               r->error->len == 0) {
+        buf_append_slice(r->error, buf_slice(&reason));
+    }
+    buf_deinit(&reason);
+}
+
+static void take_object(struct reader *r, const struct file_value *object, const char *prefix);
+
+static void take_section(struct reader *r, const struct section *s, const struct file_value *v)
+{
+    char prefix[KEY_BYTES_MAX];
+    if (v->kind == FILE_OBJECT) {
+        (void)snprintf(prefix, sizeof(prefix), "%s.", s->key);
+        take_object(r, v, prefix);
+    } else if (v->kind != FILE_NULL) {
+        type_error(r, kind_name(v->kind), s->key, s->type);
+    } else {
+        r->has_bad_section |= strcmp(s->key, "peer-transport-security") == 0;
+    }
+}
+
+static void take_object(struct reader *r, const struct file_value *object, const char *prefix)
+{
+    for (size_t i = 0; i < object->count; i++) {
+        const struct file_value *v = object->items[i];
+        struct buf name = BUF_INIT;
+        enum flag_id id;
+        size_t old;
+        buf_printf(&name, "%s%s", prefix, (const char *)v->key.data);
+        const struct section *section = find_section(buf_cstr(&name));
+        if (section != NULL) {
+            take_section(r, section, v);
+        } else if (find_key(buf_cstr(&name), &id)) {
+            r->flags->is_own[id] = true;
+            set_value(r, id, v);
+        } else if (flag_old_find(buf_cstr(&name), name.len, &old)) {
+            set_old(r, old, v);
+        } else if (r->flags->unknown_keys.count < FLAG_UNKNOWN_KEYS_MAX) {
+            strs_add(&r->flags->unknown_keys, buf_slice(&name));
+        }
+        buf_deinit(&name);
+    }
+}
+
+/* ---- texts with a form of their own ---- */
+
+static int late_error(struct reader *r, enum flag_id id, const char *text, const char *reason)
+{
+    if (id == FLAG_ID_FEATURE_GATES) {
+        buf_append_cstr(r->error, reason);
+        return ERR_INVALID;
+    }
+    if (id == FLAG_ID_INITIAL_CLUSTER_STATE) {
+        buf_printf(r->error, "unexpected clusterState \"%s\"", text);
+        return ERR_INVALID;
+    }
+    if (id == FLAG_ID_CORS) {
+        buf_printf(r->error, "panic: new UniqueURLs should never fail: %s", reason);
+        return ERR_UNSUPPORTED;
+    }
+    /* etcd names the wrong list here. */
+    buf_printf(r->error, "unexpected error setting up %s: %s",
+               id == FLAG_ID_ADVERTISE_CLIENT_URLS ? "advertise-peer-urls" : flag_spec(id)->name,
+               reason);
+    return ERR_UNSUPPORTED;
+}
+
+static int take_late(struct reader *r)
+{
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < ARRAY_LEN(late_flags); i++) {
+        enum flag_id id = late_flags[i];
+        const struct file_value *v = r->late[id];
+        struct buf reason = BUF_INIT;
+        if (v != NULL && v->text.len > 0) { /* an empty text keeps the default */
+            const char *text = (const char *)v->text.data;
+            err = flag_set(r->flags, id, text, FLAG_BY_FILE, &reason);
+            err = err == 0 ? 0 : late_error(r, id, text, buf_cstr(&reason));
+        }
+        if (err == 0 && id == FLAG_ID_FEATURE_GATES && r->has_bad_section) {
+            buf_append_cstr(r->error, "invalid peer-transport-security");
+            err = ERR_INVALID;
+        }
+        buf_deinit(&reason);
+    }
+    return err;
+}
+
+/* All but --config-file itself. */
+static void back_to_defaults(struct flags *f)
+{
+    char *config_file = mem_strdup(flag_text(f, FLAG_ID_CONFIG_FILE));
+    flags_deinit(f);
+    flags_init(f);
+    mem_free(f->values[FLAG_ID_CONFIG_FILE].text);
+    f->values[FLAG_ID_CONFIG_FILE].text = config_file;
+}
+
+int flags_file(struct flags *f, struct slice content, struct buf *error)
+{
+    struct reader r = {.flags = f, .error = error};
+    const struct file_value *root;
+    struct arena arena;
+    back_to_defaults(f);
+    arena_init(&arena, 0);
+    int err = file_value_read(&arena, content, &root, error);
+    if (err == 0 && root->kind != FILE_NULL && root->kind != FILE_OBJECT) {
+        buf_printf(error,
+                   "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal %s into "
+                   "Go value of type embed.configYAML",
+                   kind_name(root->kind));
+    } else if (err == 0) {
+        take_object(&r, root, "");
+    }
+    if (err == 0) {
+        err = error->len > 0 ? ERR_INVALID : take_late(&r);
+    }
+    arena_deinit(&arena);
+    return err;
+}

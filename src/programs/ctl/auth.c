@@ -1,0 +1,424 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ctl/auth: auth, user, role: calls, and a sentence each.
+ */
+#include <strings.h>
+
+#include "ctl/call.h"
+#include "ctl/kv_req.h"
+#include "cli/print_text.h"
+#include "os/os.h"
+
+enum { PASSWORD_MAX = 1 << 20 };
+
+#define ZERO_KEY slice_make("", 1)
+
+#define CHANGE(name, type)                                                                         \
+    CTL_METHOD("Auth", name, auth_##type), .flags = CTL_NO_TIMEOUT, .show = ctl_show_change
+#define QUESTION(name, type)                                                                       \
+    CTL_METHOD("Auth", name, auth_##type), .flags = CTL_READ | CTL_NO_TIMEOUT
+
+CTL_SHOW(auth_status)
+CTL_SHOW(user_list)
+CTL_SHOW(role_list)
+
+/* ---- auth
+ * ---------------------------------------------------------------------------------------- */
+
+static int ask_plain(struct ctl *c, struct client *client, const char *method,
+                     const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc)
+{
+    Etcdserverpb__AuthEnableResponse resp; /* a header alone, as all of them */
+    return ctl_ask_pb(c, client, method, 0, req, desc, &resp.base, NULL);
+}
+
+static int enable(struct ctl *c, struct client *client)
+{
+    Etcdserverpb__AuthEnableRequest req = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
+    return ask_plain(c, client, "/etcdserverpb.Auth/AuthEnable", &req.base,
+                     &etcdserverpb__auth_enable_response__descriptor);
+}
+
+/* The role root and its grant to the user root, which enabling needs. */
+static int make_root(struct ctl *c, struct client *client)
+{
+    Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
+    Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+    role.name = ctl_cstr(c, SLICE_LIT("root"));
+    grant.user = role.name;
+    grant.role = role.name;
+    int rc = ask_plain(c, client, "/etcdserverpb.Auth/RoleAdd", &role.base,
+                       &etcdserverpb__auth_role_add_response__descriptor);
+    return rc != 0 ? rc
+                   : ask_plain(c, client, "/etcdserverpb.Auth/UserGrantRole", &grant.base,
+                               &etcdserverpb__auth_user_grant_role_response__descriptor);
+}
+
+int ctl_run_auth_enable(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    struct client *client;
+    int rc = ctl_need_args(c, 0, "auth enable command does not accept any arguments");
+    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = enable(c, client);
+    if (rc != 0 &&
+        slice_equal_cstr(buf_slice(&c->error.desc), err_text(ERR_RPC_ROOT_ROLE_NOT_EXIST))) {
+        rc = make_root(c, client);
+        rc = rc != 0 ? rc : enable(c, client);
+    }
+    if (rc == 0) {
+        buf_append_cstr(&c->out, "Authentication Enabled\n");
+    }
+    client_destroy(client);
+    return rc;
+}
+
+const struct ctl_call ctl_auth_disable = {
+    CTL_METHOD("Auth", "AuthDisable", auth_disable),
+    .arg_text = "auth disable command does not accept any arguments",
+    .show = ctl_show_text,
+    .text = "Authentication Disabled",
+};
+
+const struct ctl_call ctl_auth_status = {
+    CTL_METHOD("Auth", "AuthStatus", auth_status),
+    .flags = CTL_READ,
+    .arg_text = "auth status command does not accept any arguments",
+    .show = show_auth_status,
+};
+
+/* ---- passwords
+ * ----------------------------------------------------------------------------------- */
+
+static int ask_twice(struct ctl *c, const char *user, char **out)
+{
+    struct buf one = BUF_INIT;
+    struct buf two = BUF_INIT;
+    struct buf prompt = BUF_INIT;
+    int rc = 0;
+    buf_printf(&prompt, "Password of %s: ", user);
+    int err = os_read_password(buf_cstr(&prompt), &one, PASSWORD_MAX);
+    if (err == 0 && one.len == 0) {
+        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "empty password");
+    } else if (err == 0) {
+        buf_clear(&prompt);
+        buf_printf(&prompt, "Type password of %s again for confirmation: ", user);
+        err = os_read_password(buf_cstr(&prompt), &two, PASSWORD_MAX);
+        if (err == 0 && !slice_equal(buf_slice(&one), buf_slice(&two))) {
+            rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "given passwords are different");
+        }
+    }
+    if (err != 0) {
+        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "failed to ask password: %s",
+                      err == ERR_END ? "EOF" : err_text(err));
+    }
+    *out = ctl_cstr(c, buf_slice(&one));
+    buf_deinit(&prompt);
+    buf_deinit(&one);
+    buf_deinit(&two);
+    return rc;
+}
+
+/* The first word of stdin. */
+static char *word_from_stdin(struct ctl *c)
+{
+    struct buf line = BUF_INIT;
+    (void)!os_read_line(&line, PASSWORD_MAX); /* end of input: an empty password */
+    struct slice word = gotext_trim(buf_slice(&line));
+    size_t n = 0;
+    while (n < word.len && !gotext_is_space(word.data[n])) {
+        n++;
+    }
+    char *s = ctl_cstr(c, slice_make(word.data, n));
+    buf_deinit(&line);
+    return s;
+}
+
+static int read_password(struct ctl *c, const char *user, char **out)
+{
+    if (!cli_bool(c->cli, "interactive")) {
+        *out = word_from_stdin(c);
+        return 0;
+    }
+    return ask_twice(c, user, out);
+}
+
+/* ---- users
+ * --------------------------------------------------------------------------------------- */
+
+/* Name and password of `user add`, by the order of cli.md 2.4. */
+static int add_credentials(struct ctl *c, char **user, char **password)
+{
+    struct slice arg = c->cli->args[0];
+    struct slice flag = cli_text(c->cli, "new-user-password");
+    const uint8_t *colon = arg.len == 0 ? NULL : memchr(arg.data, ':', arg.len);
+    *user = ctl_cstr(c, arg);
+    *password = ctl_cstr(c, flag);
+    if (cli_bool(c->cli, "no-password")) {
+        *password = ctl_cstr(c, SLICE_NULL);
+        return 0;
+    }
+    if (flag.len > 0) {
+        return 0;
+    }
+    if (colon == NULL) {
+        return read_password(c, *user, password);
+    }
+    size_t n = (size_t)(colon - arg.data);
+    *user = ctl_cstr(c, slice_make(arg.data, n));
+    *password = ctl_cstr(c, slice_skip(arg, n + 1));
+    return n > 0 ? 0 : ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "empty user name is not allowed");
+}
+
+static int fill_user_add(struct ctl *c, struct ctl_exchange *x)
+{
+    Etcdserverpb__AuthUserAddRequest *req = x->req;
+    req->options = arena_alloc(&c->cli->arena, sizeof(*req->options));
+    authpb__user_add_options__init(req->options);
+    req->options->no_password = cli_bool(c->cli, "no-password");
+    return add_credentials(c, &req->name, &req->password);
+}
+
+const struct ctl_call ctl_user_add = {
+    CHANGE("UserAdd", user_add),
+    .arg_count = 1,
+    .arg_text = "user add command requires user name as its argument",
+    .fill = fill_user_add,
+    .text = "User $1 created",
+};
+
+const struct ctl_call ctl_user_delete = {
+    CHANGE("UserDelete", user_delete),
+    .arg_count = 1,
+    .arg_text = "user delete command requires user name as its argument",
+    .text = "User $1 deleted",
+};
+
+static int ask_role(struct ctl *c, struct client *client, char *role, struct buf *raw,
+                    Etcdserverpb__AuthRoleGetResponse *resp)
+{
+    Etcdserverpb__AuthRoleGetRequest req = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
+    req.role = role;
+    return ctl_ask_pb(c, client, "/etcdserverpb.Auth/RoleGet", CTL_READ | CTL_NO_TIMEOUT, &req.base,
+                      &etcdserverpb__auth_role_get_response__descriptor, &resp->base, raw);
+}
+
+static int print_detail(struct ctl *c, struct client *client, const char *user,
+                        const Etcdserverpb__AuthUserGetResponse *resp)
+{
+    int rc = 0;
+    buf_printf(&c->out, "User: %s\n", user);
+    for (size_t i = 0; i < resp->n_roles && rc == 0; i++) {
+        struct buf raw = BUF_INIT;
+        Etcdserverpb__AuthRoleGetResponse role;
+        buf_append_byte(&c->out, '\n');
+        rc = ask_role(c, client, resp->roles[i], &raw, &role);
+        rc = rc != 0 ? rc
+                     : ctl_printed(
+                           c, print_role_get(&c->printer, buf_slice(&raw), resp->roles[i], &role));
+        buf_deinit(&raw);
+    }
+    return rc;
+}
+
+static int show_user_get(struct ctl *c, struct ctl_exchange *x)
+{
+    const Etcdserverpb__AuthUserGetRequest *req = x->req;
+    return cli_bool(c->cli, "detail")
+               ? print_detail(c, x->client, req->name, x->reply)
+               : ctl_printed(c,
+                             print_user_get(&c->printer, buf_slice(&x->raw), req->name, x->reply));
+}
+
+const struct ctl_call ctl_user_get = {
+    QUESTION("UserGet", user_get),
+    .arg_count = 1,
+    .arg_text = "user get command requires user name as its argument",
+    .show = show_user_get,
+};
+
+const struct ctl_call ctl_user_list = {
+    QUESTION("UserList", user_list),
+    .arg_text = "user list command requires no arguments",
+    .show = show_user_list,
+};
+
+static int fill_user_passwd(struct ctl *c, struct ctl_exchange *x)
+{
+    Etcdserverpb__AuthUserChangePasswordRequest *req = x->req;
+    return read_password(c, req->name, &req->password);
+}
+
+const struct ctl_call ctl_user_passwd = {
+    CHANGE("UserChangePassword", user_change_password),
+    .arg_count = 1,
+    .arg_text = "user passwd command requires user name as its argument",
+    .fill = fill_user_passwd,
+    .text = "Password updated",
+};
+
+const struct ctl_call ctl_user_grant_role = {
+    CHANGE("UserGrantRole", user_grant_role),
+    .arg_count = 2,
+    .arg_text = "user grant command requires user name and role name as its argument",
+    .text = "Role $2 is granted to user $1",
+};
+
+const struct ctl_call ctl_user_revoke_role = {
+    CHANGE("UserRevokeRole", user_revoke_role),
+    .arg_count = 2,
+    .arg_text = "user revoke-role requires user name and role name as its argument",
+    .text = "Role $2 is revoked from user $1",
+};
+
+/* ---- roles
+ * --------------------------------------------------------------------------------------- */
+
+const struct ctl_call ctl_role_add = {
+    CHANGE("RoleAdd", role_add),
+    .arg_count = 1,
+    .arg_text = "role add command requires role name as its argument",
+    .text = "Role $1 created",
+};
+
+const struct ctl_call ctl_role_delete = {
+    CHANGE("RoleDelete", role_delete),
+    .arg_count = 1,
+    .arg_text = "role delete command requires role name as its argument",
+    .text = "Role $1 deleted",
+};
+
+static int show_role_get(struct ctl *c, struct ctl_exchange *x)
+{
+    const Etcdserverpb__AuthRoleGetRequest *req = x->req;
+    return ctl_printed(c, print_role_get(&c->printer, buf_slice(&x->raw), req->role, x->reply));
+}
+
+const struct ctl_call ctl_role_get = {
+    QUESTION("RoleGet", role_get),
+    .arg_count = 1,
+    .arg_text = "role get command requires role name as its argument",
+    .show = show_role_get,
+};
+
+const struct ctl_call ctl_role_list = {
+    QUESTION("RoleList", role_list),
+    .arg_text = "role list command requires no arguments",
+    .show = show_role_list,
+};
+
+/* KEY [END] of grant-permission and revoke-permission. */
+static int permission_range(struct ctl *c, const struct slice *args, size_t count,
+                            struct slice *key, struct slice *end)
+{
+    bool is_prefix = cli_bool(c->cli, "prefix");
+    bool is_from = cli_bool(c->cli, "from-key");
+    *key = args[0];
+    *end = SLICE_NULL;
+    if (is_prefix && is_from && (count == 1 || key->len == 0)) {
+        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+                        "--from-key and --prefix flags are mutually exclusive");
+    }
+    if (key->len == 0) {
+        *key = ZERO_KEY;
+        *end = is_prefix || is_from ? ZERO_KEY : SLICE_NULL;
+    } else if (count > 1 && (is_prefix || is_from)) {
+        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "unexpected endkey argument with --%s flag",
+                        is_prefix ? "prefix" : "from-key");
+    } else if (count > 1) {
+        *end = args[1];
+    } else if (is_prefix) {
+        *end = ctl_prefix_end(&c->cli->arena, *key);
+    } else if (is_from) {
+        *end = ZERO_KEY;
+    }
+    return 0;
+}
+
+static int fill_role_grant(struct ctl *c, struct ctl_exchange *x)
+{
+    static const char *const types[] = {"READ", "WRITE", "READWRITE"};
+    const struct cli_ctx *cli = c->cli;
+    Etcdserverpb__AuthRoleGrantPermissionRequest *req = x->req;
+    struct slice key, end;
+    if (cli->arg_count < 3) {
+        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+                        "role grant command requires role name, permission type, and key [endkey] "
+                        "as its argument");
+    }
+    const char *type = ctl_cstr(c, cli->args[1]);
+    size_t i = 0;
+    while (i < ARRAY_LEN(types) && strcasecmp(types[i], type) != 0) {
+        i++;
+    }
+    if (i == ARRAY_LEN(types)) {
+        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "invalid permission type: %s", type);
+    }
+    int rc = permission_range(c, cli->args + 2, cli->arg_count - 2, &key, &end);
+    if (rc != 0) {
+        return rc;
+    }
+    req->name = ctl_cstr(c, cli->args[0]);
+    req->perm = arena_alloc(&c->cli->arena, sizeof(*req->perm));
+    authpb__permission__init(req->perm);
+    req->perm->permtype = (Authpb__Permission__Type)i;
+    req->perm->key = wire_pb_bytes(key);
+    req->perm->range_end = wire_pb_bytes(end);
+    return 0;
+}
+
+const struct ctl_call ctl_role_grant = {
+    CHANGE("RoleGrantPermission", role_grant_permission),
+    .fill = fill_role_grant,
+    .text = "Role $1 updated",
+};
+
+static int fill_role_revoke(struct ctl *c, struct ctl_exchange *x)
+{
+    const struct cli_ctx *cli = c->cli;
+    Etcdserverpb__AuthRoleRevokePermissionRequest *req = x->req;
+    struct slice key, end;
+    if (cli->arg_count < 2) {
+        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+                        "role revoke-permission command requires role name and key [endkey] as its "
+                        "argument");
+    }
+    int rc = permission_range(c, cli->args + 1, cli->arg_count - 1, &key, &end);
+    if (rc == 0) {
+        req->role = ctl_cstr(c, cli->args[0]);
+        req->key = wire_pb_bytes(key);
+        req->range_end = wire_pb_bytes(end);
+    }
+    return rc;
+}
+
+static int show_role_revoke(struct ctl *c, struct ctl_exchange *x)
+{
+    const Etcdserverpb__AuthRoleRevokePermissionRequest *req = x->req;
+    const Etcdserverpb__AuthRoleRevokePermissionResponse *r = x->reply;
+    struct slice end = wire_pb_slice(req->range_end);
+    struct buf text = BUF_INIT;
+    buf_append_cstr(&text, end.len == 0 ? "Permission of key " : "Permission of range [");
+    buf_append_slice(&text, c->cli->args[1]);
+    if (slice_equal(end, ZERO_KEY)) {
+        buf_append_cstr(&text, ", <open ended>");
+    } else if (end.len > 0) {
+        buf_append_cstr(&text, ", ");
+        buf_append_slice(&text, end);
+        buf_append_byte(&text, ')');
+    }
+    buf_printf(&text, " is revoked from role %s", req->role);
+    int err = print_change(&c->printer, buf_slice(&x->raw), &r->base, r->header, buf_cstr(&text));
+    buf_deinit(&text);
+    return ctl_printed(c, err);
+}
+
+const struct ctl_call ctl_role_revoke = {
+    CTL_METHOD("Auth", "RoleRevokePermission", auth_role_revoke_permission),
+    .flags = CTL_NO_TIMEOUT,
+    .fill = fill_role_revoke,
+    .show = show_role_revoke,
+};

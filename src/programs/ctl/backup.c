@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ctl/backup: `backup status` and `backup wait`.  Not available under etcd's names.
+ *
+ * Design      Everything written before `wait` began is backed up when the repository has the
+ *             revision of that moment, in a recovery point that was cut after that moment.  The
+ *             second condition covers users and roles, which have no revision.
+ */
+#include "ctl/backup.h"
+
+#include <inttypes.h>
+
+#include "base/json.h"
+
+enum {
+    POLL_MS = 200,
+    CUT_MS = 1000,      /* applied changes are in the uploader's database file by then */
+    PATIENCE_MS = 5000, /* `wait` then prints what holds it up */
+    WAIT_MAX_MS = 3600000,
+};
+
+static const struct backup_report *shown_report(const struct backup_status *s)
+{
+    return s->uploader != NULL ? s->uploader : &s->reports[0];
+}
+
+/* "ok" must mean that it is known to work. */
+static const char *area_state(const struct backup_status *s, enum backup_area area)
+{
+    if (s->areas[area] != BACKUP_OK) {
+        return backup_severity_name(s->areas[area]);
+    }
+    if (area == BACKUP_AREA_REPOSITORY) {
+        return "ok";
+    }
+    if (s->uploader == NULL) {
+        return "unknown";
+    }
+    const struct backup_word *w = &s->uploader->word;
+    bool has_result = area == BACKUP_AREA_VERIFICATION ? w->check.time_s > 0 : w->has_point;
+    return has_result ? "ok" : "pending";
+}
+
+/* ---- status as text ---- */
+
+static void show_findings(const struct backup_status *s, enum backup_severity least,
+                          struct buf *out)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        const struct backup_problem *p = &backup_problems[s->findings[i].id];
+        if (p->severity >= least) {
+            buf_printf(out, "%-14s", backup_severity_name(p->severity));
+            backup_finding_text(&s->findings[i], out);
+            buf_printf(out, p->advice[0] != '\0' ? "\n              %s\n" : "%s\n", p->advice);
+        }
+    }
+}
+
+static void show_verification(const struct backup_result *r, struct buf *out)
+{
+    static const char *const found[] = {
+        [BACKUP_DIFFERS] = "damaged",
+        [BACKUP_EQUAL] = "equal to the cluster",
+        [BACKUP_INTACT] = "encrypted; all objects are present and unchanged",
+    };
+    char time[BACKUP_SAID_BYTES];
+    if (r->time_s > 0) {
+        backup_time_say(r->time_s, time);
+        buf_printf(out, ": revision %" PRId64 ", %s: %s", r->revision, time, found[r->found]);
+    }
+}
+
+static void show(const struct backup_status *s, struct buf *out)
+{
+    const struct backup_report *r = shown_report(s);
+    const struct backup_word *w = &r->word;
+    char time[BACKUP_SAID_BYTES];
+    buf_printf(out, "repository    %s: ", area_state(s, BACKUP_AREA_REPOSITORY));
+    buf_append_slice(out, r->url.len > 0 ? r->url : s->reports[0].url);
+    buf_printf(out, ", timeline %" PRIu32 "\nchange log    %s: ", w->life,
+               area_state(s, BACKUP_AREA_LOG));
+    if (w->revision > 0) {
+        backup_time_say(w->point_s, time);
+        buf_printf(out, "revision %" PRId64 " of %s", w->revision, time);
+    } else {
+        buf_append_cstr(out, "nothing is uploaded yet");
+    }
+    if (s->uploader != NULL && w->revision > 0) {
+        buf_printf(out, ", %" PRIu64 " s ago, by ", w->lag_ms / 1000);
+        buf_append_slice(out, r->name);
+    }
+    buf_printf(out, "\nbase backup   %s", area_state(s, BACKUP_AREA_BASE));
+    if (s->uploader != NULL && r->base_s > 0) {
+        backup_time_say(r->base_s, time);
+        buf_printf(out, ": %s", time);
+    }
+    buf_printf(out, "\nverification  %s", area_state(s, BACKUP_AREA_VERIFICATION));
+    show_verification(&w->check, out);
+    buf_append_cstr(out, s->count > 0 ? "\n\n" : "\n");
+    show_findings(s, BACKUP_NOTE, out);
+}
+
+/* ---- status as JSON; the keys of 0.2.0 stay ---- */
+
+static void show_json_findings(const struct backup_status *s, struct buf *out)
+{
+    struct buf text = BUF_INIT;
+    buf_append_cstr(out, ",\"findings\":[");
+    for (size_t i = 0; i < s->count; i++) {
+        const struct backup_finding *f = &s->findings[i];
+        const struct backup_problem *p = &backup_problems[f->id];
+        buf_printf(out, "%s{\"problem\":\"%s\",\"severity\":\"%s\",\"member\":", i > 0 ? "," : "",
+                   p->name, backup_severity_name(p->severity));
+        json_put_go_string(out, f->member != NULL ? f->member->name : SLICE_NULL);
+        buf_append_cstr(out, ",\"text\":");
+        buf_clear(&text);
+        backup_finding_text(f, &text);
+        json_put_go_string(out, buf_slice(&text));
+        buf_append_byte(out, '}');
+    }
+    buf_append_byte(out, ']');
+    buf_deinit(&text);
+}
+
+static void show_json(const struct backup_status *s, struct buf *out)
+{
+    static const char *const found[] = {
+        [BACKUP_DIFFERS] = "damaged", [BACKUP_EQUAL] = "equal", [BACKUP_INTACT] = "intact"};
+    const struct backup_report *r = shown_report(s);
+    const struct backup_word *w = &r->word;
+    char time[BACKUP_SAID_BYTES];
+    buf_append_cstr(out, "{\"store\":");
+    json_put_go_string(out, r->url.len > 0 ? r->url : s->reports[0].url);
+    buf_printf(out, ",\"life\":%" PRIu32 ",\"revision\":%" PRId64, w->life, w->revision);
+    if (w->revision > 0) {
+        backup_time_say(w->point_s, time);
+        buf_printf(out, ",\"time\":\"%s\",\"age_ms\":%" PRIu64, time, w->lag_ms);
+    }
+    buf_append_cstr(out, ",\"shipper\":");
+    json_put_go_string(out, s->uploader != NULL ? r->name : SLICE_NULL);
+    if (w->pieces_of > 0) {
+        buf_printf(out, ",\"pieces\":%" PRIu32 ",\"pieces_of\":%" PRIu32, w->pieces, w->pieces_of);
+    }
+    if (w->check.time_s > 0) {
+        backup_time_say(w->check.time_s, time);
+        buf_printf(out, ",\"checked\":{\"revision\":%" PRId64 ",\"time\":\"%s\",\"found\":\"%s\"}",
+                   w->check.revision, time, found[w->check.found]);
+    }
+    buf_printf(out,
+               ",\"severity\":\"%s\",\"repository\":\"%s\",\"change_log\":\"%s\","
+               "\"base_backup\":\"%s\",\"verification\":\"%s\"",
+               backup_severity_name(s->severity), area_state(s, BACKUP_AREA_REPOSITORY),
+               area_state(s, BACKUP_AREA_LOG), area_state(s, BACKUP_AREA_BASE),
+               area_state(s, BACKUP_AREA_VERIFICATION));
+    show_json_findings(s, out);
+    buf_append_cstr(out, "}\n");
+}
+
+static int status_run(struct ctl *c, struct ctl_backup *b)
+{
+    const struct backup_status *s = &b->status;
+    int rc = ctl_backup_check_access(b);
+    if (rc != 0) {
+        return rc;
+    }
+    (c->printer.format == PRINT_JSON ? show_json : show)(s, &c->out);
+    if (s->severity >= BACKUP_WARNING) {
+        rc = ctl_fail(&c->fail, CTL_RC_ERROR, "the backup needs attention: ");
+        backup_finding_text(&s->findings[0], &c->fail.text);
+    }
+    return rc;
+}
+
+/* ---- wait ---- */
+
+int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
+{
+    struct ctl *c = b->c;
+    const struct backup_status *s = &b->status;
+    uint64_t begun_ms = env_mono_ms(c->env);
+    bool has_explained = false;
+    ctl_pause(c, CUT_MS);
+    while (env_mono_ms(c->env) - begun_ms < max_ms) {
+        uint64_t waited_ms = env_mono_ms(c->env) - begun_ms;
+        int rc = ctl_backup_poll(b, false, BACKUP_REQUEST_UPLOAD);
+        if (rc != 0) {
+            return rc;
+        }
+        const struct backup_word *w = s->uploader != NULL ? &s->uploader->word : NULL;
+        if (w != NULL && w->has_point && w->revision >= revision && waited_ms >= CUT_MS &&
+            w->lag_ms <= waited_ms - CUT_MS) {
+            return 0;
+        }
+        if (!has_explained && waited_ms >= PATIENCE_MS && s->severity >= BACKUP_WARNING) {
+            has_explained = true;
+            buf_append_cstr(&c->err, "still waiting for the backup:\n");
+            show_findings(s, BACKUP_WARNING, &c->err);
+            ctl_flush(c);
+        }
+        ctl_pause(c, POLL_MS);
+    }
+    return ctl_fail(&c->fail, CTL_RC_ERROR,
+                    "revision %" PRId64 " is not in the backup after %" PRIu64
+                    " s: `backup status` shows why",
+                    revision, max_ms / 1000);
+}
+
+static int wait_run(struct ctl *c, struct ctl_backup *b)
+{
+    int rc = ctl_backup_poll(b, true, 0);
+    int64_t revision = b->cluster_revision;
+    rc = rc != 0 ? rc : ctl_backup_await(b, revision, WAIT_MAX_MS);
+    if (rc == 0) {
+        show_findings(&b->status, BACKUP_WARNING, &c->err);
+        buf_printf(&c->out, "revision %" PRId64 " is in the backup\n", revision);
+    }
+    return rc;
+}
+
+/* ---- the commands ---- */
+
+static int run(struct ctl *c, const char *usage, int (*body)(struct ctl *c, struct ctl_backup *b))
+{
+    struct client *client;
+    int rc = ctl_need_args(c, 0, usage);
+    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    struct ctl_backup *b = ctl_backup_create(c, client, true);
+    rc = body(c, b);
+    ctl_backup_destroy(b);
+    client_destroy(client);
+    return rc;
+}
+
+int ctl_run_backup_status(struct cli_ctx *ctx)
+{
+    return run(ctl_of(ctx), "backup status command accepts no arguments", status_run);
+}
+
+int ctl_run_backup_wait(struct cli_ctx *ctx)
+{
+    return run(ctl_of(ctx), "backup wait command accepts no arguments", wait_run);
+}

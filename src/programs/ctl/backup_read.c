@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ctl/backup_read: runs the commands of backup_cmds.def under cairnctl, where the repository
+ * defaults to the cluster's.  With a URL they need no cluster.
+ */
+#include "ctl/backup.h"
+
+#include "utl/backup_cmd.h"
+#include "utl/cmds.h"
+#include "os/os.h"
+
+enum { UPLOAD_WAIT_MS = 5000 };
+
+/* cairnutl took the decryption key as --key.  Here that is the TLS key, which is useless without a
+ * certificate, so there is no ambiguity. */
+static void adopt_key_flag(struct cli_ctx *ctx)
+{
+    const char *cert = os_getenv("ETCDCTL_CERT");
+    if (cli_is_changed(ctx, "key") && !cli_is_changed(ctx, "cert") &&
+        !cli_is_changed(ctx, "backup-key") && (cert == NULL || cert[0] == '\0')) {
+        struct cli_value *key = cli_value_find(ctx, "key");
+        *cli_value_find(ctx, "backup-key") = (struct cli_value){
+            .flag = cli_value(ctx, "backup-key")->flag, .is_changed = true, .text = key->text};
+        *key = (struct cli_value){.flag = key->flag};
+    }
+}
+
+static void append_argument(struct cli_ctx *ctx, struct slice text)
+{
+    struct slice *args = arena_alloc(&ctx->arena, (ctx->arg_count + 1) * sizeof(*args));
+    for (size_t i = 0; i < ctx->arg_count; i++) {
+        args[i] = ctx->args[i];
+    }
+    args[ctx->arg_count++] = slice_cstr(cli_cstr(ctx, text));
+    ctx->args = args;
+}
+
+static int take_location(struct ctl *c, struct ctl_backup *b, bool is_relative)
+{
+    const struct backup_status *s = &b->status;
+    int rc = ctl_backup_poll(b, false, 0);
+    if (rc != 0) {
+        return rc;
+    }
+    /* One member may have a mistyped path; the uploader's is the one that most members use. */
+    const struct backup_report *r =
+        s->uploader != NULL && s->uploader->url.len > 0 ? s->uploader : &s->reports[0];
+    if (r->location.len == 0 && !slice_has_prefix(r->url, SLICE_LIT("file://"))) {
+        return ctl_fail(&c->fail, CTL_RC_ERROR,
+                        "members of version 0.2.0 do not report their repository's endpoint");
+    }
+    append_argument(c->cli, r->location.len > 0 ? r->location : r->url);
+    /* A recent time is only restorable after the next upload.  If that fails, the plan says so. */
+    if (is_relative) {
+        (void)!ctl_backup_await(b, 0, UPLOAD_WAIT_MS);
+        c->fail.rc = 0;
+        buf_clear(&c->fail.text);
+    }
+    return 0;
+}
+
+int ctl_backup_prepare(struct ctl *c, size_t url_at)
+{
+    struct client *client;
+    const struct cli_value *to = cli_value_find(c->cli, "to");
+    bool is_relative = to != NULL && slice_has_prefix(to->text, SLICE_LIT("-"));
+    adopt_key_flag(c->cli);
+    int rc = ctl_apply_env(c);
+    if (rc == 0 && backup_cmd_fix_time(c->env, c->cli, &c->fail.text) != 0) {
+        rc = CTL_RC_BAD_ARGS;
+    }
+    if (rc != 0 || c->cli->arg_count != url_at || backup_cmd_has_url_variable()) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
+    if (rc == 0) {
+        struct ctl_backup *b = ctl_backup_create(c, client, true);
+        rc = take_location(c, b, is_relative);
+        ctl_backup_destroy(b);
+        client_destroy(client);
+    }
+    if (rc != 0) {
+        buf_append_cstr(&c->advice, "  Without a cluster, give the repository as an argument: "
+                                    "file:///... or s3://...\n");
+    }
+    return rc;
+}
+
+int ctl_run_backup_read(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    const struct ctl_backup_reader *row = cli_cmd_of(ctx)->row;
+    int rc = ctl_backup_prepare(c, row->url_at);
+    if (rc != 0) {
+        return rc;
+    }
+    struct utl u = {.cli = ctx, .env = c->env, .out = c->out, .fail = c->fail};
+    ctx->user = &u;
+    rc = row->run(ctx);
+    ctx->user = c;
+    c->out = u.out;
+    c->fail = u.fail;
+    return rc;
+}

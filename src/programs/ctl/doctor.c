@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/doctor.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <string.h>
+
+#include "base/gotext.h"
+#include "base/json.h"
+#include "cli/print_text.h"
+
+enum { LINE_WIDTH = 100, INDENT = 10 };
+
+static const char *const severities[] = {
+    [DOCTOR_NOTE] = "note", [DOCTOR_WARNING] = "warning", [DOCTOR_CRITICAL] = "critical"};
+
+/* ---- judging ---- */
+
+static bool is_finding(const struct doctor_check *check, double value)
+{
+    return check->is_below ? value < check->limit : value > check->limit;
+}
+
+/* A worse row of the same name has spoken. */
+static bool is_told(const struct doctor_findings *f, const struct doctor_finding *one)
+{
+    for (size_t i = 0; i < f->count; i++) {
+        if (f->items[i].member == one->member &&
+            strcmp(f->items[i].check->name, one->check->name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add(struct doctor_findings *f, struct doctor_finding one)
+{
+    if (is_finding(one.check, one.value) && f->count < DOCTOR_FINDINGS_MAX && !is_told(f, &one)) {
+        f->items[f->count++] = one;
+    }
+}
+
+/* member: NULL for a cluster-wide condition. */
+static bool is_covered(const struct doctor_findings *f, const struct doctor_check *condition,
+                       const struct doctor_member *member)
+{
+    for (size_t i = 0; i < f->count; i++) {
+        const struct doctor_check *check = f->items[i].check;
+        if (check->covers != NULL && check->severity >= condition->severity &&
+            (member == NULL || f->items[i].member == member) &&
+            slice_has_prefix(slice_cstr(condition->name), slice_cstr(check->covers))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_conditions(struct doctor_findings *f, const struct doctor_state *s,
+                           const struct doctor_member *m)
+{
+    for (size_t i = 0; i < m->condition_count; i++) {
+        const struct doctor_check *condition = &m->conditions[i];
+        const struct doctor_member *about = condition->is_cluster_wide ? NULL : m;
+        /* `reported` has the backup's problems in detail, after a fresh check of the repository. */
+        bool is_reported = s->reported != NULL && strcmp(condition->name, "backup_problem") == 0;
+        if (!is_reported && !is_covered(f, condition, about)) {
+            add(f, (struct doctor_finding){condition, about, 1});
+        }
+    }
+}
+
+/* Equal ones stay in the order of the table. */
+static void sort(struct doctor_findings *f)
+{
+    for (size_t i = 1; i < f->count; i++) {
+        struct doctor_finding one = f->items[i];
+        size_t at = i;
+        for (; at > 0 && f->items[at - 1].check->severity < one.check->severity; at--) {
+            f->items[at] = f->items[at - 1];
+        }
+        f->items[at] = one;
+    }
+}
+
+void doctor_judge(const struct doctor_state *s, struct doctor_findings *out)
+{
+    out->count = 0;
+    for (size_t i = 0; i < s->reported_count && i < DOCTOR_FINDINGS_MAX / 2; i++) {
+        out->items[out->count++] = (struct doctor_finding){&s->reported[i], NULL, 1};
+    }
+    for (size_t i = 0; i < doctor_check_count; i++) {
+        const struct doctor_check *check = &doctor_checks[i];
+        if (check->of_cluster != NULL) {
+            add(out, (struct doctor_finding){check, NULL, check->of_cluster(s)});
+            continue;
+        }
+        for (size_t k = 0; k < s->count; k++) {
+            const struct doctor_member *m = &s->members[k];
+            add(out, (struct doctor_finding){check, m, check->of_member(s, m)});
+        }
+    }
+    for (size_t k = 0; k < s->count; k++) {
+        add_conditions(out, s, &s->members[k]);
+    }
+    sort(out);
+}
+
+int doctor_rc(const struct doctor_findings *f)
+{
+    return f->count == 0 ? 0 : (int)f->items[0].check->severity;
+}
+
+/* ---- texts ---- */
+
+static void put_duration(struct buf *out, double s)
+{
+    static const struct {
+        double s;
+        const char *unit;
+    } units[] = {{86400, "days"}, {3600, "hours"}, {60, "minutes"}, {1, "s"}, {0, "ms"}};
+    size_t i = 0;
+    while (i + 1 < ARRAY_LEN(units) && fabs(s) < 2 * units[i].s) {
+        i++;
+    }
+    i = fabs(s) >= 1 && i + 1 == ARRAY_LEN(units) ? i - 1 : i; /* 1.5 s, not 1500 ms */
+    double value = i + 1 == ARRAY_LEN(units) ? s * 1000 : s / units[i].s;
+    buf_printf(out, "%.*f %s", i == 3 && fabs(value) < 10 ? 1 : 0, value, units[i].unit);
+}
+
+static void put_value(struct buf *out, const struct doctor_finding *f)
+{
+    switch (f->check->unit) {
+    case DOCTOR_COUNT: buf_printf(out, "%.0f", f->value); break;
+    case DOCTOR_SHARE: buf_printf(out, "%.0f %%", f->value * 100); break;
+    case DOCTOR_SECONDS: put_duration(out, f->value); break;
+    }
+}
+
+/* Members change by a quorum only. */
+static void put_lost(struct buf *out, const struct doctor_state *s, const struct doctor_member *m)
+{
+    size_t answering;
+    size_t voters = doctor_voters(s, &answering);
+    if (answering > voters / 2) {
+        buf_printf(out,
+                   "If its disk is lost: `cairnctl member replace %s` puts a new one in its place.",
+                   m->name);
+    } else {
+        buf_append_cstr(out,
+                        "If so many disks are lost that no quorum comes back: `cairnutl recover "
+                        "DATA-DIR` on a machine whose disk is there.");
+    }
+}
+
+static void put_name(struct buf *out, const struct doctor_state *s, const struct doctor_finding *f,
+                     char what)
+{
+    static const struct doctor_member nobody = {
+        .name = "", .failure = "", .advice = "", .endpoint = "", .version = ""};
+    const struct doctor_member *m = f->member != NULL ? f->member : &nobody;
+    switch (what) {
+    case 'V': put_value(out, f); break;
+    case 'R': buf_append_cstr(out, m->failure); break;
+    case 'A': buf_append_cstr(out, m->advice); break;
+    case 'L': put_lost(out, s, m); break;
+    case 'E': buf_append_cstr(out, m->endpoint); break;
+    case 'W': buf_append_cstr(out, m->version); break;
+    case 'N': buf_append_cstr(out, m->name); break;
+    case 'I': buf_printf(out, "%" PRIx64, m->id); break;
+    case 'X': buf_printf(out, "3.%.0f", doctor_newest_minor(s)); break;
+    case 'D': buf_append_cstr(out, s->downgrade); break;
+    default: ensure(false);
+    }
+}
+
+/* The template with its names filled in, in one line with single blanks. */
+static void fill(struct buf *out, const struct doctor_state *s, const struct doctor_finding *f,
+                 const char *template)
+{
+    struct buf all = BUF_INIT;
+    size_t begin = out->len;
+    for (const char *p = template; *p != '\0'; p++) {
+        if (*p == '$' && !f->check->is_verbatim) {
+            put_name(&all, s, f, *++p);
+        } else {
+            buf_append_byte(&all, (uint8_t)*p);
+        }
+    }
+    for (size_t i = 0; i < all.len; i++) {
+        bool is_blank = all.data[i] == ' ' || all.data[i] == '\n';
+        if (!is_blank) {
+            buf_append_byte(out, all.data[i]);
+        } else if (out->len > begin && out->data[out->len - 1] != ' ') {
+            buf_append_byte(out, ' ');
+        }
+    }
+    out->len -= out->len > begin && out->data[out->len - 1] == ' ';
+    buf_deinit(&all);
+}
+
+/* ---- for people ---- */
+
+/* Words in lines that begin at INDENT; the first one has begun already. */
+static void put_wrapped(struct buf *out, struct slice text)
+{
+    size_t column = INDENT;
+    while (text.len > 0) {
+        const uint8_t *blank = memchr(text.data, ' ', text.len);
+        struct slice word =
+            slice_make(text.data, blank == NULL ? text.len : (size_t)(blank - text.data));
+        size_t width = text_width(word);
+        if (column > INDENT && column + 1 + width > LINE_WIDTH) {
+            buf_printf(out, "\n%*s", INDENT, "");
+            column = INDENT;
+        } else if (column > INDENT) {
+            buf_append_byte(out, ' ');
+            column++;
+        }
+        buf_append_slice(out, word);
+        column += width;
+        text = slice_skip(text, blank == NULL ? word.len : word.len + 1);
+    }
+    buf_append_byte(out, '\n');
+}
+
+static void put_who(struct buf *out, const struct doctor_member *m)
+{
+    if (m != NULL && m->id != 0) {
+        buf_printf(out, "%s: ", m->name[0] != '\0' ? m->name : "unnamed member");
+    }
+}
+
+/* What helps three members alike stands once, below the last of them. */
+static bool is_said_next(const struct doctor_state *s, const struct doctor_findings *f, size_t i,
+                         struct slice mend)
+{
+    struct buf next = BUF_INIT;
+    if (i + 1 < f->count) {
+        fill(&next, s, &f->items[i + 1], f->items[i + 1].check->mend);
+    }
+    bool is_same = slice_equal(buf_slice(&next), mend);
+    buf_deinit(&next);
+    return is_same;
+}
+
+void doctor_print(const struct doctor_state *s, const struct doctor_findings *f, struct buf *out)
+{
+    if (f->count == 0) {
+        buf_append_cstr(out, "nothing found\n");
+    }
+    for (size_t i = 0; i < f->count; i++) {
+        const struct doctor_finding *one = &f->items[i];
+        struct buf text = BUF_INIT;
+        put_who(&text, one->member);
+        fill(&text, s, one, one->check->what);
+        buf_printf(out, "%-*s", INDENT, severities[one->check->severity]);
+        put_wrapped(out, buf_slice(&text));
+        buf_clear(&text);
+        fill(&text, s, one, one->check->mend);
+        if (text.len > 0 && !is_said_next(s, f, i, buf_slice(&text))) {
+            buf_printf(out, "%*s", INDENT, "");
+            put_wrapped(out, buf_slice(&text));
+        }
+        buf_deinit(&text);
+    }
+}
+
+/* ---- for programs ---- */
+
+static void put_field(struct buf *out, const char *name, struct slice text)
+{
+    buf_printf(out, ",\"%s\":", name);
+    json_put_go_string(out, text);
+}
+
+static void put_finding(struct buf *out, const struct doctor_state *s,
+                        const struct doctor_finding *f)
+{
+    struct buf text = BUF_INIT;
+    buf_append_cstr(out, "{\"check\":");
+    json_put_go_string(out, slice_cstr(f->check->name));
+    put_field(out, "severity", slice_cstr(severities[f->check->severity]));
+    if (f->member != NULL) {
+        put_field(out, "member", slice_cstr(f->member->name));
+        buf_printf(out, ",\"id\":\"%" PRIx64 "\"", f->member->id);
+        put_field(out, "endpoint", slice_cstr(f->member->endpoint));
+    }
+    buf_append_cstr(out, ",\"value\":");
+    gotext_json_float(out, f->value);
+    fill(&text, s, f, f->check->what);
+    put_field(out, "what", buf_slice(&text));
+    buf_clear(&text);
+    fill(&text, s, f, f->check->mend);
+    put_field(out, "mend", buf_slice(&text));
+    buf_append_byte(out, '}');
+    buf_deinit(&text);
+}
+
+void doctor_print_json(const struct doctor_state *s, const struct doctor_findings *f,
+                       struct buf *out)
+{
+    buf_printf(out, "{\"members\":%zu,\"severity\":\"%s\",\"findings\":[", s->count,
+               f->count == 0 ? "none" : severities[f->items[0].check->severity]);
+    for (size_t i = 0; i < f->count; i++) {
+        buf_append_cstr(out, i > 0 ? "," : "");
+        put_finding(out, s, &f->items[i]);
+    }
+    buf_append_cstr(out, "]}\n");
+}

@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ctl/member: member list, add, remove, update, promote.
+ */
+#include <strings.h>
+
+#include "ctl/call.h"
+#include "ctl/kv_req.h"
+#include "ctl/state.h"
+#include "cli/print_text.h"
+#include "base/url.h"
+
+int ctl_member_urls(struct ctl *c, char ***out, size_t *out_count)
+{
+    struct slice text = cli_text(c->cli, "peer-urls");
+    if (text.len == 0) {
+        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "member peer urls not provided");
+    }
+    struct strs list = {0};
+    strs_split(&list, ctl_cstr(c, text), ',');
+    *out = arena_alloc(&c->cli->arena, list.count * sizeof(**out));
+    *out_count = list.count;
+    for (size_t i = 0; i < list.count; i++) {
+        (*out)[i] = ctl_cstr(c, slice_cstr(list.items[i]));
+    }
+    strs_deinit(&list);
+    return 0;
+}
+
+/* The reference's client checks the URLs itself, once it is connected. */
+static int check_urls(struct ctl *c, char *const *urls, size_t count)
+{
+    struct strs given = {0};
+    struct strs checked = {0};
+    struct buf why = BUF_INIT;
+    for (size_t i = 0; i < count; i++) {
+        strs_add(&given, slice_cstr(urls[i]));
+    }
+    int err = urls_check(&given, &checked, &why);
+    int rc = err == 0 ? 0 : ctl_fail(&c->fail, CTL_RC_ERROR, "%s", buf_cstr(&why));
+    if (err != 0 && !c->is_etcd_name) {
+        buf_append_cstr(&c->advice,
+                        "  The address of a peer is written as https://10.0.0.2:2380\n");
+    }
+    strs_deinit(&given);
+    strs_deinit(&checked);
+    buf_deinit(&why);
+    return rc;
+}
+
+/* ---- list ---- */
+
+static int fill_list(struct ctl *c, struct ctl_exchange *x)
+{
+    Etcdserverpb__MemberListRequest *req = x->req;
+    bool is_serializable;
+    /* The reference names the default of `get` in this message, whatever was given. */
+    int rc = ctl_is_serializable(cli_text(c->cli, "consistency"), SLICE_LIT("l"), &is_serializable,
+                                 &c->fail);
+    req->linearizable = rc == 0 && !is_serializable;
+    return rc;
+}
+
+CTL_SHOW(member_list)
+
+const struct ctl_call ctl_member_list = {
+    CTL_METHOD("Cluster", "MemberList", member_list),
+    .flags = CTL_READ,
+    .fill = fill_list,
+    .show = show_member_list,
+};
+
+/* ---- add ---- */
+
+static int add_args(struct ctl *c)
+{
+    const struct cli_ctx *cli = c->cli;
+    if (cli->arg_count == 0) {
+        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "member name not provided");
+    }
+    if (cli->arg_count == 1) {
+        return 0;
+    }
+    (void)ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "too many arguments");
+    for (size_t i = 0; i < cli->arg_count; i++) {
+        struct slice s = cli->args[i];
+        if (s.len >= 4 && strncasecmp((const char *)s.data, "http", 4) == 0) {
+            buf_append_cstr(&c->fail.text, ", did you mean --peer-urls=");
+            buf_append_slice(&c->fail.text, s);
+        }
+    }
+    return CTL_RC_BAD_ARGS;
+}
+
+static int fill_add(struct ctl *c, struct ctl_exchange *x)
+{
+    Etcdserverpb__MemberAddRequest *req = x->req;
+    int rc = add_args(c);
+    rc = rc != 0 ? rc : ctl_member_urls(c, &req->peerurls, &req->n_peerurls);
+    rc = rc != 0 ? rc : ctl_call_connect(c, x);
+    rc = rc != 0 ? rc : check_urls(c, req->peerurls, req->n_peerurls);
+    req->islearner = cli_bool(c->cli, "learner");
+    return rc;
+}
+
+/* A second member that is not started takes away the first one's majority: nobody expects that. */
+static void say_start(struct ctl *c, const Etcdserverpb__MemberAddResponse *reply)
+{
+    size_t voters = 0, started = 0;
+    for (size_t i = 0; i < reply->n_members; i++) {
+        const Etcdserverpb__Member *m = reply->members[i];
+        voters += !m->islearner;
+        started += !m->islearner && m->name[0] != '\0';
+    }
+    buf_append_cstr(
+        &c->err,
+        started > voters / 2
+            ? "Start it now, with these settings.\n"
+            : "Start it now, with these settings: until it runs nothing can be written.\n");
+}
+
+static int show_add(struct ctl *c, struct ctl_exchange *x)
+{
+    int rc = ctl_printed(c, print_member_add(&c->printer, buf_slice(&x->raw), x->reply,
+                                             c->cli->args[0], cli_text(c->cli, "peer-urls")));
+    if (rc == 0 && c->printer.has_free_hand) {
+        say_start(c, x->reply);
+    }
+    return rc;
+}
+
+const struct ctl_call ctl_member_add = {
+    CTL_METHOD("Cluster", "MemberAdd", member_add),
+    .fill = fill_add,
+    .show = show_add,
+};
+
+/* ---- remove, update, promote ---- */
+
+/* The id is the first field of all three requests. */
+typedef Etcdserverpb__MemberRemoveRequest by_id;
+_Static_assert(offsetof(by_id, id) == offsetof(Etcdserverpb__MemberUpdateRequest, id) &&
+                   offsetof(by_id, id) == offsetof(Etcdserverpb__MemberPromoteRequest, id),
+               "the three requests begin alike");
+
+#define CHANGE(name, type)                                                                         \
+    CTL_METHOD("Cluster", name, type), .arg_count = 1, .arg_text = "member ID is not provided",    \
+                                       .show = show_change
+
+static int fill_id(struct ctl *c, struct ctl_exchange *x)
+{
+    by_id *req = x->req;
+    struct buf reason = BUF_INIT;
+    int rc = 0;
+    if (text_parse_u64(c->cli->args[0], 16, &req->id, &reason) != 0) {
+        rc = c->is_etcd_name
+                 ? ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+                            "bad member ID arg (%s), expecting ID in Hex", buf_cstr(&reason))
+                 : ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+                            "no member is called \"%s\" (one that was never started has no name "
+                            "yet): `member list` shows names and ids",
+                            ctl_cstr(c, c->cli->args[0]));
+    }
+    buf_deinit(&reason);
+    return rc;
+}
+
+/* Under our own names a member may be called by its name, too. */
+static int fill_member(struct ctl *c, struct ctl_exchange *x)
+{
+    by_id *req = x->req;
+    int rc = c->is_etcd_name ? 0 : ctl_call_connect(c, x);
+    if (rc == 0 && !c->is_etcd_name) {
+        rc = ctl_member_named(c, x->client, c->cli->args[0], &req->id);
+    }
+    /* An id that nobody has is for the server to judge. */
+    return rc != 0 || req->id != 0 ? rc : fill_id(c, x);
+}
+
+static int show_change(struct ctl *c, struct ctl_exchange *x)
+{
+    const by_id *req = x->req;
+    return ctl_printed(
+        c, print_member_change(&c->printer, buf_slice(&x->raw), req->id, x->call->text, x->reply));
+}
+
+const struct ctl_call ctl_member_remove = {
+    CHANGE("MemberRemove", member_remove),
+    .fill = fill_member,
+    .text = "removed from",
+};
+
+/* Until it has caught up; etcdctl is told at once that it has not. */
+static int fill_promote(struct ctl *c, struct ctl_exchange *x)
+{
+    int rc = fill_member(c, x);
+    c->passing_err = c->is_etcd_name ? 0 : ERR_RPC_LEARNER_NOT_READY;
+    return rc;
+}
+
+const struct ctl_call ctl_member_promote = {
+    CHANGE("MemberPromote", member_promote),
+    .fill = fill_promote,
+    .text = "promoted in",
+};
+
+static int fill_update(struct ctl *c, struct ctl_exchange *x)
+{
+    Etcdserverpb__MemberUpdateRequest *req = x->req;
+    int rc = fill_member(c, x);
+    rc = rc != 0 ? rc : ctl_member_urls(c, &req->peerurls, &req->n_peerurls);
+    rc = rc != 0 ? rc : ctl_settings(c);
+    return rc != 0 ? rc : check_urls(c, req->peerurls, req->n_peerurls);
+}
+
+const struct ctl_call ctl_member_update = {
+    CHANGE("MemberUpdate", member_update),
+    .fill = fill_update,
+    .text = "updated in",
+};

@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ctl/top_cmd: `top`: asks members again and again what their clients cost, and shows it. Cairn's
+ * own; not there under etcd's names.
+ *
+ * On a terminal the screen is drawn anew after each interval, until it is interrupted; in a pipe,
+ * and as JSON, one interval is looked at.
+ */
+#include "ctl/ctl.h"
+#include "ctl/top.h"
+#include "os/os.h"
+
+enum {
+    INTERVAL_MS_MIN = 100,
+    LARGEST_MAX = 64, /* prefixes by size */
+    PIPE_ROWS = 10,
+    PIPE_COLUMNS = 100,
+    TABLES = 5,
+    TABLE_LINES = 2, /* beside its rows */
+};
+
+#define CLEAR_SCREEN "\x1b[H\x1b[2J"
+
+/* One member, and the last two looks at it. */
+struct watched {
+    const char *endpoint;
+    struct client *client;
+    struct arena looks[2];
+    Cairnpb__TopResponse answers[2];
+};
+
+struct watch_all {
+    struct ctl *c;
+    struct watched *members;
+    size_t count;
+    unsigned turn; /* its lowest bit: which look is the newest */
+    enum top_order order;
+    struct buf body;
+};
+
+static int look(struct watch_all *w, struct watched *m)
+{
+    struct ctl *c = w->c;
+    struct buf reply = BUF_INIT;
+    struct arena *a = &m->looks[w->turn & 1];
+    int rc = ctl_ask(c, m->client, "/cairnpb.Top/Look", CTL_READ, buf_slice(&w->body), &reply);
+    if (rc != 0 && c->error.code == GRPC_UNIMPLEMENTED) {
+        rc = ctl_fail(&c->fail, rc, "%s does not count this: it is an etcd, or an older Cairn",
+                      m->endpoint);
+    }
+    arena_reset(a);
+    if (rc == 0) {
+        int err = wire_pb_unpack(&cairnpb__top_response__descriptor, buf_slice(&reply), a,
+                                 &m->answers[w->turn & 1].base);
+        rc = err == 0 ? 0 : ctl_bad_reply(c, err);
+    }
+    buf_deinit(&reply);
+    return rc;
+}
+
+static int look_at_all(struct watch_all *w)
+{
+    int rc = 0;
+    w->turn++;
+    for (size_t i = 0; rc == 0 && i < w->count; i++) {
+        rc = look(w, &w->members[i]);
+    }
+    return rc;
+}
+
+static bool order_of(struct slice name, enum top_order *out)
+{
+    *out = slice_equal_cstr(name, "requests") ? TOP_BY_REQUESTS
+           : slice_equal_cstr(name, "in")     ? TOP_BY_RECEIVED
+           : slice_equal_cstr(name, "out")    ? TOP_BY_SENT
+                                              : TOP_BY_CPU;
+    return *out != TOP_BY_CPU || slice_equal_cstr(name, "cpu");
+}
+
+/* Rows of a table, so that all of them fit the screen. */
+static size_t rows_for(const struct watch_all *w, unsigned lines)
+{
+    size_t rest = w->count + TABLES * TABLE_LINES + 1;
+    size_t rows = lines > rest ? (lines - rest) / TABLES : 0;
+    return rows > 0 ? rows : 1;
+}
+
+static void show(const struct watch_all *w, bool is_live)
+{
+    struct ctl *c = w->c;
+    struct top t;
+    unsigned columns = PIPE_COLUMNS, lines = 0;
+    size_t rows = (size_t)cli_number(c->cli, "rows");
+    top_init(&t);
+    for (size_t i = 0; i < w->count; i++) {
+        const struct watched *m = &w->members[i];
+        top_add(&t, m->endpoint, &m->answers[~w->turn & 1], &m->answers[w->turn & 1]);
+    }
+    top_sort(&t, w->order);
+    bool has_size = is_live && os_tty_size(OS_STDOUT, &columns, &lines);
+    if (has_size && !cli_is_changed(c->cli, "rows")) {
+        rows = rows_for(w, lines);
+    }
+    buf_append_cstr(&c->out, is_live ? CLEAR_SCREEN : "");
+    if (c->printer.format == PRINT_JSON) {
+        top_print_json(&t, &c->out);
+    } else {
+        top_print(&t, columns, rows, &c->out);
+    }
+    top_deinit(&t);
+}
+
+static int watch(struct watch_all *w)
+{
+    struct ctl *c = w->c;
+    bool is_live = c->printer.format == PRINT_SIMPLE && os_is_tty(OS_STDOUT);
+    uint64_t ms = (uint64_t)cli_number(c->cli, "interval") / 1000000;
+    int rc = look_at_all(w);
+    do {
+        if (rc == 0) {
+            ctl_pause(c, ms);
+            rc = look_at_all(w);
+        }
+        if (rc == 0) {
+            show(w, is_live);
+            ctl_flush(c);
+        }
+    } while (rc == 0 && is_live);
+    return rc;
+}
+
+static int connect_all(struct watch_all *w, const struct slice *endpoints, size_t count)
+{
+    struct ctl *c = w->c;
+    int rc = 0;
+    w->members = arena_zalloc(&c->cli->arena, (count + 1) * sizeof(*w->members));
+    for (; rc == 0 && w->count < count; w->count++) {
+        struct watched *m = &w->members[w->count];
+        m->endpoint = ctl_cstr(c, endpoints[w->count]);
+        arena_init(&m->looks[0], 0);
+        arena_init(&m->looks[1], 0);
+        rc = ctl_connect_to(c, &endpoints[w->count], 1, &m->client);
+        m->client = rc == 0 ? m->client : NULL;
+    }
+    return rc;
+}
+
+static int check_flags(struct ctl *c, enum top_order *out_order)
+{
+    int rc = ctl_need_args(c, 0, "top command accepts no arguments");
+    if (rc == 0 && cli_number(c->cli, "interval") < INTERVAL_MS_MIN * INT64_C(1000000)) {
+        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--interval takes 100ms or more");
+    }
+    if (rc == 0 && cli_number(c->cli, "rows") < 1) {
+        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--rows takes 1 or more");
+    }
+    if (!order_of(cli_text(c->cli, "sort"), out_order) && rc == 0) {
+        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--sort takes cpu, requests, in or out");
+    }
+    return rc;
+}
+
+int ctl_run_top(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    struct watch_all w = {.c = c, .body = BUF_INIT};
+    struct slice *endpoints;
+    size_t count;
+    int rc = check_flags(c, &w.order);
+    rc = rc != 0 ? rc : ctl_endpoints(c, &endpoints, &count);
+    if (rc == 0 && c->printer.format != PRINT_SIMPLE && c->printer.format != PRINT_JSON) {
+        rc = ctl_printed(c, ERR_UNSUPPORTED);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    wire_append_u64(&w.body, 1, LARGEST_MAX);
+    rc = connect_all(&w, endpoints, count);
+    rc = rc != 0 ? rc : watch(&w);
+    for (size_t i = 0; i < w.count; i++) {
+        if (w.members[i].client != NULL) {
+            client_destroy(w.members[i].client);
+        }
+        arena_deinit(&w.members[i].looks[0]);
+        arena_deinit(&w.members[i].looks[1]);
+    }
+    buf_deinit(&w.body);
+    return rc;
+}

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ctl/undo: see the header.
+ */
+#include "ctl/undo.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/err.h"
+#include "base/gotext.h"
+
+enum { COMPARE_MOD_FIELD = 6 }; /* of etcdserverpb.Compare */
+
+/* ---- which keys ---- */
+
+bool undo_match(struct slice pattern, struct slice key)
+{
+    size_t p = 0, k = 0;
+    size_t star = SIZE_MAX; /* behind the last one, which takes what lies before `from` */
+    size_t from = 0;
+    while (k < key.len) {
+        if (p < pattern.len && pattern.data[p] == '*') {
+            star = ++p;
+            from = k;
+        } else if (p < pattern.len && (pattern.data[p] == '?' || pattern.data[p] == key.data[k])) {
+            p++;
+            k++;
+        } else if (star != SIZE_MAX) {
+            p = star;
+            k = ++from;
+        } else {
+            return false;
+        }
+    }
+    while (p < pattern.len && pattern.data[p] == '*') {
+        p++;
+    }
+    return p == pattern.len;
+}
+
+struct slice undo_match_prefix(struct slice pattern)
+{
+    size_t n = 0;
+    while (n < pattern.len && pattern.data[n] != '*' && pattern.data[n] != '?') {
+        n++;
+    }
+    return slice_make(pattern.data, n);
+}
+
+/* ---- what is to be done ---- */
+
+void undo_plan_init(struct undo_plan *p, bool has_deletions)
+{
+    *p = (struct undo_plan){.has_deletions = has_deletions};
+    arena_init(&p->arena, 0);
+}
+
+void undo_plan_deinit(struct undo_plan *p)
+{
+    mem_free(p->steps);
+    arena_deinit(&p->arena);
+    *p = (struct undo_plan){0};
+}
+
+static void step_add(struct undo_plan *p, enum undo_kind kind, const struct wire_kv *kv,
+                     int64_t seen)
+{
+    ARRAY_ROOM(p->steps, p->count, p->cap, 64);
+    p->steps[p->count++] = (struct undo_step){
+        .kind = kind,
+        .key = slice_make(arena_strndup(&p->arena, kv->key.data, kv->key.len), kv->key.len),
+        .created = kv->create_revision,
+        .seen = seen,
+        .bytes = kv->key.len + (kind == UNDO_DELETE ? 0 : kv->value.len),
+    };
+    p->kinds[kind]++;
+}
+
+void undo_compare(struct undo_plan *p, const struct wire_kv *then, const struct wire_kv *now)
+{
+    ensure(then != NULL || now != NULL);
+    ensure(then == NULL || now == NULL || slice_equal(then->key, now->key));
+    if (then == NULL && !p->has_deletions) {
+        return;
+    }
+    if (then != NULL && now != NULL && slice_equal(then->value, now->value)) {
+        p->same++;
+    } else if ((then != NULL && then->lease != 0) || (now != NULL && now->lease != 0)) {
+        p->leased++;
+    } else if (then == NULL) {
+        step_add(p, UNDO_DELETE, now, now->mod_revision);
+    } else {
+        step_add(p, now == NULL ? UNDO_ADD : UNDO_CHANGE, then,
+                 now == NULL ? 0 : now->mod_revision);
+    }
+}
+
+static int by_turn(const void *a, const void *b)
+{
+    const struct undo_step *x = a, *y = b;
+    bool x_goes = x->kind == UNDO_DELETE, y_goes = y->kind == UNDO_DELETE;
+    if (x_goes != y_goes) {
+        return x_goes ? 1 : -1;
+    }
+    if (x->created != y->created) {
+        return (x->created < y->created) == x_goes ? 1 : -1;
+    }
+    return slice_compare(x->key, y->key);
+}
+
+void undo_plan_sort(struct undo_plan *p)
+{
+    if (p->count > 0) {
+        qsort(p->steps, p->count, sizeof(*p->steps), by_turn);
+    }
+}
+
+void undo_step_show(const struct undo_step *s, struct buf *out)
+{
+    static const char signs[UNDO_KINDS] = {'+', '~', '-'};
+    struct buf quoted = BUF_INIT;
+    gotext_quote(&quoted, s->key);
+    bool is_plain = quoted.len == s->key.len + 2 && memchr(s->key.data, ' ', s->key.len) == NULL;
+    buf_printf(out, "%c ", signs[s->kind]);
+    buf_append_slice(out, is_plain ? s->key : buf_slice(&quoted));
+    if (s->kind != UNDO_DELETE) {
+        buf_printf(out, "  %zu bytes", s->bytes - s->key.len);
+    }
+    buf_append_byte(out, '\n');
+    buf_deinit(&quoted);
+}
+
+/* ---- transactions ---- */
+
+size_t undo_batch(const struct undo_step *steps, size_t count)
+{
+    size_t n = 0;
+    size_t bytes = 0;
+    while (n < count && n < UNDO_TXN_OPS && (n == 0 || bytes + steps[n].bytes <= UNDO_TXN_BYTES)) {
+        bytes += steps[n++].bytes;
+    }
+    return n;
+}
+
+void undo_txn_encode(const struct undo_step *steps, const struct slice *values, size_t count,
+                     struct buf *out)
+{
+    struct wire_compare compares[UNDO_TXN_OPS];
+    struct wire_op success[UNDO_TXN_OPS];
+    struct wire_op failure[UNDO_TXN_OPS];
+    ensure(count <= UNDO_TXN_OPS);
+    for (size_t i = 0; i < count; i++) {
+        struct slice key = steps[i].key;
+        compares[i] = (struct wire_compare){.result = WIRE_EQUAL,
+                                            .target = WIRE_COMPARE_MOD,
+                                            .key = key,
+                                            .operand_field = COMPARE_MOD_FIELD,
+                                            .number = steps[i].seen};
+        success[i] =
+            steps[i].kind == UNDO_DELETE
+                ? (struct wire_op){.kind = WIRE_OP_DELETE, .del = {.key = key}}
+                : (struct wire_op){.kind = WIRE_OP_PUT, .put = {.key = key, .value = values[i]}};
+        failure[i] =
+            (struct wire_op){.kind = WIRE_OP_RANGE, .range = {.key = key, .keys_only = true}};
+    }
+    wire_txn_req_encode(out, &(struct wire_txn_req){.compares = compares,
+                                                    .success = success,
+                                                    .failure = failure,
+                                                    .compare_count = count,
+                                                    .success_count = count,
+                                                    .failure_count = count});
+}
+
+int undo_txn_moved(struct undo_step *steps, size_t count, const struct wire_txn_resp *resp,
+                   size_t *out_left)
+{
+    struct undo_step moved[UNDO_TXN_OPS];
+    size_t left = 0, gone = 0;
+    ensure(count <= UNDO_TXN_OPS);
+    if (resp->response_count != count) {
+        return ERR_MALFORMED;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct wire_op_resp *r = &resp->responses[i];
+        bool is_there = r->kind == WIRE_OP_RANGE && r->range.kv_count > 0;
+        if ((is_there ? r->range.kvs[0].mod_revision : 0) == steps[i].seen) {
+            steps[left++] = steps[i];
+        } else {
+            moved[gone++] = steps[i];
+        }
+    }
+    memcpy(steps + left, moved, gone * sizeof(*moved));
+    *out_left = left;
+    return gone > 0 ? 0 : ERR_MALFORMED; /* something was not as it was seen */
+}

@@ -1,0 +1,449 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * main/server_main: cairn, also installed as etcd: flags, environment, file, log, start, signals.
+ *
+ * Exit status (cli.md 1.7): 0 help and version; 1 configuration, start and fatal errors; 2 syntax;
+ * after an orderly stop the program dies by the signal that asked for it.
+ */
+#include <malloc.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/version.h"
+#include "cli/commit.h"
+#include "cli/persona.h"
+#include "proxy/cmd.h"
+#include "main/server_advice.h"
+#include "main/server_check.h"
+#include "config/values.h"
+#include "os/log_sink.h"
+#include "os/os.h"
+#include "config/config.h"
+#include "server/failpoint.h"
+#include "config/redact.h"
+#include "server/run.h"
+
+enum { RC_GO_ON = SERVER_RUN_GO_ON, RC_ERROR = 1, RC_USAGE = 2, RC_PANIC = 2 };
+
+struct program {
+    struct env *env;
+    struct failpoint_server *failpoints;
+    struct os_log_sink *sink;
+    struct flags flags;
+    struct server_run run;
+    struct buf error; /* for "failed to verify flags" */
+    char *config_file;
+    int signo;
+    bool is_etcd; /* by its name */
+};
+
+static void say(enum os_stream s, struct buf *b)
+{
+    (void)!os_write(s, buf_slice(b));
+    buf_clear(b);
+}
+
+/* ---- before the log ---- */
+
+static int usage_error(struct buf *error, bool is_etcd)
+{
+    struct buf next = BUF_INIT;
+    if (!is_etcd) {
+        server_advise(buf_cstr(error), &next);
+    }
+    buf_append_byte(error, '\n');
+    if (is_etcd) {
+        flags_usage(error, is_etcd);
+    } else {
+        buf_printf(error, next.len > 0 ? "  %s\n" : "%s", buf_cstr(&next));
+        buf_append_cstr(error, "  All flags: cairn --help\n");
+    }
+    say(OS_STDERR, error);
+    buf_deinit(&next);
+    return RC_USAGE;
+}
+
+/* etcd's goes to both outputs; `cairn --help | less` shows all of it. */
+static int show_help(bool is_etcd)
+{
+    struct buf out = BUF_INIT;
+    flags_usage(&out, is_etcd);
+    if (is_etcd) {
+        say(OS_STDERR, &out);
+    }
+    flags_help(&out);
+    say(OS_STDOUT, &out);
+    buf_deinit(&out);
+    return 0;
+}
+
+static int show_version(bool is_etcd)
+{
+    struct buf out = BUF_INIT;
+    buf_append_cstr(&out, "etcd Version: " VERSION_ETCD "\nGit SHA: " VERSION_GIT_SHA
+                          "\nGo Version: " VERSION_GO "\nGo OS/Arch: linux/" VERSION_ARCH "\n");
+    if (!is_etcd) {
+        buf_append_cstr(&out, "Cairn Version: " VERSION_CAIRN "\n");
+        cmd_commit_line(&out);
+    }
+    say(OS_STDOUT, &out);
+    buf_deinit(&out);
+    return 0;
+}
+
+static int parse_command(struct program *p, int argc, char **argv)
+{
+    if (!p->is_etcd && argc == 2 && strcmp(argv[1], "help") == 0) {
+        return show_help(false);
+    }
+    if (!p->is_etcd && argc == 2 &&
+        (strcmp(argv[1], "version") == 0 || strcmp(argv[1], "-v") == 0)) {
+        return show_version(false);
+    }
+    int err = flags_parse(&p->flags, argv + 1, argc > 0 ? (size_t)argc - 1 : 0, &p->error);
+    if (err == ERR_END) {
+        return show_help(p->is_etcd);
+    }
+    if (err == ERR_UNSUPPORTED) {
+        return RC_GO_ON; /* told by way of the log, from p->error */
+    }
+    if (err != 0) {
+        return usage_error(&p->error, p->is_etcd);
+    }
+    return flag_bool(&p->flags, FLAG_ID_VERSION) ? show_version(p->is_etcd) : RC_GO_ON;
+}
+
+/* ---- log ---- */
+
+static void renew_sink(struct program *p, enum os_log_format format)
+{
+    if (p->sink != NULL) {
+        os_log_sink_destroy(p->sink);
+    }
+    os_log_sink_create(format, &p->sink);
+}
+
+/* People at a terminal get lines for people, unless they say what they want; everybody else gets
+ * what he knows from etcd. */
+static enum os_log_format format_of(const struct program *p)
+{
+    const struct flags *f = &p->flags;
+    if (strcmp(flag_text(f, FLAG_ID_LOG_FORMAT), "console") == 0) {
+        return OS_LOG_CONSOLE;
+    }
+    bool is_asked = flag_is_given(f, FLAG_ID_LOG_FORMAT) || flag_is_given(f, FLAG_ID_LOG_OUTPUTS);
+    return p->is_etcd || is_asked ? OS_LOG_JSON : os_log_format_for_people(OS_LOG_JSON);
+}
+
+/* To stderr, whatever the flags say. */
+static void open_plain_log(struct program *p)
+{
+    enum os_log_format format = format_of(p);
+    renew_sink(p, format == OS_LOG_CONSOLE ? OS_LOG_JSON : format);
+    (void)!os_log_sink_add(p->sink, "default");
+    os_log_sink_install(p->sink, LOG_INFO);
+}
+
+static int add_outputs(struct program *p)
+{
+    const char *o = flag_text(&p->flags, FLAG_ID_LOG_OUTPUTS);
+    struct os_log_rotation rotation;
+    int err = config_log_rotation(&p->flags, &rotation, &p->error);
+    ensure(err == 0); /* config_check_log has looked */
+    if (rotation.bytes_max > 0) {
+        os_log_sink_rotate(p->sink, &rotation);
+    }
+    for (bool is_last = false; err == 0 && !is_last;) {
+        const char *end = strchr(o, ',');
+        size_t len = end == NULL ? strlen(o) : (size_t)(end - o);
+        char *one = mem_strndup(o, len);
+        err = os_log_sink_add(p->sink, one);
+        if (err != 0) {
+            buf_printf(&p->error, "open sink \"%s\": open %s: %s", one, one,
+                       err == ERR_LIMIT ? "too many outputs" : os_last_text_go());
+        }
+        mem_free(one);
+        is_last = end == NULL;
+        o += len + 1;
+    }
+    return err == 0 ? RC_GO_ON : RC_ERROR;
+}
+
+static int open_log(struct program *p)
+{
+    const struct flags *f = &p->flags;
+    enum log_level level = LOG_INFO;
+    int err = config_check_log(f, &level, &p->error);
+    if (err == ERR_UNSUPPORTED) {
+        buf_append_byte(&p->error, '\n');
+        say(OS_STDERR, &p->error);
+        return RC_PANIC;
+    }
+    if (err != 0) {
+        return RC_ERROR;
+    }
+    renew_sink(p, format_of(p));
+    int rc = add_outputs(p);
+    if (rc != RC_GO_ON) {
+        open_plain_log(p);
+        return rc;
+    }
+    os_log_sink_install(p->sink, level);
+    return rc;
+}
+
+/* ---- values ---- */
+
+static void raise_timeout(const struct flags *f, enum flag_id id)
+{
+    enum { FLOOR_MS = 5000 };
+    if (flag_int(f, id) < (int64_t)FLOOR_MS * 1000000) {
+        struct buf msg = BUF_INIT;
+        buf_printf(&msg, "%s increased to minimum value: 5s", flag_spec(id)->name);
+        log_info(buf_cstr(&msg));
+        buf_deinit(&msg);
+    }
+}
+
+/* Flags, environment or file, and the checks of step 1. */
+static int take_values(struct program *p, bool *out_is_missing_urls)
+{
+    const char *file = server_config_file(&p->flags);
+    int rc;
+    if (file != NULL) {
+        p->config_file = mem_strdup(file);
+        server_warn_discarded_flags(&p->flags);
+        rc = server_take_file(&p->flags, p->env->disk, p->config_file, &p->error);
+        if (rc == RC_GO_ON) {
+            rc = server_take_extension_variables(&p->flags, &p->error);
+        }
+    } else {
+        rc = server_take_environment(&p->flags, &p->error);
+        if (rc == RC_GO_ON) {
+            raise_timeout(&p->flags, FLAG_ID_RAFT_READ_TIMEOUT);
+            raise_timeout(&p->flags, FLAG_ID_RAFT_WRITE_TIMEOUT);
+        }
+    }
+    if (rc == RC_GO_ON) {
+        rc = open_log(p);
+    }
+    if (rc == RC_GO_ON) {
+        int err = config_check(&p->flags, &p->error);
+        *out_is_missing_urls = err == ERR_NOT_FOUND;
+        rc = err == 0 ? RC_GO_ON : RC_ERROR;
+    }
+    if (p->config_file != NULL && rc != RC_GO_ON) {
+        open_plain_log(p); /* etcd forgets what a bad file says of the log */
+    } else if (p->config_file != NULL) {
+        log_info("loaded server configuration, other configuration command line flags and "
+                 "environment variables will be ignored if provided",
+                 LOG_STR("path", p->config_file));
+        config_log_unknown_keys(&p->flags);
+    }
+    if (rc == RC_GO_ON) {
+        config_warn_deprecated(&p->flags);
+    }
+    return rc;
+}
+
+/* The first line, and why a start ends here. */
+static int report_values(struct program *p, int rc, int argc, char **argv, bool is_missing_urls)
+{
+    if (rc != RC_GO_ON && p->error.len == 0) {
+        return rc; /* a panic or fatal line has said it */
+    }
+    struct strs args = {0};
+    redact_arguments(argv, (size_t)argc, &args);
+    log_info("Running: ", LOG_STRS("args", args.items, args.count));
+    strs_deinit(&args);
+    if (rc == RC_GO_ON && p->error.len == 0) {
+        return rc;
+    }
+    struct buf next = BUF_INIT, raw = p->error;
+    p->error = BUF_INIT;
+    redact_urls(buf_cstr(&raw), &p->error);
+    buf_deinit(&raw);
+    if (!p->is_etcd) {
+        server_advise(buf_cstr(&p->error), &next);
+    }
+    if (next.len > 0) {
+        log_warn("failed to verify flags", LOG_STR("error", buf_cstr(&p->error)),
+                 LOG_STR("next", buf_cstr(&next)));
+    } else {
+        log_warn("failed to verify flags", LOG_STR("error", buf_cstr(&p->error)));
+    }
+    if (is_missing_urls && p->is_etcd) {
+        log_warn("advertise client URLs are not set", LOG_STR("error", buf_cstr(&p->error)));
+    }
+    buf_deinit(&next);
+    return RC_ERROR;
+}
+
+/* ---- signals ---- */
+
+static void on_signal(void *arg, int signo)
+{
+    struct program *p = arg;
+    if (p->signo != 0) {
+        return; /* a second one changes nothing */
+    }
+    p->signo = signo;
+    log_info("received signal; shutting down",
+             LOG_STR("signal", signo == SIGINT ? "interrupt" : "terminated"));
+    server_run_stop(&p->run);
+}
+
+/* Of all that a file says the quota alone can change while the member runs. */
+static void reload_quota(struct program *p)
+{
+    struct flags again;
+    struct buf error = BUF_INIT;
+    flags_init(&again);
+    if (server_take_file(&again, p->env->disk, p->config_file, &error) == RC_GO_ON) {
+        server_quota_reload(p->run.server, flag_int(&again, FLAG_ID_QUOTA_BACKEND_BYTES));
+    } else {
+        log_warn("the configuration file cannot be read again: the quota stays",
+                 LOG_STR("path", p->config_file), LOG_STR("error", buf_cstr(&error)));
+    }
+    flags_deinit(&again);
+    buf_deinit(&error);
+}
+
+/* `systemctl reload`: never the end of the member, also where there is nothing to read again. */
+static void on_hangup(void *arg, int signo)
+{
+    struct program *p = arg;
+    (void)signo;
+    if (p->signo != 0) {
+        return;
+    }
+    if (server_tls_is_used(&p->run.tls)) {
+        log_info("received signal; reloading TLS files", LOG_STR("signal", "hangup"));
+    } else if (p->config_file == NULL) {
+        log_info("received signal; there are no TLS files to reload", LOG_STR("signal", "hangup"));
+    }
+    server_reload(p->run.server);
+    if (p->config_file != NULL) {
+        reload_quota(p);
+    }
+}
+
+static void tell_console(const struct config *c)
+{
+    const struct assembly_config *m = &c->server.member;
+    if (m->console != WEB_CONSOLE_OFF && m->has_json_gateway &&
+        c->advertise_client_urls.count > 0) {
+        struct buf url = BUF_INIT;
+        buf_printf(&url, "%s/console", c->advertise_client_urls.items[0]);
+        log_info("a browser can look at this member", LOG_STR("url", buf_cstr(&url)));
+        buf_deinit(&url);
+    }
+}
+
+/* Before this a signal kills at once: there is nothing to end in order. */
+static void on_serving(void *run)
+{
+    struct program *p = container_of(run, struct program, run);
+    if (os_signal_watch(p->env, SIGTERM, on_signal, p) != 0 ||
+        os_signal_watch(p->env, SIGINT, on_signal, p) != 0) {
+        log_warn("signals cannot be watched: a stop will be like a crash");
+    }
+    if (os_signal_watch(p->env, SIGHUP, on_hangup, p) != 0) {
+        log_warn("SIGHUP cannot be watched: TLS files are reloaded by time only");
+    }
+    tell_console(&p->run.config);
+}
+
+/* ---- the program ---- */
+
+static void renew_env(struct program *p)
+{
+    struct os_options oo = {.no_sync = flag_bool(&p->flags, FLAG_ID_UNSAFE_NO_FSYNC)};
+    if (p->env != NULL) {
+        os_env_destroy(p->env);
+    }
+    if (os_env_create(&oo, &p->env) != 0) {
+        p->env = NULL;
+    }
+}
+
+static int run(struct program *p, int argc, char **argv)
+{
+    bool is_missing_urls = false;
+    int rc = parse_command(p, argc, argv);
+    if (rc != RC_GO_ON) {
+        return rc;
+    }
+    open_plain_log(p);
+    renew_env(p);
+    if (p->env != NULL && p->error.len == 0) {
+        rc = take_values(p, &is_missing_urls);
+    }
+    rc = report_values(p, rc, argc, argv, is_missing_urls);
+    if (rc == RC_GO_ON && p->env != NULL) {
+        renew_env(p); /* again: a file or a variable may say --unsafe-no-fsync */
+    }
+    if (p->env == NULL) {
+        log_at_(LOG_FATAL, NULL, "discovery failed", LOG_STR("error", os_last_text_go()));
+        return RC_ERROR;
+    }
+    if (rc == RC_GO_ON && failpoint_open(p->env, &p->failpoints, &p->error) != 0) {
+        log_at_(LOG_FATAL, NULL, "failpoints cannot be used",
+                LOG_STR("error", buf_cstr(&p->error)));
+        return RC_ERROR;
+    }
+    if (rc != RC_GO_ON) {
+        return rc;
+    }
+    server_run_init(&p->run, p->env, &p->flags);
+    /* By etcd's name it stands where an etcd stood: its cluster rises as etcd's does when the last
+     * program is replaced.  By its own it is told to (architecture.md, Levels). */
+    p->run.is_etcd = p->is_etcd;
+    p->run.on_serving = on_serving;
+    return server_run(&p->run);
+}
+
+static void heap_init(void)
+{
+    enum { KEPT_BYTES = 32 << 20, APART_BYTES = 6 << 20 };
+    /* One heap for all threads: what the lanes allocate the main loop frees, and an arena a thread
+     * keeps that for itself (measured: 8 of 43 MB under load). */
+    (void)mallopt(M_ARENA_MAX, 1);
+    /* Everybody waits while it grows, 4 ms for a large page of a virtual machine.  So it does not give back
+     * what it will need again in a moment, and what is large lies elsewhere. */
+    (void)mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
+    (void)mallopt(M_MMAP_THRESHOLD, APART_BYTES);
+}
+
+int main(int argc, char **argv)
+{
+    struct program p = {.error = BUF_INIT};
+    heap_init();
+    if (proxy_is_asked(argc, argv)) {
+        return proxy_main(argc, argv);
+    }
+    if (server_check_is_asked(argc, argv)) {
+        return server_check_main(argc, argv);
+    }
+    p.is_etcd = persona_is_etcd(argc, argv);
+    flags_init(&p.flags);
+    int rc = run(&p, argc, argv);
+    failpoint_close(p.failpoints);
+    if (p.env != NULL) {
+        os_env_destroy(p.env);
+    }
+    if (p.sink != NULL) {
+        os_log_sink_destroy(p.sink);
+    }
+    server_run_deinit(&p.run);
+    mem_free(p.config_file);
+    buf_deinit(&p.error);
+    flags_deinit(&p.flags);
+    if (p.signo != 0 && rc == 0 && os_pid() != 1) {
+        os_die_by_signal(p.signo);
+    }
+    return rc;
+}

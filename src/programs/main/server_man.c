@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * main/server_man: prints cairn.1, or with `bash` what bash completes, out of the table of flags;
+ * run while building.
+ */
+#include <string.h>
+
+#include "proxy/cmd.h"
+#include "os/os.h"
+#include "config/flags.h"
+
+static int say(struct buf *text)
+{
+    int err = os_write(OS_STDOUT, buf_slice(text));
+    buf_deinit(text);
+    return err == 0 ? 0 : 1;
+}
+
+/* Words only, and files behind them: a flag's value stands in the next word. */
+static int completion(void)
+{
+    struct buf out = BUF_INIT;
+    buf_append_cstr(&out, "complete -o default -W \"gateway grpc-proxy");
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        const struct flag_spec *s = flag_spec((enum flag_id)i);
+        if (s->name[0] != '\0' && s->support == FLAG_WORKS) {
+            buf_printf(&out, " --%s", s->name);
+        }
+    }
+    buf_append_cstr(&out, "\" cairn\n");
+    return say(&out);
+}
+
+int main(int argc, char **argv)
+{
+    if (argc > 1 && strcmp(argv[1], "bash") == 0) {
+        return completion();
+    }
+    const struct cli_app app = {.name = "cairn", .root = &proxy_root};
+    struct buf page = BUF_INIT, commands = BUF_INIT;
+    cli_man_commands(&app, &commands);
+    flags_man(buf_slice(&commands), &page);
+    buf_deinit(&commands);
+    return say(&page);
+}

@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * utl/backup_cmd: see the header.
+ */
+#include "utl/backup_cmd.h"
+
+#include <inttypes.h>
+
+#include "base/err.h"
+#include "base/gotext.h"
+#include "base/log.h"
+#include "cli/failure.h"
+#include "os/os.h"
+
+enum { PROGRESS_MS = 2000, DAY_HOURS = 24 };
+
+/* Silent about what is done at once. */
+static void on_progress(void *arg, size_t done, size_t count)
+{
+    struct backup_cmd *c = arg;
+    uint64_t now = env_mono_ms(c->env);
+    c->told_ms = c->told_ms == 0 ? now : c->told_ms;
+    if (now - c->told_ms >= PROGRESS_MS) {
+        c->told_ms = now;
+        log_info("reading the backup", LOG_U64("objects", done), LOG_U64("of", count));
+    }
+}
+
+/* One of the server's own settings: CAIRN_<name>, or else its alias ETCD_<name>. */
+static const char *setting(const char *name)
+{
+    struct buf own = BUF_INIT, alias = BUF_INIT;
+    buf_printf(&own, "CAIRN_%s", name);
+    buf_printf(&alias, "ETCD_%s", name);
+    const char *value = os_getenv(buf_cstr(&own));
+    const char *alias_value = os_getenv(buf_cstr(&alias));
+    if (value == NULL || value[0] == '\0') {
+        value = alias_value;
+    } else if (alias_value != NULL && alias_value[0] != '\0' && strcmp(value, alias_value) != 0) {
+        log_warn("two environment variables have different values", LOG_STR("used", buf_cstr(&own)),
+                 LOG_STR("ignored", buf_cstr(&alias)));
+    }
+    buf_deinit(&own);
+    buf_deinit(&alias);
+    return value;
+}
+
+static const char *url_of(const struct backup_cmd *c, size_t url_at)
+{
+    struct cli_ctx *ctx = c->ctx;
+    return ctx->arg_count > url_at ? cli_cstr(ctx, ctx->args[url_at]) : setting("BACKUP_TO");
+}
+
+bool backup_cmd_has_url_variable(void)
+{
+    const char *own = os_getenv("CAIRN_BACKUP_TO"), *alias = os_getenv("ETCD_BACKUP_TO");
+    return (own != NULL && own[0] != '\0') || (alias != NULL && alias[0] != '\0');
+}
+
+/* Go's durations, and a number of days alone. */
+static bool seconds_parse(struct slice text, int64_t *out_s)
+{
+    uint64_t days;
+    int64_t ns;
+    if (text.len > 1 && text.data[text.len - 1] == 'd') {
+        bool is_number = gotext_parse_uint(slice_make(text.data, text.len - 1), 10, 16, &days) == 0;
+        *out_s = is_number ? (int64_t)days * DAY_HOURS * 3600 : 0;
+        return is_number;
+    }
+    bool is_duration = gotext_parse_duration(text, &ns) == 0 && ns >= 0;
+    *out_s = is_duration ? ns / 1000000000 : 0;
+    return is_duration;
+}
+
+int backup_cmd_fix_time(struct env *env, struct cli_ctx *ctx, struct buf *why)
+{
+    struct cli_value *to = cli_value_find(ctx, "to");
+    int64_t now_s = env->clock->ops->wall_ns(env->clock) / 1000000000;
+    char time[BACKUP_SAID_BYTES];
+    int64_t ago_s;
+    if (to == NULL || !slice_has_prefix(to->text, SLICE_LIT("-"))) {
+        return 0;
+    }
+    if (!seconds_parse(slice_skip(to->text, 1), &ago_s) || ago_s > now_s) {
+        buf_printf(why, "--to %s is not a relative time: write it as -90s, -10m, -1h30m or -2d",
+                   cli_cstr(ctx, to->text));
+        return ERR_INVALID;
+    }
+    backup_time_say(now_s - ago_s, time);
+    log_info("resolved a relative time by this machine's clock; use the result to select the same "
+             "point again or on other machines",
+             LOG_SLICE("to", to->text), LOG_STR("time", time));
+    to->text = slice_cstr(cli_cstr(ctx, slice_cstr(time)));
+    return 0;
+}
+
+/* cairnutl has a hidden --key, its name for --backup-key in 0.2.0.  cairnctl's is the TLS key. */
+static const char *key_file_of(struct cli_ctx *ctx)
+{
+    const struct cli_value *old = cli_value(ctx, "key");
+    bool is_old = old->flag->is_hidden && !cli_is_changed(ctx, "backup-key");
+    return cli_cstr(ctx, is_old ? old->text : cli_text(ctx, "backup-key"));
+}
+
+static int trust_load(struct backup_cmd *c)
+{
+    static const struct backup_setting_names names = {
+        "--backup-auth-key-file", "--allow-unauthenticated", "--allow-plaintext"};
+    const char *files = cli_cstr(c->ctx, cli_text(c->ctx, "backup-auth-key-file"));
+    c->fetch.setting_names = &names;
+    c->fetch.allows_plaintext = cli_bool(c->ctx, "allow-plaintext");
+    c->fetch.trust.allows_unauthenticated = cli_bool(c->ctx, "allow-unauthenticated");
+    return backup_trust_load(&c->fetch.trust, c->env->disk,
+                             files[0] != '\0' ? files : setting("BACKUP_AUTH_KEY_FILE"), c->why);
+}
+
+int backup_cmd_open(struct backup_cmd *c, size_t url_at)
+{
+    const struct object_options o = {
+        .env = c->env,
+        .url = url_of(c, url_at),
+        .credentials_file = setting("BACKUP_CREDENTIALS_FILE"),
+        .ca_file = setting("BACKUP_CA_FILE"),
+        .variable = os_getenv,
+    };
+    if (o.url == NULL || o.url[0] == '\0') {
+        buf_append_cstr(c->why,
+                        "say where the backup is: file:///... or s3://..., or by ETCD_BACKUP_TO");
+        return ERR_INVALID;
+    }
+    int err = backup_cmd_fix_time(c->env, c->ctx, c->why);
+    err = err != 0 ? err : object_open(&o, &c->fetch.store, c->why);
+    err = err != 0 ? err : trust_load(c);
+    const char *key = key_file_of(c->ctx);
+    if (err == 0 && key[0] != '\0') {
+        err = cms_key_load(c->env->disk, key, &c->key, c->why);
+    }
+    if (err != 0) {
+        return err;
+    }
+    c->fetch.key = c->key;
+    c->fetch.key_setting = "--backup-key";
+    c->fetch.disk = c->env->disk;
+    c->fetch.wait = os_wait(c->env);
+    c->fetch.on_progress = on_progress;
+    c->fetch.disk_free = os_disk_free;
+    c->fetch.arg = c;
+    return backup_fetch_ends(&c->fetch, &c->ends, &c->end_count, c->why);
+}
+
+int backup_cmd_choose(struct backup_cmd *c)
+{
+    uint32_t number = (uint32_t)cli_number(c->ctx, "life");
+    return backup_end_choose(c->ends, c->end_count, number, &c->chosen, c->why);
+}
+
+int backup_cmd_point(struct backup_cmd *c, const char *path, struct backup_point *out)
+{
+    struct backup_target target;
+    int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->why);
+    if (err != 0) {
+        buf_append_cstr(c->why, ", or as a relative time such as -10m");
+    }
+    err = err != 0 ? err : backup_cmd_choose(c);
+    if (err == 0 && cli_number(c->ctx, "life") == 0) {
+        err = backup_end_for_target(c->ends, c->end_count, target, &c->chosen, c->why);
+    }
+    return err != 0
+               ? err
+               : backup_fetch_point(&c->fetch, c->ends[c->chosen].life, target, path, out, c->why);
+}
+
+void backup_cmd_say(struct backup_cmd *c, const struct backup_point *p, const char *where)
+{
+    char time[BACKUP_SAID_BYTES];
+    backup_time_say(p->time_s, time);
+    buf_printf(c->out, "revision %" PRId64 " of %s is in %s\n", p->revision, time, where);
+    int64_t age_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000 - p->time_s;
+    buf_printf(c->out, "this recovery point is from timeline %" PRIu32 " and is ", p->life.number);
+    age_s = age_s < 0 ? 0 : age_s;
+    if (age_s >= DAY_HOURS * 3600) {
+        buf_printf(c->out, "%" PRId64 "d", age_s / 3600 / DAY_HOURS);
+    }
+    log_duration(c->out, age_s % (DAY_HOURS * 3600) * 1000000000);
+    buf_append_cstr(c->out, " old\n");
+}
+
+int backup_cmd_close(struct backup_cmd *c, int err)
+{
+    backup_fetch_deinit(&c->fetch);
+    if (c->fetch.store != NULL) {
+        object_close(c->fetch.store);
+    }
+    cms_key_free(c->key);
+    mem_free(c->ends);
+    return err == 0 ? CTL_RC_OK : err == ERR_INVALID ? CTL_RC_BAD_ARGS : CTL_RC_ERROR;
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * utl/kube: see the header.
+ */
+#include "utl/kube.h"
+
+#include "base/json.h"
+#include "wire/kv.h"
+
+/* Fields of runtime.Unknown, of every object, and of ObjectMeta. */
+enum { UNKNOWN_RAW = 2, OBJECT_METADATA = 1, METADATA_DELETION = 9 };
+
+/* The last one of that field, as protobuf says; false: none, or the message is broken. */
+static bool message_field(struct slice in, uint32_t field, struct slice *out)
+{
+    struct wire_scan s;
+    bool is_there = false;
+    for (wire_scan_init(&s, in); wire_scan_next(&s);) {
+        if (s.field == field && s.type == WIRE_LEN) {
+            *out = s.bytes;
+            is_there = true;
+        }
+    }
+    return is_there && s.err == 0;
+}
+
+static enum kube_state protobuf_state(struct slice in)
+{
+    struct slice object, metadata, time;
+    if (!message_field(in, UNKNOWN_RAW, &object) ||
+        !message_field(object, OBJECT_METADATA, &metadata)) {
+        return KUBE_OTHER;
+    }
+    return message_field(metadata, METADATA_DELETION, &time) ? KUBE_ENDING : KUBE_WHOLE;
+}
+
+static enum kube_state metadata_state(struct json_reader *j, struct buf *key)
+{
+    enum kube_state state = KUBE_WHOLE;
+    if (json_peek(j) != JSON_OBJECT || !json_object_begin(j)) {
+        return KUBE_OTHER;
+    }
+    while (json_object_next(j, key)) {
+        if (json_key_is(key, "deletionTimestamp") && json_peek(j) == JSON_STRING) {
+            state = KUBE_ENDING;
+        }
+        (void)json_skip(j);
+    }
+    return state;
+}
+
+static enum kube_state json_state(struct slice in)
+{
+    struct json_reader j;
+    struct buf key = BUF_INIT;
+    enum kube_state state = KUBE_OTHER;
+    json_init(&j, in);
+    if (json_object_begin(&j)) {
+        while (json_object_next(&j, &key)) {
+            if (json_key_is(&key, "metadata") && state == KUBE_OTHER) {
+                state = metadata_state(&j, &key);
+            } else {
+                (void)json_skip(&j);
+            }
+        }
+    }
+    buf_deinit(&key);
+    return json_end(&j) == 0 ? state : KUBE_OTHER;
+}
+
+enum kube_state kube_state_of(struct slice value)
+{
+    struct slice magic = SLICE_LIT("k8s\0");
+    if (slice_has_prefix(value, SLICE_LIT("k8s:enc:"))) {
+        return KUBE_SEALED;
+    }
+    if (slice_has_prefix(value, magic)) {
+        return protobuf_state(slice_skip(value, magic.len));
+    }
+    return value.len > 0 && value.data[0] == '{' ? json_state(value) : KUBE_OTHER;
+}

@@ -1,0 +1,235 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * utl/migrate: changes the storage version of a stopped member, for a way back to an older etcd
+ * without a running cluster.
+ *
+ * Design      The rule is the servers' own (schema/level): one minor version after the other, and
+ *             down only when the log holds nothing newer.  One transaction has all steps.
+ * See         storage-formats 2.6; cli.md 3.4
+ */
+#include <stdio.h>
+
+#include "base/gotext.h"
+#include "base/log.h"
+#include "utl/utl.h"
+#include "schema/schema.h"
+#include "wal/wal.h"
+
+int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason)
+{
+    const uint8_t *dot = text.len == 0 ? NULL : memchr(text.data, '.', text.len);
+    size_t at = dot == NULL ? 0 : (size_t)(dot - text.data);
+    if (dot == NULL || memchr(dot + 1, '.', text.len - at - 1) != NULL) {
+        buf_append_cstr(reason, "wrong target version format, expected \"X.Y\", got ");
+        gotext_quote(reason, text);
+        return ERR_MALFORMED;
+    }
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.data[i] == '-' || text.data[i] == '+') {
+            buf_printf(reason, "failed to parse target version: %.*s is not in dotted-tri format",
+                       (int)i, (const char *)text.data);
+            return ERR_MALFORMED;
+        }
+    }
+    const struct slice parts[] = {slice_make(text.data, at), slice_skip(text, at + 1)};
+    int64_t numbers[2];
+    for (size_t i = 0; i < 2; i++) {
+        int err = gotext_parse_int(parts[i], 10, 32, &numbers[i]);
+        if (err != 0) {
+            buf_append_cstr(reason, "failed to parse target version: ");
+            gotext_num_error(reason, "ParseInt", parts[i], err);
+            return err;
+        }
+    }
+    *out = (struct semver){(uint32_t)numbers[0], (uint32_t)numbers[1], 0};
+    if (semver_compare(*out, (struct semver){3, LEVEL_3_5, 0}) < 0) {
+        buf_printf(reason, "target version \"%u.%u\" not supported. Minimal \"3.5\"", out->major,
+                   out->minor);
+        return ERR_VERSION;
+    }
+    return 0;
+}
+
+/* ---- the log ---- */
+
+/* The lowest etcd that can read the entries behind the newest snapshot; none = any. */
+static struct semver entries_min(const struct wal_contents *c)
+{
+    struct semver min = {0, 0, 0};
+    for (size_t i = 0; i < c->count; i++) {
+        const struct raft_entry *e = &c->entries[i];
+        struct semver v =
+            e->type == RAFT_ENTRY_NORMAL ? level_entry_min(e->data) : (struct semver){0, 0, 0};
+        min = semver_compare(min, v) < 0 ? v : min;
+    }
+    return min;
+}
+
+static int read_entries(const struct wal_options *o, struct raft_entry_id at,
+                        struct semver *out_min, struct buf *reason)
+{
+    struct wal *w;
+    struct wal_contents contents;
+    int err = wal_open(o, at, false, &w);
+    if (err != 0) {
+        buf_printf(reason, "failed to open wal: %s", o->detail->text);
+        return err;
+    }
+    wal_contents_init(&contents);
+    err = wal_read_all(w, &contents);
+    if (err != 0) {
+        buf_printf(reason, "failed to read wal: %s", wal_error(w));
+    } else {
+        *out_min = entries_min(&contents);
+    }
+    wal_contents_deinit(&contents);
+    (void)wal_close(w); /* only read */
+    return err;
+}
+
+static int read_log(struct env *env, const char *data_dir, struct semver *out_min,
+                    struct buf *reason)
+{
+    struct wal_detail detail = {""};
+    char *dir = env_path_join(data_dir, "member/wal");
+    const struct wal_options o = {.disk = env->disk, .dir = dir, .detail = &detail};
+    struct raft_snapshot_meta snap;
+    int err = wal_newest_snapshot(&o, &snap);
+    if (err != 0) {
+        buf_printf(reason, "failed to get the lastest snapshot: %s", detail.text);
+    } else {
+        struct raft_entry_id at = {.term = snap.term, .index = snap.index};
+        err = read_entries(&o, at, out_min, reason);
+    }
+    mem_free(dir);
+    return err;
+}
+
+/* ---- the steps ---- */
+
+/* "3.6", as a user gives it. */
+static void format_minor(struct semver v, char out[SEMVER_TEXT_MAX])
+{
+    (void)snprintf(out, SEMVER_TEXT_MAX, "%u.%u", v.major, v.minor);
+}
+
+static void refused(int err, struct semver from, struct semver to, struct semver wal_min,
+                    struct buf *reason)
+{
+    char a[SEMVER_TEXT_MAX], b[SEMVER_TEXT_MAX];
+    if (err == ERR_AGAIN) {
+        semver_format(to, a);
+        semver_format(wal_min, b);
+        buf_printf(reason,
+                   "cannot downgrade storage, WAL contains newer entries, as the target version "
+                   "(%s) is lower than the version (%s) detected from WAL logs",
+                   a, b);
+    } else if (from.major != to.major) {
+        buf_append_cstr(reason, "cannot create migration plan: changing major storage version is "
+                                "not supported");
+    } else {
+        /* The first on the way that is not known. */
+        bool is_up = semver_compare(from, to) < 0;
+        from.minor = !is_up ? from.minor : from.minor > LEVEL_NEW ? from.minor + 1 : LEVEL_NEW + 1;
+        semver_format((struct semver){from.major, from.minor, 0}, a);
+        buf_printf(reason, "cannot create migration plan: version \"%s\" is not supported", a);
+    }
+}
+
+static int go_all_steps(struct bolt_tx *tx, struct semver from, struct semver to,
+                        struct semver wal_min, struct buf *reason)
+{
+    char text[SEMVER_TEXT_MAX];
+    for (;;) {
+        struct level_storage_step step;
+        int err = level_storage_next(from, to, wal_min, &step);
+        if (err != 0) {
+            refused(err, from, to, wal_min, reason);
+            return err;
+        }
+        if (step.action == LEVEL_STORAGE_KEEP) {
+            return 0;
+        }
+        bool has_key = step.action == LEVEL_STORAGE_SET;
+        err = schema_tx_put_storage_version(tx, has_key ? step.version : (struct semver){0, 0, 0});
+        if (err != 0) {
+            buf_append_cstr(reason, err_text(err));
+            return err;
+        }
+        from = step.version;
+        semver_format(from, text);
+        log_info("updated storage version", LOG_STR("new-storage-version", text));
+    }
+}
+
+/* Whatever the file and the log say. */
+static int force(struct bolt_tx *tx, struct semver to, struct buf *reason)
+{
+    char text[SEMVER_TEXT_MAX];
+    log_info("normal migrate failed, trying with force", LOG_STR("error", buf_cstr(reason)));
+    buf_clear(reason);
+    bool has_key = to.major > 3 || to.minor >= LEVEL_3_6;
+    int err = schema_tx_put_storage_version(tx, has_key ? to : (struct semver){0, 0, 0});
+    if (err != 0) {
+        buf_append_cstr(reason, err_text(err));
+    } else if (has_key) {
+        format_minor(to, text);
+        log_warn("forcefully set storage version", LOG_STR("storage-version", text));
+    } else {
+        log_warn("forcefully cleared storage version");
+    }
+    return err;
+}
+
+static int migrate(const struct utl_migrate_conf *conf, struct bolt_tx *tx, struct buf *reason)
+{
+    char text[SEMVER_TEXT_MAX];
+    struct schema_boot boot;
+    struct semver wal_min = {0, 0, 0};
+    int err = schema_boot_load(tx, &boot);
+    struct semver from = boot.storage_version;
+    if (err != 0) {
+        buf_printf(reason, "cannot read the bucket %s: %s", boot.what, err_text(err));
+    }
+    schema_boot_deinit(&boot);
+    if (err != 0) {
+        return err;
+    }
+    if (semver_is_none(from)) {
+        buf_append_cstr(reason, "missing term information");
+        return ERR_NOT_FOUND;
+    }
+    if (semver_compare(from, conf->target) == 0) {
+        format_minor(from, text);
+        log_info("storage version up-to-date", LOG_STR("storage-version", text));
+        return 0;
+    }
+    err = read_log(conf->env, conf->data_dir, &wal_min, reason);
+    if (err != 0) {
+        return err;
+    }
+    err = go_all_steps(tx, from, conf->target, wal_min, reason);
+    return err != 0 && conf->is_forced ? force(tx, conf->target, reason) : err;
+}
+
+int utl_migrate(const struct utl_migrate_conf *conf, struct buf *reason)
+{
+    char *path = env_path_join(conf->data_dir, "member/snap/db");
+    struct bolt_db *db;
+    struct bolt_tx *tx;
+    int err = utl_db_open(conf->env, path, false, conf->lock_timeout_ms, &db, reason);
+    mem_free(path);
+    if (err != 0) {
+        return err;
+    }
+    err = bolt_tx_begin(db, true, &tx);
+    if (err != 0) {
+        buf_append_cstr(reason, err_text(err));
+    } else if ((err = migrate(conf, tx, reason)) != 0) {
+        bolt_tx_rollback(tx);
+    } else if ((err = bolt_tx_commit_twice(tx)) != 0) {
+        buf_append_cstr(reason, err_text(err));
+    }
+    bolt_db_close(db);
+    return err;
+}

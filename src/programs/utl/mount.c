@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * utl/mount: `backup mount`: serves a recovery point read-only to ordinary clients.
+ *
+ * Problem     Whoever looks for what was there at noon has clients that speak to a cluster, and no
+ *             machine to spare for one.
+ * Design      The point becomes the directory of a cluster of one, with every version since its
+ *             image, and a member runs on it in this process that refuses all writes.  No fence:
+ *             revisions are those of then.  No leases: nothing may expire in the past.
+ *
+ *                 check the address -> DIR/copy/point.db -> DIR/copy/data -> serve -> remove
+ *
+ *             The copy is decrypted, so it is served on a Unix socket in a private directory.  With
+ *             --listen, every local user can connect, but web pages of other origins cannot read it.
+ *
+ * Ownership   The copy is in a folder of its own (utl/scratch).  A signal ends the serving, or
+ *             before that removes the copy and ends the program.
+ * See         test/e2e/backup_mount_test.py
+ */
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+
+#include "node/node.h"
+#include "auth/password.h"
+#include "base/limits.h"
+#include "base/log.h"
+#include "base/url.h"
+#include "utl/backup_cmd.h"
+#include "cli/failure.h"
+#include "utl/scratch.h"
+#include "utl/cmds.h"
+#include "os/os.h"
+#include "restore/restore.h"
+
+#define NAME "copy"
+#define PEER_URL "http://127.0.0.1:1" /* nobody listens or asks there: the member is alone */
+enum { HEARTBEAT_MS = 100, ELECTION_MS = 1000, TIMEOUT_MS = 7000, SEGMENT_BYTES = 1 << 20 };
+enum { SOCKET_PATH_BYTES_MAX = 100 }; /* sockaddr_un has 108 */
+
+const struct cli_flag utl_backup_mount_flags[] = {
+    {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
+    {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
+    {"listen", 0, CLI_STRING, NULL,
+     "serve on this TCP address instead of a private socket, as 127.0.0.1:12379; every user who "
+     "can "
+     "connect can read everything"},
+    {"dir", 0, CLI_STRING, "backup-mount.tmp",
+     "folder to make for the copy, with room for twice the database; removed again"},
+    {"without-auth", 0, CLI_BOOL, NULL,
+     "nobody has to log in; else users and passwords are those of that time"},
+    {.name = NULL},
+};
+
+struct mount {
+    struct backup_cmd b;
+    struct scratch copy;
+    struct assembly_config config;
+    struct assembly *member;
+    char *url;
+    struct strs origins; /* CORS: its own only */
+    struct strs hosts;   /* accepted in the Host header */
+    char *data_dir;
+    struct backup_point point;
+    char text[DRIVER_TEXT_BYTES]; /* why it has failed */
+};
+
+static bool has_console(const struct mount *m)
+{
+    return url_is_local(m->url) && !url_is_unix(m->url);
+}
+
+static void tell(struct mount *m)
+{
+    char time[BACKUP_SAID_BYTES];
+    struct buf out = BUF_INIT;
+    backup_time_say(m->point.time_s, time);
+    buf_printf(&out,
+               "serving revision %" PRId64 " of %s at %s\n"
+               "in another terminal: ETCDCTL_ENDPOINTS=%s cairnctl get --prefix KEY\n"
+               "`get --rev` works from revision %" PRId64 " on; nothing can be changed\n",
+               m->point.revision, time, m->url, m->url, m->point.image);
+    if (has_console(m)) {
+        buf_printf(&out, "for a browser: %s/console\n", m->url);
+    } else if (url_is_unix(m->url)) {
+        buf_append_cstr(&out, "only you can open this socket; a browser needs --listen\n");
+    }
+    buf_append_cstr(&out, "ctrl-C ends it and removes the copy\n");
+    (void)!os_write(OS_STDOUT, buf_slice(&out));
+    buf_deinit(&out);
+}
+
+/* ---- the member ---- */
+
+static void on_serving(void *arg)
+{
+    tell(arg);
+}
+
+static void on_fatal(void *arg, int err, const char *text)
+{
+    struct mount *m = arg;
+    (void)err;
+    (void)snprintf(m->text, sizeof(m->text), "%s", text);
+}
+
+static void on_ended(void *arg)
+{
+    struct mount *m = arg;
+    os_loop_stop(m->b.env);
+}
+
+static const struct assembly_events events = {
+    .on_serving = on_serving, .on_fatal = on_fatal, .on_ended = on_ended};
+
+static void configure(struct mount *m)
+{
+    m->config = (struct assembly_config){
+        .env = m->b.env,
+        .driver = {.name = NAME,
+                   .data_dir = m->data_dir,
+                   .wal_dir = "",
+                   .initial_cluster = NAME "=" PEER_URL,
+                   .initial_cluster_token = "",
+                   .advertise_peer_urls = PEER_URL,
+                   .advertise_client_urls = m->url,
+                   .heartbeat_ms = HEARTBEAT_MS,
+                   .election_ms = ELECTION_MS,
+                   .request_bytes_max = LIMIT_REQUEST_BYTES_DEFAULT,
+                   .txn_ops_max = LIMIT_TXN_OPS_DEFAULT,
+                   .quota_bytes = -1,
+                   .wal_segment_bytes = SEGMENT_BYTES,
+                   .no_sync = true,
+                   .is_read_only = true},
+        .service = {.request_timeout_ms = TIMEOUT_MS, .bcrypt_cost = AUTH_BCRYPT_COST_MIN},
+        .tokens = {.spec = "simple"},
+        .client_urls = {{m->url}, 1},
+        .cors = &m->origins,
+        .host_whitelist = url_is_unix(m->url) ? NULL : &m->hosts,
+        .has_json_gateway = true,
+        .console = has_console(m) ? WEB_CONSOLE_READ : WEB_CONSOLE_OFF,
+        .events = &events,
+        .arg = m,
+    };
+}
+
+static void on_signal(void *arg, int signo)
+{
+    struct mount *m = arg;
+    (void)signo;
+    assembly_stop(m->member);
+}
+
+static int signals_watch(struct mount *m)
+{
+    int err = os_signal_watch(m->b.env, SIGINT, on_signal, m);
+    return err != 0 ? err : os_signal_watch(m->b.env, SIGTERM, on_signal, m);
+}
+
+static int serve(struct mount *m)
+{
+    int err = assembly_open(&m->config, &m->member, m->text);
+    if (err != 0) {
+        return err;
+    }
+    err = assembly_listen(m->member, m->text);
+    err = err != 0 ? err : signals_watch(m);
+    if (err == 0) {
+        assembly_start(m->member);
+        os_loop_run(m->b.env);
+        err = assembly_has_failed(m->member) ? ERR_CLOSED : 0;
+    }
+    assembly_destroy(m->member);
+    return err;
+}
+
+/* ---- what it serves ---- */
+
+static int directory_make(struct mount *m)
+{
+    char *file = scratch_path(&m->copy, "point.db");
+    int err = backup_cmd_point(&m->b, file, &m->point);
+    const struct restore_conf conf = {
+        .disk = m->b.env->disk,
+        .disk_error = os_last_text_go,
+        .file = file,
+        .name = NAME,
+        .initial_cluster = NAME "=" PEER_URL,
+        .initial_cluster_token = "",
+        .initial_advertise_peer_urls = PEER_URL,
+        .data_dir = m->data_dir,
+        .wal_dir = "",
+        .is_skip_hash_check = true, /* its pieces had one */
+    };
+    if (err == 0) {
+        log_level_set(LOG_WARN); /* a member has much to say, and nobody administers this one */
+        err = restore_snapshot(&conf, m->b.why);
+        (void)m->b.env->disk->ops->unlink(m->b.env->disk, file);
+    }
+    mem_free(file);
+    return err;
+}
+
+/* Absolute if that fits into a socket address and a URL, so that it works from any directory. */
+static int socket_choose(struct mount *m)
+{
+    char *path = scratch_path(&m->copy, "socket");
+    char *cwd = path[0] == '/' ? NULL : os_getcwd();
+    char *absolute = cwd == NULL ? mem_strdup(path) : env_path_join(cwd, path);
+    const char *const candidates[] = {absolute, path};
+    struct buf url = BUF_INIT;
+    for (size_t i = 0; i < ARRAY_LEN(candidates) && m->url == NULL; i++) {
+        if (strlen(candidates[i]) <= SOCKET_PATH_BYTES_MAX &&
+            strpbrk(candidates[i], " ,%?#") == NULL) {
+            buf_printf(&url, "unix://%s", candidates[i]);
+            m->url = mem_strdup(buf_cstr(&url));
+            strs_add(&m->origins, buf_slice(&url));
+        }
+    }
+    if (m->url == NULL) {
+        buf_printf(m->b.why, "%s cannot be the address of a socket: give a shorter, simpler --dir",
+                   path);
+    }
+    buf_deinit(&url);
+    mem_free(absolute);
+    mem_free(cwd);
+    mem_free(path);
+    return m->url == NULL ? ERR_INVALID : 0;
+}
+
+/* Other names in the Host header would be DNS rebinding. */
+static void hosts_allow(struct mount *m)
+{
+    struct slice host = url_address(m->url);
+    host.len = (size_t)((const uint8_t *)memrchr(host.data, ':', host.len) - host.data);
+    strs_add(&m->hosts, host);
+    strs_add(&m->hosts, SLICE_LIT("localhost"));
+    strs_add(&m->hosts, SLICE_LIT("127.0.0.1"));
+    strs_add(&m->hosts, SLICE_LIT("::1"));
+    strs_add(&m->origins, slice_cstr(m->url));
+}
+
+static int address_check(struct mount *m)
+{
+    struct buf url = BUF_INIT;
+    struct buf uniform = BUF_INIT;
+    buf_append_cstr(&url, "http://");
+    buf_append_slice(&url, cli_text(m->b.ctx, "listen"));
+    int err = url_check(buf_slice(&url), &uniform, m->b.why);
+    m->url = mem_strdup(buf_cstr(&uniform));
+    buf_deinit(&url);
+    buf_deinit(&uniform);
+    if (err != 0) {
+        buf_append_cstr(m->b.why, ": --listen wants an address and a port, as 127.0.0.1:12379");
+        return err;
+    }
+    hosts_allow(m);
+    configure(m);
+    err = assembly_probe(&m->config, m->text);
+    if (err != 0) {
+        buf_printf(m->b.why, "cannot listen at %s: %s", m->url, os_last_text_go());
+    }
+    os_loop_run_for(m->b.env, 1); /* the probing socket closes in the loop */
+    if (err == 0) {
+        log_warn("every user who can connect to this address can read the decrypted backup",
+                 LOG_STR("address", m->url));
+    }
+    return err;
+}
+
+/* ---- the command ---- */
+
+static int run(struct mount *m)
+{
+    struct cli_ctx *ctx = m->b.ctx;
+    const char *dir = cli_cstr(ctx, cli_text(ctx, "dir"));
+    bool is_tcp = cli_text(ctx, "listen").len > 0;
+    int err = is_tcp ? address_check(m) : 0;
+    err = err != 0 ? err : backup_cmd_open(&m->b, 0);
+    err = err != 0 ? err : scratch_open(&m->copy, m->b.env, dir, m->b.why);
+    err = err != 0 || is_tcp ? err : socket_choose(m);
+    if (err == 0) {
+        m->data_dir = scratch_path(&m->copy, "data");
+        m->b.fetch.has_history = true;
+        m->b.fetch.still = (struct backup_still){true, cli_bool(ctx, "without-auth")};
+        configure(m);
+        err = directory_make(m);
+    }
+    return err != 0 ? err : serve(m);
+}
+
+int utl_run_backup_mount(struct cli_ctx *ctx)
+{
+    struct utl *u = ctx->user;
+    struct mount m = {.b = {.ctx = ctx, .out = &u->out, .why = &u->fail.text}};
+    if (os_env_create(NULL, &m.b.env) != 0) { /* with the threads that a member has */
+        return ctl_fail(&u->fail, CTL_RC_ERROR, "cannot start the event loop");
+    }
+    int err = run(&m);
+    if (err != 0 && u->fail.text.len == 0) {
+        buf_append_cstr(&u->fail.text, m.text[0] != '\0' ? m.text : err_text(err));
+    }
+    int rc = backup_cmd_close(&m.b, err);
+    scratch_close(&m.copy);
+    os_env_destroy(m.b.env);
+    mem_free(m.data_dir);
+    mem_free(m.url);
+    strs_deinit(&m.origins);
+    strs_deinit(&m.hosts);
+    return rc;
+}

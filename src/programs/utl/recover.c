@@ -1,0 +1,502 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * utl/recover: `recover`: a cluster that lost its quorum, out of a disk that is left.
+ *
+ * Problem     On that day somebody has two or three disks, no cluster, and one chance.
+ * Design      With a directory alone it only tells what is there, and which of the survivors to
+ *             take.  With a file name it copies the directory, brings everything of its log into
+ *             the copy's database (driver/salvage), and makes a snapshot of that, which any etcdutl
+ *             takes.  The new cluster has other ids: what is left of the old one cannot come back.
+ */
+#include <inttypes.h>
+
+#include "base/json.h"
+#include "base/log.h"
+#include "cli/failure.h"
+#include "utl/utl.h"
+#include "utl/cmds.h"
+#include "driver/salvage.h"
+#include "membership/initial.h"
+#include "os/os.h"
+#include "restore/successor.h"
+
+enum {
+    BUMP = 1000000000, /* above all that a client can have seen, as operations.md has it */
+    PROGRESS_MS = 2000,
+    TIME_BYTES = 40,
+    SECONDS_END = 19, /* 2026-01-02T03:04:05.678901Z */
+    ZONE_AT = 26,
+};
+
+#define MARK_NAME "recovering" /* in the directory of the copy */
+
+const struct cli_flag utl_recover_flags[] = {
+    {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},
+    {.name = NULL},
+};
+
+struct recover {
+    struct utl *u;
+    struct buf *why;
+    struct survivor_place place;
+    struct survivor found;
+    const char *file; /* to write; NULL: only look */
+    struct salvage got;
+    uint64_t told_ms;
+    bool is_json;
+};
+
+/* ---- text ---- */
+
+/* For a shell. */
+static void put_word(struct buf *out, const char *word)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+                                "-_./:=,+@%[]";
+    if (word[0] != '\0' && word[strspn(word, plain)] == '\0') {
+        buf_append_cstr(out, word);
+        return;
+    }
+    buf_append_byte(out, '\'');
+    for (const char *c = word; *c != '\0'; c++) {
+        if (*c == '\'') {
+            buf_append_cstr(out, "'\\''");
+        } else {
+            buf_append_byte(out, (uint8_t)*c);
+        }
+    }
+    buf_append_byte(out, '\'');
+}
+
+static void put_flag(struct buf *out, const char *flag, const char *value)
+{
+    buf_printf(out, " %s ", flag);
+    put_word(out, value);
+}
+
+static void put_string(struct buf *out, const char *key, const char *value)
+{
+    buf_printf(out, "\"%s\":", key);
+    json_put_go_string(out, slice_cstr(value));
+}
+
+static const char *name_of(const struct recover *r)
+{
+    const char *name = survivor_name(&r->found);
+    return name[0] != '\0' ? name : "this member";
+}
+
+static void put_time(struct buf *out, int64_t wrote_ms)
+{
+    char text[TIME_BYTES];
+    size_t n = os_time_format(wrote_ms * 1000000, text, sizeof(text));
+    ensure(n > ZONE_AT);
+    buf_printf(out, "%.*s%s", SECONDS_END, text, text + ZONE_AT);
+}
+
+/* By name: ids have an order of their own. */
+static void put_members(struct buf *out, const struct membership *ms)
+{
+    struct strs names = {0};
+    for (size_t i = 0; i < ms->count; i++) {
+        const struct member *m = &ms->members[i];
+        struct buf text = BUF_INIT;
+        buf_printf(&text, "%s%s", member_is_started(m) ? m->name : "(not started)",
+                   m->is_learner ? " (learner)" : "");
+        strs_add(&names, buf_slice(&text));
+        buf_deinit(&text);
+    }
+    strs_sort(&names);
+    strs_join(out, &names, ", ");
+    strs_deinit(&names);
+}
+
+/* ---- looking ---- */
+
+static void show_json(struct recover *r)
+{
+    const struct survivor *s = &r->found;
+    struct buf *out = &r->u->out;
+    buf_append_byte(out, '{');
+    put_string(out, "name", survivor_name(s));
+    buf_printf(out, ",\"member_id\":%" PRIu64 ",\"cluster_id\":%" PRIu64 ",\"members\":[",
+               s->ids.node_id, s->ids.cluster_id);
+    for (size_t i = 0; i < s->members.count; i++) {
+        buf_append_cstr(out, i > 0 ? "," : "");
+        member_json(out, &s->members.members[i]);
+    }
+    buf_printf(out,
+               "],\"term\":%" PRIu64 ",\"index\":%" PRIu64 ",\"committed\":%" PRIu64
+               ",\"revision\":%" PRId64 ",\"revision_index\":%" PRIu64,
+               s->last.term, s->last.index, s->committed, s->revision, s->index);
+    if (s->wrote_ms > 0) {
+        struct buf time = BUF_INIT;
+        put_time(&time, s->wrote_ms);
+        buf_append_byte(out, ',');
+        put_string(out, "last_write", buf_cstr(&time));
+        buf_deinit(&time);
+    }
+    buf_append_cstr(out, "}\n");
+}
+
+static void show_facts(struct recover *r)
+{
+    const struct survivor *s = &r->found;
+    struct buf *out = &r->u->out;
+    buf_printf(out, "member       %s (%" PRIx64 ") of the cluster %" PRIx64 ": ", name_of(r),
+               s->ids.node_id, s->ids.cluster_id);
+    put_members(out, &s->members);
+    buf_printf(out,
+               "\nlast entry   term %" PRIu64 ", index %" PRIu64
+               "\ncommitted    up to index %" PRIu64 ", as far as it was told\n"
+               "revision     %" PRId64 " in the database, which has the log up to index %" PRIu64
+               "\n",
+               s->last.term, s->last.index, s->committed, s->revision, s->index);
+    if (s->wrote_ms > 0) {
+        buf_append_cstr(out, "last write   ");
+        put_time(out, s->wrote_ms);
+        buf_append_byte(out, '\n');
+    }
+}
+
+/* What to do with it. */
+static void show_way(struct recover *r)
+{
+    struct buf *out = &r->u->out;
+    size_t voters = membership_voter_count(&r->found.members);
+    buf_append_cstr(out, "\nNothing was changed. ");
+    if (voters == 1) {
+        buf_append_cstr(out, "It is the only one that votes: it needs nobody else, just start it.\n"
+                             "If it does not start, this writes all that it has:\n\n");
+    } else {
+        if (voters > 1) {
+            buf_printf(out,
+                       "If the disks of %zu of the %zu members are there, do not go on: start "
+                       "them,\nand nothing is lost. Else ",
+                       voters / 2 + 1, voters);
+        }
+        buf_append_cstr(out,
+                        "run this for every disk that is left. The one to take is that\n"
+                        "whose last entry has the highest term, and of equal terms the highest "
+                        "index; there:\n\n");
+    }
+    buf_printf(out, "  %s recover", r->u->cli->app->name);
+    if (r->place.wal_dir[0] != '\0') {
+        put_flag(out, "--wal-dir", r->place.wal_dir);
+    }
+    buf_append_byte(out, ' ');
+    put_word(out, r->place.data_dir);
+    buf_append_cstr(out, " recovered.db\n");
+}
+
+/* ---- the commands behind it ---- */
+
+/* On one machine; all come to the same new cluster. */
+static int put_command(struct recover *r, struct slice members, const char *name, struct buf *out)
+{
+    struct restore_successor next;
+    struct buf point = BUF_INIT;
+    const struct survivor *s = &r->found;
+    buf_printf(&point, "recovered %" PRIx64 " %" PRIu64 " %" PRIu64, s->ids.cluster_id,
+               s->last.term, s->last.index);
+    int err = restore_successor_make(members, buf_cstr(&point), name, &next, r->why);
+    buf_deinit(&point);
+    if (err != 0) {
+        return err;
+    }
+    buf_printf(out, "%s snapshot restore ", r->u->cli->app->name);
+    put_word(out, r->file);
+    put_flag(out, "--name", name);
+    put_flag(out, "--data-dir", r->place.data_dir);
+    if (r->place.wal_dir[0] != '\0') {
+        put_flag(out, "--wal-dir", r->place.wal_dir);
+    }
+    put_flag(out, "--initial-cluster", buf_cstr(&next.members));
+    put_flag(out, "--initial-cluster-token", buf_cstr(&next.token));
+    put_flag(out, "--initial-advertise-peer-urls", buf_cstr(&next.urls));
+    buf_printf(out, " --bump-revision %d --mark-compacted", BUMP);
+    restore_successor_deinit(&next);
+    return 0;
+}
+
+/* Each member's. */
+static int put_commands(struct recover *r, struct buf *out)
+{
+    struct initial_cluster ic = {0};
+    struct buf members = BUF_INIT;
+    int err = restore_members_read(r->u->env->disk, r->file, &members, r->why);
+    err = err != 0 ? err : restore_members_settle(&members, "", "", r->why); /* by name */
+    err = err != 0 ? err : initial_cluster_parse(buf_cstr(&members), &ic, r->why);
+    for (size_t i = 0; err == 0 && i < ic.count; i++) {
+        struct buf command = BUF_INIT;
+        const char *name = ic.items[i].name;
+        err = put_command(r, buf_slice(&members), name, &command);
+        if (r->is_json) {
+            buf_append_cstr(out, i > 0 ? ",{" : "{");
+            put_string(out, "name", name);
+            buf_append_byte(out, ',');
+            put_string(out, "command", buf_cstr(&command));
+            buf_append_byte(out, '}');
+        } else {
+            buf_printf(out, "on %s:\n  %s\n", name, buf_cstr(&command));
+        }
+        buf_deinit(&command);
+    }
+    initial_cluster_deinit(&ic);
+    buf_deinit(&members);
+    return err;
+}
+
+static void show_certainty(struct recover *r)
+{
+    struct buf *out = &r->u->out;
+    int64_t certain = r->got.certain.revision, all = r->got.all.revision;
+    buf_printf(out, "%s has everything that %s had, up to revision %" PRId64 ".\n", r->file,
+               name_of(r), all);
+    if (certain == all) {
+        buf_append_cstr(out, "certain    all of it: it was committed\n");
+        return;
+    }
+    buf_printf(out,
+               "certain    up to revision %" PRId64 ": it was committed\n"
+               "possible   what is behind it: written here, and nobody is left to say whether a "
+               "majority had\n"
+               "           it. It is kept, because clients may have been told that it is safe.\n",
+               certain);
+}
+
+static int show_result(struct recover *r)
+{
+    struct buf *out = &r->u->out;
+    if (r->is_json) {
+        buf_append_byte(out, '{');
+        put_string(out, "file", r->file);
+        buf_printf(out, ",\"revision\":%" PRId64 ",\"certain_revision\":%" PRId64 ",\"restore\":[",
+                   r->got.all.revision, r->got.certain.revision);
+        int err = put_commands(r, out);
+        buf_append_cstr(out, "]}\n");
+        return err;
+    }
+    show_certainty(r);
+    buf_printf(out,
+               "\nBring %s to every machine, move the old data directory away there, and make "
+               "a new one:\n\n",
+               r->file);
+    int err = put_commands(r, out);
+    buf_append_cstr(out, "\nThen give the directories to the user that the members run as, and "
+                         "start all. Revisions go on far\nabove the old ones and old watches are "
+                         "told to start anew; disks of the old cluster are refused.\n");
+    return err;
+}
+
+/* ---- recovering ---- */
+
+static void on_progress(void *arg, raft_index applied, raft_index last)
+{
+    struct recover *r = arg;
+    uint64_t now = env_mono_ms(r->u->env);
+    if (now - r->told_ms >= PROGRESS_MS) {
+        r->told_ms = now;
+        log_level_set(LOG_INFO);
+        log_info("applying the log", LOG_U64("index", applied), LOG_U64("of", last));
+        log_level_set(LOG_WARN);
+    }
+}
+
+static int salvage(struct recover *r, const char *dir)
+{
+    char text[DRIVER_TEXT_BYTES] = "";
+    const struct salvage_conf conf = {
+        .env = r->u->env,
+        .data_dir = dir,
+        .name = survivor_name(&r->found),
+        .wait = os_wait(r->u->env),
+        .on_progress = on_progress,
+        .arg = r,
+    };
+    log_level_set(LOG_WARN); /* what a member says of itself is of no use here */
+    int err = salvage_run(&conf, &r->got, text);
+    log_level_set(LOG_INFO);
+    if (err != 0) {
+        buf_printf(r->why, "cannot bring the log into the database (of a copy in %s): %s", dir,
+                   text[0] != '\0' ? text : err_text(err));
+    }
+    return err;
+}
+
+/* The copy's database becomes the file. */
+static int file_make(struct recover *r, const char *dir)
+{
+    struct env_disk *disk = r->u->env->disk;
+    char *db = env_path_join(dir, "member/snap/db");
+    int err = utl_db_seal(r->u->env, db, r->why);
+    if (err == 0) {
+        err = disk->ops->rename(disk, db, r->file);
+        err = err == 0 ? env_sync_parent_of_copy(disk, r->file) : err;
+        if (err != 0) {
+            buf_printf(r->why, "cannot write %s: %s", r->file, os_last_text_go());
+        }
+    }
+    mem_free(db);
+    return err;
+}
+
+/* As it is written: whoever goes around it by links means it. */
+static bool is_inside(const char *path, const char *dir)
+{
+    size_t n = strlen(dir);
+    while (n > 1 && dir[n - 1] == '/') {
+        n--;
+    }
+    return strncmp(path, dir, n) == 0 && path[n] == '/';
+}
+
+static int place_check(struct recover *r)
+{
+    struct env_disk *disk = r->u->env->disk;
+    if (is_inside(r->file, r->place.data_dir)) {
+        buf_printf(
+            r->why,
+            "%s is in the data directory, where nothing is to be changed: name another place",
+            r->file);
+        return ERR_INVALID;
+    }
+    if (env_exists(disk, r->file)) {
+        buf_printf(r->why, "%s is there already: name another file, or move it away", r->file);
+        return ERR_EXISTS;
+    }
+    return 0;
+}
+
+/* Of a `recover` that was killed; nobody else writes there now. */
+static int leftover_remove(struct recover *r, const char *dir, const struct strs *left)
+{
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < left->count; i++) {
+        if (strcmp(left->items[i], MARK_NAME) != 0) {
+            char *path = env_path_join(dir, left->items[i]);
+            err = env_remove_all(r->u->env->disk, path);
+            if (err != 0) {
+                buf_printf(r->why, "cannot remove %s: %s", path, os_last_text_go());
+            }
+            mem_free(path);
+        }
+    }
+    return err;
+}
+
+/* Open for as long as the directory is ours. */
+static int mark_take(struct recover *r, const char *dir, struct env_file **out)
+{
+    struct env_disk *disk = r->u->env->disk;
+    char *mark = env_path_join(dir, MARK_NAME);
+    int err = disk->ops->open(disk, mark, ENV_OPEN_WRITE | ENV_OPEN_CREATE, 0600, out);
+    mem_free(mark);
+    if (err != 0) {
+        *out = NULL;
+        buf_printf(r->why, "cannot write into %s: %s", dir, os_last_text_go());
+    } else if ((*out)->ops->lock(*out, ENV_LOCK_OFD) == ERR_LOCKED) {
+        err = ERR_LOCKED;
+        buf_printf(r->why, "another `recover` is writing %s", r->file);
+    }
+    return err;
+}
+
+/* The directory of the copy, empty but for a file that this process has locked: by that the next
+ * run knows what a killed one has left, and begins anew.  *out is the caller's to close, also on
+ * failure; NULL: there is none. */
+static int dir_take(struct recover *r, const char *dir, struct env_file **out)
+{
+    struct env_disk *disk = r->u->env->disk;
+    struct strs left = {0};
+    int err = disk->ops->mkdir(disk, dir, 0700);
+    *out = NULL;
+    if (err == ERR_EXISTS) {
+        err = env_list_names(disk, dir, &left);
+        bool is_ours = err == 0 && (left.count == 0 || strs_contains(&left, MARK_NAME));
+        if (!is_ours) {
+            buf_printf(r->why,
+                       "%s is there, and not from a `recover`: move it away, or name another file",
+                       dir);
+            err = ERR_EXISTS;
+        }
+    } else if (err != 0) {
+        buf_printf(r->why, "cannot make %s: %s", dir, os_last_text_go());
+    }
+    err = err != 0 ? err : mark_take(r, dir, out);
+    err = err != 0 ? err : leftover_remove(r, dir, &left);
+    strs_deinit(&left);
+    return err;
+}
+
+static int recover(struct recover *r)
+{
+    struct buf dir = BUF_INIT;
+    buf_printf(&dir, "%s.part", r->file);
+    struct env_file *mark = NULL;
+    int err = place_check(r);
+    err = err != 0 ? err : dir_take(r, buf_cstr(&dir), &mark);
+    if (err == 0) {
+        err = utl_member_copy(r->u->env, &r->place, buf_cstr(&dir), r->found.log_bytes, r->why);
+        err = err != 0 ? err : salvage(r, buf_cstr(&dir));
+        err = err != 0 ? err : file_make(r, buf_cstr(&dir));
+        if (env_remove_all(r->u->env->disk, buf_cstr(&dir)) != 0) {
+            log_warn("cannot remove the copy", LOG_STR("path", buf_cstr(&dir)),
+                     LOG_STR("error", os_last_text_go()));
+        }
+    }
+    if (mark != NULL) {
+        mark->ops->close(mark);
+    }
+    buf_deinit(&dir);
+    return err;
+}
+
+/* ---- the command ---- */
+
+static int settings_read(struct recover *r, struct cli_ctx *ctx)
+{
+    struct utl *u = r->u;
+    struct printer p = {.out = &u->out};
+    if (ctx->arg_count == 0 || ctx->arg_count > 2) {
+        return ctl_fail(&u->fail, CTL_RC_BAD_ARGS,
+                        "recover needs the data directory of a member that does not run, as "
+                        "/var/lib/cairn/default, and then it only looks; with the name of a file "
+                        "behind it, it writes a snapshot there");
+    }
+    if (!print_format_parse(cli_text(ctx, "write-out"), &p.format)) {
+        return ctl_fail(&u->fail, CTL_RC_BAD_FEATURE, "unsupported output format");
+    }
+    if (p.format != PRINT_SIMPLE && p.format != PRINT_JSON) {
+        print_unsupported(&p, r->why);
+        return CTL_RC_BAD_FEATURE;
+    }
+    r->is_json = p.format == PRINT_JSON;
+    r->place = (struct survivor_place){.disk = u->env->disk,
+                                       .data_dir = cli_cstr(ctx, ctx->args[0]),
+                                       .wal_dir = cli_cstr(ctx, cli_text(ctx, "wal-dir"))};
+    r->file = ctx->arg_count == 2 ? cli_cstr(ctx, ctx->args[1]) : NULL;
+    return 0;
+}
+
+int utl_run_recover(struct cli_ctx *ctx)
+{
+    struct utl *u = ctx->user;
+    struct recover r = {.u = u, .why = &u->fail.text, .told_ms = env_mono_ms(u->env)};
+    int rc = settings_read(&r, ctx);
+    if (rc != 0) {
+        return rc;
+    }
+    int err = survivor_open(&r.place, &r.found, r.why);
+    if (err == 0 && r.file != NULL) {
+        err = recover(&r);
+        err = err != 0 ? err : show_result(&r);
+    } else if (err == 0 && r.is_json) {
+        show_json(&r);
+    } else if (err == 0) {
+        show_facts(&r);
+        show_way(&r);
+    }
+    survivor_close(&r.found);
+    return err == 0 ? CTL_RC_OK : CTL_RC_ERROR;
+}

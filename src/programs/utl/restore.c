@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * utl/restore: `snapshot restore`: from flags to settings of restore/restore.h.
+ */
+#include "backup/fingerprints.h"
+#include "base/log.h"
+#include "bolt/bolt.h"
+#include "cli/failure.h"
+#include "utl/utl.h"
+#include "os/os.h"
+#include "restore/restore.h"
+#include "schema/schema.h"
+#include "wire/kv.h"
+
+const struct cli_flag utl_restore_flags[] = {
+    {"data-dir", 0, CLI_STRING, NULL, "data directory to make"},
+    {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},
+    {"initial-cluster", 0, CLI_STRING, "default=http://localhost:2380",
+     "members of the new cluster: name=URL, comma separated"},
+    {"initial-cluster-token", 0, CLI_STRING, "etcd-cluster", "token that enters the ids"},
+    {"initial-advertise-peer-urls", 0, CLI_STRING, "http://localhost:2380",
+     "peer URLs of this member, comma separated"},
+    {"name", 0, CLI_STRING, "default", "name of this member"},
+    {"skip-hash-check", 0, CLI_BOOL, NULL, "take a file without checksum (a copied database file)"},
+    {"initial-memory-map-size", 0, CLI_UINT64, "10737418240", "taken for etcd's sake, not used"},
+    {"bump-revision", 0, CLI_UINT64, NULL, "raise the latest revision by so much"},
+    {"mark-compacted", 0, CLI_BOOL, NULL,
+     "mark all revisions up to the raised one as compacted (needs --bump-revision)"},
+    {.name = NULL},
+};
+
+static const char *flag_cstr(struct cli_ctx *ctx, const char *flag)
+{
+    struct slice s = cli_text(ctx, flag);
+    return arena_strndup(&ctx->arena, s.len == 0 ? "" : (const char *)s.data, s.len);
+}
+
+/* What the flags were for.  Members and addresses stand in the directory now. */
+static void say_next(const struct restore_conf *conf)
+{
+    struct buf next = BUF_INIT;
+    buf_append_cstr(&next, "start a member on it, as the user who owns it: cairn");
+    if (conf->data_dir[0] != '\0') {
+        buf_printf(&next, " --data-dir %s", conf->data_dir);
+    }
+    if (strcmp(conf->name, "default") != 0) {
+        buf_printf(&next, " --name %s", conf->name);
+    }
+    log_info("the data directory is ready", LOG_STR("next", buf_cstr(&next)));
+    buf_deinit(&next);
+}
+
+enum { FOUND = 1 };
+
+static int find_registry_key(void *arg, struct slice revision, struct slice record)
+{
+    struct wire_kv kv;
+    (void)arg;
+    (void)revision;
+    bool is_found =
+        wire_kv_decode(record, &kv) == 0 && slice_has_prefix(kv.key, SLICE_LIT("/registry/"));
+    return is_found ? FOUND : 0;
+}
+
+static void fingerprints_save(const struct restore_conf *conf)
+{
+    struct buf member = BUF_INIT;
+    bool is_default = conf->data_dir[0] == '\0';
+    buf_printf(&member, is_default ? "%s.etcd/member" : "%s/member",
+               is_default ? conf->name : conf->data_dir);
+    int err = backup_fingerprints_save(conf->disk, conf->file, buf_cstr(&member));
+    if (err != 0) {
+        log_warn("cannot record where the snapshot ends; a continuous backup may not recognize its "
+                 "earlier timeline",
+                 LOG_STR("path", buf_cstr(&member)), LOG_ERR(err));
+    }
+    buf_deinit(&member);
+}
+
+/* The log goes to standard error, so etcd's standard output and exit status are unchanged. */
+static void warn_if_kubernetes(const struct restore_conf *conf)
+{
+    struct bolt_tx *tx;
+    if (bolt_look_begin(conf->disk, conf->file, NULL, &tx) != 0) {
+        return;
+    }
+    bool has_registry = schema_bucket_walk(tx, SCHEMA_KEY, find_registry_key, NULL) == FOUND;
+    bolt_look_end(tx);
+    if (has_registry) {
+        log_warn("restored Kubernetes data (/registry/) without a revision bump; running API "
+                 "servers, controllers and kubelets will keep stale caches",
+                 LOG_STR("next",
+                         "remove the data directory and restore again with --bump-revision "
+                         "1000000000 --mark-compacted, or restart all of these components"));
+    }
+}
+
+int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, struct buf *reason)
+{
+    uint64_t bump_by = (uint64_t)cli_number(ctx, "bump-revision");
+    bool is_mark = cli_bool(ctx, "mark-compacted");
+    if (ctx->arg_count != 1) {
+        buf_append_cstr(reason, "snapshot restore requires exactly one argument");
+        return CTL_RC_BAD_ARGS;
+    }
+    if ((bump_by > 0) != is_mark) {
+        buf_append_cstr(reason, is_etcd_name
+                                    ? "--mark-compacted required if --revision-bump > 0"
+                                    : "--bump-revision and --mark-compacted go together: give both "
+                                      "when somebody watches, as Kubernetes does, else none");
+        return CTL_RC_BAD_ARGS;
+    }
+    struct restore_conf conf = {
+        .disk = env->disk,
+        .disk_error = os_last_text_go,
+        .file = arena_strndup(&ctx->arena, ctx->args[0].data, ctx->args[0].len),
+        .name = flag_cstr(ctx, "name"),
+        .initial_cluster = flag_cstr(ctx, "initial-cluster"),
+        .initial_cluster_token = flag_cstr(ctx, "initial-cluster-token"),
+        .initial_advertise_peer_urls = flag_cstr(ctx, "initial-advertise-peer-urls"),
+        .data_dir = flag_cstr(ctx, "data-dir"),
+        .wal_dir = flag_cstr(ctx, "wal-dir"),
+        .bump_revision = bump_by,
+        .map_size = (uint64_t)cli_number(ctx, "initial-memory-map-size"),
+        .is_mark_compacted = is_mark,
+        .is_skip_hash_check = cli_bool(ctx, "skip-hash-check"),
+    };
+    int err = restore_snapshot(&conf, reason);
+    if (err == ERR_NOT_EMPTY && !is_etcd_name) {
+        buf_append_cstr(reason, "\n  What is restored gets a directory of its own: --data-dir=NEW");
+    }
+    if (err != 0) {
+        return CTL_RC_ERROR;
+    }
+    if (!is_etcd_name) {
+        say_next(&conf);
+    }
+    if (bump_by == 0) {
+        warn_if_kubernetes(&conf);
+    } else {
+        fingerprints_save(&conf);
+    }
+    return CTL_RC_OK;
+}

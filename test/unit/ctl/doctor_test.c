@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What doctor finds in a cluster that is well but for one thing.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <math.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "ctl/doctor.h"
+
+enum { DAY_S = 86400 };
+
+static struct doctor_member members[4];
+static struct doctor_state state;
+static struct doctor_findings found;
+
+/* Three members of 3.7 that are well. */
+static void make_well(void)
+{
+    static const char *const names[] = {"m1", "m2", "m3", "m4"};
+    for (size_t i = 0; i < ARRAY_LEN(members); i++) {
+        members[i] = (struct doctor_member){.id = 0xa0 + i,
+                                            .name = names[i],
+                                            .endpoint = "10.0.0.1:2379",
+                                            .failure = "",
+                                            .advice = "",
+                                            .version = "3.7.1",
+                                            .is_started = true,
+                                            .has_status = true,
+                                            .leader = 1,
+                                            .minor = 7,
+                                            .lag = 10,
+                                            .db_bytes = 1e9,
+                                            .used_bytes = 8e8,
+                                            .quota_bytes = 2e9,
+                                            .counted_bytes = NAN,
+                                            .ahead_s = 0.4,
+                                            .certificate_s = 300 * DAY_S,
+                                            .sync_s = 0.004,
+                                            .trip_s = 0.001,
+                                            .stalled_s = NAN,
+                                            .descriptors_share = 0.1,
+                                            .elections_per_hour = 1,
+                                            .has_page = true};
+    }
+    state = (struct doctor_state){.members = members,
+                                  .count = 3,
+                                  .certificate_s = NAN,
+                                  .cluster_minor = 7,
+                                  .possible_minor = 7,
+                                  .downgrade = ""};
+}
+
+/* Exactly these, as "severity check member" lines. */
+static void expect(const char *want, int rc)
+{
+    static const char *const severities[] = {"note", "warning", "critical"};
+    struct buf out = BUF_INIT;
+    doctor_judge(&state, &found);
+    for (size_t i = 0; i < found.count; i++) {
+        const struct doctor_finding *f = &found.items[i];
+        buf_printf(&out, "%s %s %s\n", severities[f->check->severity], f->check->name,
+                   f->member == NULL ? "-" : f->member->name);
+    }
+    assert_string_equal(buf_cstr(&out), want);
+    assert_int_equal(doctor_rc(&found), rc);
+    buf_deinit(&out);
+    make_well();
+}
+
+static void well(void **s)
+{
+    (void)s;
+    make_well();
+    expect("", 0);
+    state.count = 1; /* alone, without backup, TLS and metrics of time */
+    members[0].certificate_s = members[0].sync_s = members[0].trip_s = NAN;
+    expect("", 0);
+}
+
+static void members_that_are_away(void **s)
+{
+    (void)s;
+    make_well();
+    members[1].has_status = false;
+    expect("warning member m2\n", 1);
+    members[0].has_status = members[1].has_status = false;
+    members[2].leader = 0;
+    expect("critical quorum -\ncritical leader m3\nwarning member m1\nwarning member m2\n", 2);
+    members[2].is_started = members[2].has_status = false;
+    expect("warning unstarted m3\n", 1);
+    members[2].id = 0;
+    members[2].has_status = false;
+    expect("critical endpoint m3\nnote voters -\n", 2);
+    members[2].is_learner = true;
+    expect("note learner m3\nnote voters -\n", 0);
+    state.count = 4;
+    expect("note voters -\n", 0);
+}
+
+static void space(void **s)
+{
+    (void)s;
+    make_well();
+    members[0].db_bytes = 1.7e9;
+    members[0].used_bytes = 1.6e9;
+    expect("warning quota m1\n", 1);
+    members[0].db_bytes = 1.95e9;
+    members[0].used_bytes = 1.9e9;
+    members[0].alarms = DOCTOR_NOSPACE;
+    expect("critical nospace m1\ncritical quota m1\n", 2);
+    members[0].used_bytes = 1e8;
+    expect("note space m1\n", 0);
+    members[0].db_bytes = 1.95e9; /* a Cairn, whose file is larger than what counts */
+    members[0].used_bytes = 1.6e9;
+    members[0].counted_bytes = 1.65e9;
+    expect("warning quota m1\n", 1);
+    members[0].db_bytes = 1.95e9;
+    members[0].used_bytes = 1.6e9;
+    members[0].counted_bytes = 0;
+    expect("", 0);
+    members[2].alarms = DOCTOR_CORRUPT;
+    expect("critical corrupt m3\n", 2);
+}
+
+static void time_and_trust(void **s)
+{
+    (void)s;
+    make_well();
+    members[0].certificate_s = 20 * DAY_S;
+    members[1].certificate_s = 2 * DAY_S;
+    expect("critical certificate m2\nwarning certificate m1\n", 2);
+    state.certificate_s = DAY_S;
+    expect("warning certificate -\n", 1);
+    members[1].ahead_s = -90;
+    expect("warning clock m2\n", 1);
+    members[0].ahead_s = members[1].ahead_s = members[2].ahead_s = 60;
+    expect("warning clock -\n", 1);
+    state.count = 1;
+    members[0].ahead_s = 60;
+    expect("warning clock m1\n", 1);
+    state.is_auth_on = state.is_plain_text = true;
+    expect("warning passwords -\n", 1);
+}
+
+static void slowness(void **s)
+{
+    (void)s;
+    make_well();
+    members[0].sync_s = 0.3;
+    members[1].trip_s = 0.3;
+    members[2].lag = 40000;
+    expect("warning disk m1\nwarning network m2\nwarning lag m3\n", 1);
+    members[0].stalled_s = 12;
+    members[1].descriptors_share = 0.9;
+    members[2].elections_per_hour = 9;
+    expect("critical stall m1\nwarning descriptors m2\nwarning elections -\n", 2);
+    members[2].has_page = false;
+    expect("note metrics m3\n", 0);
+}
+
+static void damage(void **s)
+{
+    (void)s;
+    make_well();
+    members[0].damaged_runs = 3;
+    expect("warning damage m1\n", 1);
+    members[0].lost_runs = 1;
+    expect("critical damage m1\n", 2);
+}
+
+static void versions(void **s)
+{
+    (void)s;
+    make_well();
+    members[1].minor = 6;
+    expect("warning version m2\n", 1);
+    state.cluster_minor = 6;
+    expect("note level -\n", 0);
+    state.downgrade = "3.6.0";
+    expect("note downgrade -\n", 0);
+}
+
+static void backups(void **s)
+{
+    (void)s;
+    make_well();
+    /* backup/status_test.c has the conditions. */
+    const struct doctor_check rows[] = {
+        {"backup", DOCTOR_WARNING, .what = "cannot write $HOME", .mend = "", .is_verbatim = true},
+        {"backup", DOCTOR_CRITICAL, .what = "stopped", .mend = "", .is_verbatim = true}};
+    struct buf out = BUF_INIT;
+    state.reported = rows;
+    state.reported_count = ARRAY_LEN(rows);
+    doctor_judge(&state, &found);
+    doctor_print(&state, &found, &out);
+    assert_string_equal(buf_cstr(&out), "critical  stopped\nwarning   cannot write $HOME\n");
+    expect("critical backup -\nwarning backup -\n", 2);
+    buf_deinit(&out);
+}
+
+static void conditions_of_members(void **s)
+{
+    (void)s;
+    static const struct doctor_check reported[] = {
+        {"disk_full", DOCTOR_CRITICAL, .what = "costs $1", .mend = "", .is_verbatim = true},
+        {"disk_stalled", DOCTOR_CRITICAL, .what = "", .mend = "", .is_verbatim = true},
+        {"alarm_corrupt", DOCTOR_CRITICAL, .what = "", .mend = "", .is_verbatim = true,
+         .is_cluster_wide = true},
+    };
+    make_well();
+    for (size_t i = 0; i < 2; i++) {
+        members[i].conditions = &reported[1];
+        members[i].condition_count = 2;
+    }
+    members[0].stalled_s = 5; /* covers the first member's condition only */
+    expect("critical stall m1\ncritical alarm_corrupt -\ncritical disk_stalled m2\n", 2);
+    members[1].has_unread_conditions = true;
+    expect("warning conditions m2\n", 1);
+
+    struct buf out = BUF_INIT;
+    members[0].conditions = reported;
+    members[0].condition_count = 1;
+    doctor_judge(&state, &found);
+    doctor_print(&state, &found, &out);
+    assert_string_equal(buf_cstr(&out), "critical  m1: costs $1\n"); /* not a template */
+    buf_deinit(&out);
+}
+
+static void texts(void **s)
+{
+    (void)s;
+    struct buf out = BUF_INIT;
+    make_well();
+    doctor_judge(&state, &found);
+    doctor_print(&state, &found, &out);
+    doctor_print_json(&state, &found, &out);
+    assert_string_equal(buf_cstr(&out),
+                        "nothing found\n{\"members\":3,\"severity\":\"none\",\"findings\":[]}\n");
+    buf_clear(&out);
+    members[1].minor = 6;
+    members[1].version = "3.6.9";
+    members[2].certificate_s = 1.5 * DAY_S;
+    doctor_judge(&state, &found);
+    doctor_print(&state, &found, &out);
+    assert_string_equal(
+        buf_cstr(&out),
+        "critical  m3: its certificate ends in 36 hours\n"
+        "          Renew the files of --cert-file and --key-file there; they are read again by "
+        "themselves.\n"
+        "warning   m2: is 3.6.9 and can be no more, while others can be 3.7\n"
+        "          Replace its program; until then it holds the cluster at its version.\n");
+    buf_clear(&out);
+    found.items[0] = found.items[1];
+    found.count = 1;
+    doctor_print_json(&state, &found, &out);
+    assert_string_equal(
+        buf_cstr(&out),
+        "{\"members\":3,\"severity\":\"warning\",\"findings\":[{\"check\":\"version\",\"severity\":"
+        "\"warning\",\"member\":\"m2\",\"id\":\"a1\",\"endpoint\":\"10.0.0.1:2379\",\"value\":1,"
+        "\"what\":\"is 3.6.9 and can be no more, while others can be 3.7\",\"mend\":\"Replace its "
+        "program; "
+        "until then it holds the cluster at its version.\"}]}\n");
+    buf_deinit(&out);
+}
+
+/* Every template of the table can be filled. */
+static void all_texts(void **s)
+{
+    (void)s;
+    struct buf out = BUF_INIT;
+    make_well();
+    for (size_t i = 0; i < doctor_check_count; i++) {
+        found.items[0] = (struct doctor_finding){&doctor_checks[i], &members[0], 3};
+        found.count = 1;
+        doctor_print(&state, &found, &out);
+    }
+    assert_null(strchr(buf_cstr(&out), '$'));
+    for (char *line = (char *)out.data, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
+        assert_true(end - line <= 100);
+    }
+    buf_deinit(&out);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(well),
+        cmocka_unit_test(members_that_are_away),
+        cmocka_unit_test(space),
+        cmocka_unit_test(time_and_trust),
+        cmocka_unit_test(slowness),
+        cmocka_unit_test(damage),
+        cmocka_unit_test(versions),
+        cmocka_unit_test(backups),
+        cmocka_unit_test(conditions_of_members),
+        cmocka_unit_test(texts),
+        cmocka_unit_test(all_texts),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

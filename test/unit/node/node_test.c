@@ -1,0 +1,799 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * assembly_test: the order in which a member comes and goes, over a simulated world: the same
+ * stages that the server, the simulator and the crash tests go through.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "apply/apply.h"
+#include "node/node.h"
+#include "auth/password.h"
+#include "base/limits.h"
+#include "base/log.h"
+#include "base/prng.h"
+#include "bolt/page.h"
+#include "bolt/walk.h"
+#include "sim/disk.h"
+#include "sim/sim.h"
+
+enum { MEMBERS = 3, RUN_MS = 60000, ELECTION_MS = 1000, PUTS = 20 };
+
+struct node {
+    struct sim_host *host;
+    struct assembly *member; /* NULL: not running */
+    struct driver *driver;
+    char name[8];
+    char peer_url[32];
+    char client_url[32];
+    unsigned served, ended, failed, removed;
+    bool is_told_in_order; /* clients were let in, or the end was told, in the right stage */
+};
+
+struct world {
+    struct sim *sim;
+    struct node nodes[MEMBERS];
+    size_t count;
+    char initial[128];
+    bool has_initial_check;
+    bool looks_after_disk;
+};
+
+/* ---- members ---- */
+
+static void on_serving(void *arg)
+{
+    struct node *n = arg;
+    n->served++;
+    n->is_told_in_order = n->served == 1 && assembly_stage(n->member) == ASSEMBLY_SERVING;
+}
+
+static void on_ended(void *arg)
+{
+    struct node *n = arg;
+    n->ended++;
+    n->is_told_in_order = n->ended == 1 && assembly_stage(n->member) == ASSEMBLY_ENDED;
+}
+
+static void on_fatal(void *arg, int err, const char *text)
+{
+    (void)text;
+    assert_int_not_equal(err, 0);
+    ((struct node *)arg)->failed++;
+}
+
+static void on_removed(void *arg)
+{
+    ((struct node *)arg)->removed++;
+}
+
+static const struct assembly_events events = {
+    .on_serving = on_serving, .on_ended = on_ended, .on_fatal = on_fatal, .on_removed = on_removed};
+
+static void world_make(struct world *w, size_t count)
+{
+    *w = (struct world){.sim = sim_create(1), .count = count};
+    for (size_t i = 0; i < count; i++) {
+        struct node *n = &w->nodes[i];
+        size_t len = strlen(w->initial);
+        (void)snprintf(n->name, sizeof(n->name), "m%zu", i + 1);
+        (void)snprintf(n->peer_url, sizeof(n->peer_url), "http://%s:2380", n->name);
+        (void)snprintf(n->client_url, sizeof(n->client_url), "http://%s:2379", n->name);
+        (void)snprintf(w->initial + len, sizeof(w->initial) - len, "%s%s=%s", i > 0 ? "," : "",
+                       n->name, n->peer_url);
+        n->host = sim_host_add(w->sim, n->name);
+    }
+}
+
+static struct assembly_config config_of(const struct world *w, struct node *n)
+{
+    return (struct assembly_config){
+        .env = sim_host_env(n->host),
+        .driver = {.name = n->name,
+                   .data_dir = "d",
+                   .wal_dir = "",
+                   .initial_cluster = w->initial,
+                   .initial_cluster_token = "t",
+                   .advertise_peer_urls = n->peer_url,
+                   .advertise_client_urls = n->client_url,
+                   .heartbeat_ms = 100,
+                   .election_ms = ELECTION_MS,
+                   .request_bytes_max = LIMIT_REQUEST_BYTES_DEFAULT,
+                   .txn_ops_max = LIMIT_TXN_OPS_DEFAULT,
+                   .wal_segment_bytes = 1 << 20,
+                   .scrub_ms = w->looks_after_disk ? 5000 : 0,
+                   .page_cache_bytes = w->looks_after_disk ? 64 << 10 : 0,
+                   .pre_vote = true},
+        .has_plain_pages = true,
+        .service = {.request_timeout_ms = 7000, .bcrypt_cost = AUTH_BCRYPT_COST_MIN},
+        .tokens = {.spec = "simple"},
+        .client_urls = {{"http://0.0.0.0:2379"}, 1},
+        .peer_urls = {{"http://0.0.0.0:2380"}, 1},
+        .has_initial_corrupt_check = w->has_initial_check,
+        .events = &events,
+        .arg = n,
+    };
+}
+
+/* Up to LISTENING. */
+static void open_node(struct world *w, size_t i)
+{
+    struct node *n = &w->nodes[i];
+    struct assembly_config c = config_of(w, n);
+    char text[DRIVER_TEXT_BYTES];
+    n->served = n->ended = n->failed = n->removed = 0;
+    if (assembly_open(&c, &n->member, text) != 0) {
+        fail_msg("%s", text);
+    }
+    n->driver = assembly_parts(n->member)->driver;
+    assert_int_equal(assembly_stage(n->member), ASSEMBLY_OPEN);
+    assert_int_equal(assembly_listen(n->member, text), 0);
+    assert_int_equal(assembly_stage(n->member), ASSEMBLY_LISTENING);
+}
+
+static void destroy_node(struct node *n)
+{
+    assembly_destroy(n->member);
+    n->member = NULL;
+}
+
+static bool all_serve(void *arg)
+{
+    const struct world *w = arg;
+    for (size_t i = 0; i < w->count; i++) {
+        if (w->nodes[i].member != NULL && assembly_stage(w->nodes[i].member) != ASSEMBLY_SERVING) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool has_ended(void *arg)
+{
+    return ((const struct node *)arg)->ended > 0;
+}
+
+static void start_all(struct world *w)
+{
+    for (size_t i = 0; i < w->count; i++) {
+        open_node(w, i);
+        assembly_start(w->nodes[i].member);
+        assert_int_equal(assembly_stage(w->nodes[i].member), ASSEMBLY_STARTING);
+    }
+    assert_true(sim_run_until(w->sim, all_serve, w, RUN_MS));
+}
+
+static void stop_node(struct world *w, struct node *n)
+{
+    assembly_stop(n->member);
+    assert_true(assembly_stage(n->member) >= ASSEMBLY_LEAVING);
+    assembly_stop(n->member); /* nothing more */
+    assert_true(sim_run_until(w->sim, has_ended, n, RUN_MS));
+    assert_true(n->is_told_in_order);
+    destroy_node(n);
+}
+
+static void world_free(struct world *w)
+{
+    for (size_t i = 0; i < w->count; i++) {
+        if (w->nodes[i].member != NULL) {
+            stop_node(w, &w->nodes[i]);
+        }
+    }
+    (void)sim_run_ready(
+        w->sim); /* what was destroyed while its last call was told goes with the next turn */
+    sim_destroy(w->sim);
+}
+
+/* ---- requests ---- */
+
+struct asked {
+    union {
+        struct core_request req;
+        struct core_proposal proposal;
+        struct core_change change;
+    };
+    unsigned replies;
+};
+
+static void on_reply(struct core_request *r)
+{
+    container_of(r, struct asked, req)->replies++;
+}
+
+static bool is_answered(void *arg)
+{
+    return ((const struct asked *)arg)->replies > 0;
+}
+
+static void put_begin(struct node *n, struct asked *a, const char *key)
+{
+    struct buf body = BUF_INIT;
+    const struct wire_put_req put = {.key = slice_cstr(key), .value = SLICE_LIT("v")};
+    wire_put_req_encode(&body, &put);
+    core_request_init(&a->req, CORE_PROPOSE);
+    a->proposal.which = WIRE_INTERNAL_PUT;
+    a->proposal.body = buf_slice(&body);
+    a->req.on_reply = on_reply;
+    a->replies = 0;
+    driver_submit(n->driver, &a->req);
+    buf_deinit(&body);
+}
+
+static void put(struct world *w, struct node *n, const char *key)
+{
+    struct asked a;
+    put_begin(n, &a, key);
+    assert_true(sim_run_until(w->sim, is_answered, &a, RUN_MS));
+    assert_int_equal(a.req.err, 0);
+}
+
+static struct node *leader_of(struct world *w)
+{
+    for (size_t i = 0; i < w->count; i++) {
+        struct core_status st;
+        if (w->nodes[i].member == NULL) {
+            continue;
+        }
+        core_status(driver_core(w->nodes[i].driver), &st);
+        if (st.raft.role == RAFT_LEADER) {
+            return &w->nodes[i];
+        }
+    }
+    return NULL;
+}
+
+/* ---- a client at the door ---- */
+
+struct client {
+    struct env_conn *conn;
+    const struct node *node;
+    struct buf got;
+    bool is_early; /* it heard something before the member served */
+    bool is_closed;
+};
+
+static void client_data(void *arg, struct slice bytes)
+{
+    struct client *c = arg;
+    c->is_early |= assembly_stage(c->node->member) < ASSEMBLY_SERVING;
+    buf_append_slice(&c->got, bytes);
+}
+
+static void client_eof(void *arg)
+{
+    struct client *c = arg;
+    c->conn->ops->close(c->conn, 0);
+}
+
+static void client_drain(void *arg)
+{
+    (void)arg;
+}
+
+static void client_close(void *arg, int err)
+{
+    (void)err;
+    ((struct client *)arg)->is_closed = true;
+}
+
+static const struct env_conn_events client_events = {
+    .on_data = client_data,
+    .on_eof = client_eof,
+    .on_drain = client_drain,
+    .on_close = client_close,
+};
+
+static bool has_version(void *arg)
+{
+    const struct client *c = arg;
+    return memmem(c->got.data, c->got.len, "etcdserver", 10) != NULL;
+}
+
+static bool is_closed(void *arg)
+{
+    return ((const struct client *)arg)->is_closed;
+}
+
+static void clients_wait_at_the_door(void **state)
+{
+    (void)state;
+    struct world w;
+    world_make(&w, 1);
+    struct env *env = sim_host_env(sim_host_add(w.sim, "c"));
+    struct client c = {.node = &w.nodes[0], .got = BUF_INIT};
+    static const struct slice question = SLICE_LIT("GET /version HTTP/1.1\r\nHost: m1\r\n\r\n");
+    open_node(&w, 0);
+    assert_int_equal(
+        env->net->ops->connect(env->net, "m1:2379", RUN_MS, &client_events, &c, &c.conn), 0);
+    c.conn->ops->write(c.conn, &question, 1);
+    sim_advance_ms(w.sim, 100);
+    assert_int_equal(c.got.len, 0);
+    assembly_start(w.nodes[0].member);
+    assert_true(sim_run_until(w.sim, has_version, &c, RUN_MS));
+    assert_false(c.is_early);
+    assert_int_equal(w.nodes[0].served, 1);
+    /* It has no request open: the stop does not wait for it. */
+    assembly_stop(w.nodes[0].member);
+    assert_true(sim_run_until(w.sim, is_closed, &c, ELECTION_MS));
+    buf_deinit(&c.got);
+    world_free(&w);
+}
+
+/* ---- the start ---- */
+
+static void nobody(void *arg, struct env_conn *conn)
+{
+    (void)arg;
+    (void)conn;
+    fail();
+}
+
+static void an_address_in_use_ends_a_start(void **state)
+{
+    (void)state;
+    struct world w;
+    char text[DRIVER_TEXT_BYTES];
+    world_make(&w, 1);
+    struct node *n = &w.nodes[0];
+    struct assembly_config c = config_of(&w, n);
+    struct env_listener *other;
+    assert_int_equal(
+        c.env->net->ops->listen(c.env->net, "0.0.0.0:2379", &c.net, nobody, NULL, &other), 0);
+    uint64_t ops = sim_disk_op_count(sim_host_disk(n->host));
+    assert_int_not_equal(assembly_probe(&c, text), 0);
+    assert_memory_equal(text, "listen tcp 0.0.0.0:2379: bind: ", 31);
+    assert_int_equal(sim_disk_op_count(sim_host_disk(n->host)), ops); /* nothing is touched */
+    assert_int_equal(assembly_open(&c, &n->member, text), 0);
+    assert_int_not_equal(assembly_listen(n->member, text), 0);
+    assert_memory_equal(text, "listen tcp 0.0.0.0:2379: bind: ", 31);
+    destroy_node(n);
+    other->ops->close(other);
+    assert_int_equal(assembly_probe(&c, text), 0);
+    start_all(&w);
+    world_free(&w);
+}
+
+static void a_bad_directory_or_option_ends_a_start(void **state)
+{
+    (void)state;
+    struct world w;
+    char text[DRIVER_TEXT_BYTES];
+    world_make(&w, 1);
+    struct assembly_config c = config_of(&w, &w.nodes[0]);
+    c.tokens.spec = "none";
+    assert_int_not_equal(assembly_open(&c, &w.nodes[0].member, text), 0);
+    assert_non_null(strstr(text, "auth"));
+    c = config_of(&w, &w.nodes[0]);
+    c.driver.initial_cluster = "other=http://m1:2380";
+    assert_int_not_equal(assembly_open(&c, &w.nodes[0].member, text), 0);
+    assert_string_not_equal(text, "");
+    w.nodes[0].member = NULL;
+    start_all(&w);
+    world_free(&w);
+}
+
+static bool is_checking(void *arg)
+{
+    return assembly_stage(((const struct node *)arg)->member) == ASSEMBLY_CHECKING;
+}
+
+static void hashes_are_compared_before_clients_come(void **state)
+{
+    (void)state;
+    struct world w;
+    world_make(&w, MEMBERS);
+    start_all(&w);
+    put(&w, &w.nodes[0], "a");
+    stop_node(&w, &w.nodes[1]);
+    w.has_initial_check = true;
+    open_node(&w, 1);
+    assembly_start(w.nodes[1].member);
+    assert_true(sim_run_until(w.sim, is_checking, &w.nodes[1], RUN_MS));
+    assert_int_equal(w.nodes[1].served, 0);
+    assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
+    assert_int_equal(w.nodes[1].served, 1);
+    world_free(&w);
+}
+
+/* ---- the stop ---- */
+
+/* Wherever a start is when the stop comes: it ends, and the directory is one that starts. */
+static void a_stop_comes_at_any_step(void **state)
+{
+    (void)state;
+    bool has_served = false;
+    for (unsigned steps = 0; !has_served; steps++) {
+        struct world w;
+        world_make(&w, 1);
+        open_node(&w, 0);
+        assembly_start(w.nodes[0].member);
+        for (unsigned i = 0; i < steps; i++) {
+            if (!sim_step(w.sim)) {
+                (void)sim_advance_next(w.sim, UINT64_MAX);
+            }
+        }
+        has_served = w.nodes[0].served > 0;
+        stop_node(&w, &w.nodes[0]);
+        assert_true(w.nodes[0].served == has_served); /* no client after the stop */
+        start_all(&w);
+        put(&w, &w.nodes[0], "a");
+        world_free(&w);
+    }
+}
+
+static void what_is_accepted_is_finished(void **state)
+{
+    (void)state;
+    struct world w;
+    struct asked a[PUTS];
+    char key[PUTS][8];
+    unsigned done = 0;
+    world_make(&w, 1);
+    start_all(&w);
+    for (size_t i = 0; i < PUTS; i++) {
+        (void)snprintf(key[i], sizeof(key[i]), "k%02zu", i);
+        put_begin(&w.nodes[0], &a[i], key[i]);
+        if (i == PUTS / 2) {
+            (void)sim_step(w.sim); /* a turn: these are in the log, or on their way */
+        }
+    }
+    stop_node(&w, &w.nodes[0]);
+    for (size_t i = 0; i < PUTS; i++) {
+        assert_int_equal(a[i].replies, 1);
+        done += a[i].req.err == 0;
+    }
+    start_all(&w);
+    int64_t keys = (int64_t)mvcc_key_count(core_store(driver_core(w.nodes[0].driver)));
+    assert_true(keys >= done);
+    world_free(&w);
+}
+
+static void leadership_is_handed_over_before_connections_end(void **state)
+{
+    (void)state;
+    struct world w;
+    world_make(&w, MEMBERS);
+    start_all(&w);
+    sim_advance_ms(w.sim, 2 * ELECTION_MS); /* everybody is connected */
+    for (int i = 0; i < MEMBERS - 1; i++) {
+        struct node *old = leader_of(&w);
+        put(&w, old, "a");
+        assembly_stop(old->member);
+        while (assembly_stage(old->member) == ASSEMBLY_LEAVING) {
+            (void)(sim_step(w.sim) || sim_advance_next(w.sim, UINT64_MAX));
+        }
+        struct core_status st;
+        core_status(driver_core(old->driver), &st);
+        /* Of the last two nobody can take it: who leads then has no majority without the other. */
+        assert_true(st.leader != 0 && st.raft.role != RAFT_LEADER);
+        stop_node(&w, old);
+        assert_non_null(leader_of(&w));
+        open_node(&w, (size_t)(old - w.nodes));
+        assembly_start(old->member);
+        assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
+        sim_advance_ms(w.sim, 2 * ELECTION_MS);
+    }
+    world_free(&w);
+}
+
+/* ---- ends of its own ---- */
+
+static void a_removed_member_ends_by_itself(void **state)
+{
+    (void)state;
+    struct world w;
+    world_make(&w, MEMBERS);
+    start_all(&w);
+    sim_advance_ms(w.sim, 6000); /* a change is refused until all are connected for a while */
+    struct node *leader = leader_of(&w);
+    struct node *gone = &w.nodes[leader == &w.nodes[0] ? 1 : 0];
+    struct asked a = {.replies = 0};
+    core_request_init(&a.req, CORE_CONF_CHANGE);
+    a.change.op = CORE_MEMBER_REMOVE;
+    a.change.member_id = core_member_id(driver_core(gone->driver));
+    a.req.on_reply = on_reply;
+    driver_submit(leader->driver, &a.req);
+    assert_true(sim_run_until(w.sim, is_answered, &a, RUN_MS));
+    assert_int_equal(a.req.err, 0);
+    assert_true(sim_run_until(w.sim, has_ended, gone, RUN_MS));
+    assert_int_equal(gone->removed, 1);
+    assert_false(assembly_has_failed(gone->member));
+    destroy_node(gone);
+    put(&w, leader, "b");
+    world_free(&w);
+}
+
+static void a_member_that_cannot_write_ends_by_itself(void **state)
+{
+    (void)state;
+    struct world w;
+    struct asked a;
+    world_make(&w, 1);
+    start_all(&w);
+    put(&w, &w.nodes[0], "a");
+    struct sim_disk *disk = sim_host_disk(w.nodes[0].host);
+    sim_disk_fail_match(disk, SIM_OP_BIT(SIM_OP_SYNC_DATA), "*/wal/*.wal", 1, false, ERR_IO);
+    put_begin(&w.nodes[0], &a, "b");
+    assert_true(sim_run_until(w.sim, has_ended, &w.nodes[0], RUN_MS));
+    assert_int_equal(w.nodes[0].failed, 1);
+    assert_true(assembly_has_failed(w.nodes[0].member));
+    assert_int_equal(a.replies, 1);
+    assert_int_not_equal(a.req.err, 0);
+    sim_disk_faults_clear(disk);
+    destroy_node(&w.nodes[0]);
+    start_all(&w);
+    world_free(&w);
+}
+
+/* ---- a disk that loses pages ---- */
+
+enum { LONG_KEYS = 300, LONG_KEY_BYTES = 1500 };
+
+/* ERR_END: all that there are. */
+static int read_records(struct node *n, struct bolt_records *out)
+{
+    struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
+    struct bolt_bucket *b;
+    struct bolt_cursor c;
+    struct bolt_item item;
+    assert_int_equal(bolt_bucket_open(backend_view_tx(v), NULL, 0, SLICE_LIT("key"), &b), 0);
+    bolt_cursor_init(&c, backend_view_tx(v), b, BOLT_READ_SCAN);
+    int err = bolt_cursor_first(&c, &item);
+    *out = (struct bolt_records){.is_known = true};
+    for (; err == 0; err = bolt_cursor_next(&c, &item)) {
+        bolt_records_add(out, item.key, item.value);
+    }
+    bolt_cursor_release(&c);
+    backend_view_unpin(v);
+    return err;
+}
+
+static struct bolt_records records_of(struct node *n)
+{
+    struct bolt_records r;
+    assert_int_equal(read_records(n, &r), ERR_END);
+    return r;
+}
+
+/* All leaves with records are zeros from now on. */
+static unsigned lose_leaves(struct node *n)
+{
+    static const uint8_t zeros[BOLT_PAGE_SIZE_DEFAULT];
+    const struct slice part = slice_make(zeros, sizeof(zeros));
+    struct env_disk *disk = sim_disk_env(sim_host_disk(n->host));
+    struct buf file = BUF_INIT;
+    struct env_file *f;
+    unsigned count = 0;
+    assert_int_equal(env_read_file(disk, "d/member/snap/db", 1 << 28, &file), 0);
+    assert_int_equal(
+        disk->ops->open(disk, "d/member/snap/db", ENV_OPEN_READ | ENV_OPEN_WRITE, 0, &f), 0);
+    for (size_t at = 2 * sizeof(zeros); at < file.len; at += sizeof(zeros)) {
+        const uint8_t *p = file.data + at;
+        if (page_id(p) == at / sizeof(zeros) && page_flags(p) == PAGE_LEAF && page_count(p) > 0 &&
+            page_leaf_flags(p, 0) == 0 && page_leaf_key(p, 0).len == BACKEND_REV_BYTES) {
+            assert_int_equal(f->ops->write_at(f, &part, 1, at), 0);
+            count++;
+        }
+    }
+    f->ops->close(f);
+    buf_deinit(&file);
+    return count;
+}
+
+static bool is_mended(void *arg)
+{
+    const struct node *n = arg;
+    const struct bolt_damage d = backend_damage(core_backend(driver_core(n->driver)));
+    return d.found > 0 && d.lost == 0 && d.mendable == 0 &&
+           driver_stats(n->driver)->scrubbed_ms > 0;
+}
+
+/* Some of it is in memory, the rest has to come from the others. */
+static void lost_pages_come_back(void **state)
+{
+    (void)state;
+    struct world w;
+    char key[LONG_KEY_BYTES + 1];
+    world_make(&w, MEMBERS);
+    w.looks_after_disk = true;
+    start_all(&w);
+    for (int i = 0; i < LONG_KEYS; i++) {
+        (void)snprintf(key, sizeof(key), "%0*d", LONG_KEY_BYTES, i);
+        put(&w, leader_of(&w), key);
+    }
+    sim_advance_ms(w.sim, 1000);
+    struct node *n = &w.nodes[leader_of(&w) == &w.nodes[0] ? 1 : 0];
+    struct bolt_records before = records_of(n);
+    assert_int_equal(before.count, LONG_KEYS);
+    unsigned lost = lose_leaves(n);
+    assert_true(lost > 20);
+    assert_true(sim_run_until(w.sim, is_mended, n, 10 * RUN_MS));
+    const struct bolt_damage d = backend_damage(core_backend(driver_core(n->driver)));
+    print_message("%u leaves were lost, %u of them were in use\n", lost, (unsigned)d.found);
+    struct bolt_records after = records_of(n);
+    assert_int_equal(after.count, before.count);
+    assert_int_equal(after.sum, before.sum);
+    stop_node(&w, n);
+    open_node(&w, (size_t)(n - w.nodes)); /* reads all of the file */
+    assert_int_equal(backend_damage(core_backend(driver_core(n->driver))).found, 0);
+    assembly_start(n->member);
+    assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
+    world_free(&w);
+}
+
+/* ---- the same again and again: bits that turn, writes that are lost, torn, or came elsewhere ---- */
+
+enum { FLIPS = 1000, BAD_WRITES = 200, RUNS_MAX = 512, RUN_BYTES_MAX = 16384 };
+
+struct page_run_at {
+    uint64_t id;
+    size_t bytes;
+    bool has_records;
+};
+
+struct used {
+    struct page_run_at runs[RUNS_MAX];
+    size_t count;
+};
+
+static int on_run(void *arg, const struct bolt_frame *f)
+{
+    struct used *u = arg;
+    bool has_records = page_is_leaf(f->data) && page_count(f->data) > 0 &&
+                       page_leaf_flags(f->data, 0) == 0 &&
+                       page_leaf_key(f->data, 0).len == BACKEND_REV_BYTES;
+    assert_true(u->count < RUNS_MAX);
+    assert_true(f->len <= RUN_BYTES_MAX);
+    u->runs[u->count++] = (struct page_run_at){f->id, f->len, has_records};
+    return 0;
+}
+
+static void find_used(struct node *n, struct used *out)
+{
+    struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
+    struct bolt_tx *tx = backend_view_tx(v);
+    const struct walk walk = {.tx = tx, .on_run = on_run, .arg = out};
+    out->count = 0;
+    assert_int_equal(walk_tree(&walk, bucket_root(&tx->root)), 0);
+    backend_view_unpin(v);
+}
+
+static void run_read(struct env_file *f, const struct page_run_at *run, uint8_t *out)
+{
+    size_t n;
+    assert_int_equal(f->ops->read_at(f, out, run->bytes, run->id * BOLT_PAGE_SIZE_DEFAULT, &n), 0);
+    assert_int_equal(n, run->bytes);
+}
+
+/* Never there, by half there, or what another place should have got. */
+static void spoil_write(struct env_file *f, const struct page_run_at *run,
+                        const struct page_run_at *other, unsigned how, uint8_t *bytes)
+{
+    static uint8_t others[RUN_BYTES_MAX];
+    size_t same = run->bytes < other->bytes ? run->bytes : other->bytes;
+    run_read(f, other, others);
+    switch (how % 3) {
+    case 0: memset(bytes, 0, run->bytes); break;
+    case 1: memset(bytes + run->bytes / 2, 0, run->bytes / 2); break;
+    default: memcpy(bytes, others, same); break;
+    }
+}
+
+struct damage_left {
+    unsigned flips;
+    unsigned writes;
+};
+
+/* Every third run or so; how many. */
+static unsigned damage(struct node *n, struct prng *p, struct damage_left *left)
+{
+    static struct used used;
+    static uint8_t bytes[RUN_BYTES_MAX];
+    struct env_disk *disk = sim_disk_env(sim_host_disk(n->host));
+    struct env_file *f;
+    unsigned count = 0;
+    find_used(n, &used);
+    assert_int_equal(
+        disk->ops->open(disk, "d/member/snap/db", ENV_OPEN_READ | ENV_OPEN_WRITE, 0, &f), 0);
+    for (size_t i = 0; i < used.count; i++) {
+        const struct page_run_at *run = &used.runs[i];
+        bool is_write = run->has_records && left->writes > 0 && prng_chance(p, 1, 5);
+        if (!prng_chance(p, 1, 3) || (!is_write && left->flips == 0)) {
+            continue;
+        }
+        run_read(f, run, bytes);
+        if (is_write) {
+            const struct page_run_at *other = &used.runs[i == 0 ? 1 : prng_below(p, i)];
+            spoil_write(f, run, other, left->writes--, bytes);
+        } else {
+            bytes[prng_below(p, run->bytes)] ^= (uint8_t)(1 << prng_below(p, 8));
+            left->flips--;
+        }
+        const struct slice part = slice_make(bytes, run->bytes);
+        assert_int_equal(f->ops->write_at(f, &part, 1, run->id * BOLT_PAGE_SIZE_DEFAULT), 0);
+        count++;
+    }
+    f->ops->close(f);
+    return count;
+}
+
+static void scrub(struct node *n)
+{
+    struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
+    struct bolt_scrub s;
+    int err = 0;
+    bolt_scrub_init(&s);
+    while (err == 0) {
+        err = bolt_scrub_step(backend_view_tx(v), &s, UINT64_MAX);
+    }
+    assert_int_equal(err, ERR_END);
+    bolt_scrub_deinit(&s);
+    backend_view_unpin(v);
+}
+
+/* Each is found, none is believed, all are mended, while writes go on. */
+static void a_thousand_bits_and_two_hundred_writes(void **state)
+{
+    (void)state;
+    struct world w;
+    char key[LONG_KEY_BYTES + 1];
+    struct damage_left left = {FLIPS, BAD_WRITES};
+    struct prng p;
+    unsigned rounds = 0, unread = 0;
+    prng_init(&p, 3);
+    world_make(&w, MEMBERS);
+    w.looks_after_disk = true;
+    start_all(&w);
+    for (int i = 0; i < LONG_KEYS; i++) {
+        (void)snprintf(key, sizeof(key), "%0*d", LONG_KEY_BYTES, i);
+        put(&w, leader_of(&w), key);
+    }
+    struct node *n = &w.nodes[leader_of(&w) == &w.nodes[0] ? 1 : 0];
+    for (; left.flips > 0 || left.writes > 0; rounds++) {
+        put(&w, leader_of(&w), "between two rounds");
+        sim_advance_ms(w.sim, 1000);
+        struct backend *b = core_backend(driver_core(n->driver));
+        struct bolt_records before = records_of(n), seen;
+        uint64_t found = backend_damage(b).found;
+        unsigned count = damage(n, &p, &left);
+        int err = read_records(n, &seen);
+        assert_true(err == ERR_CORRUPT || (err == ERR_END && seen.sum == before.sum));
+        unread += err == ERR_CORRUPT;
+        scrub(n);
+        assert_int_equal(backend_damage(b).found, found + count);
+        assert_true(count == 0 || sim_run_until(w.sim, is_mended, n, 10 * RUN_MS));
+        struct bolt_records after = records_of(n);
+        assert_int_equal(after.count, before.count);
+        assert_int_equal(after.sum, before.sum);
+    }
+    print_message(
+        "%d bits turned, %d writes were lost, torn or misplaced, in %u rounds: each was found, "
+        "none believed (%u times a reader was refused), all were mended\n",
+        FLIPS, BAD_WRITES, rounds, unread);
+    world_free(&w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(lost_pages_come_back),
+        cmocka_unit_test(a_thousand_bits_and_two_hundred_writes),
+        cmocka_unit_test(clients_wait_at_the_door),
+        cmocka_unit_test(an_address_in_use_ends_a_start),
+        cmocka_unit_test(a_bad_directory_or_option_ends_a_start),
+        cmocka_unit_test(hashes_are_compared_before_clients_come),
+        cmocka_unit_test(a_stop_comes_at_any_step),
+        cmocka_unit_test(what_is_accepted_is_finished),
+        cmocka_unit_test(leadership_is_handed_over_before_connections_end),
+        cmocka_unit_test(a_removed_member_ends_by_itself),
+        cmocka_unit_test(a_member_that_cannot_write_ends_by_itself),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

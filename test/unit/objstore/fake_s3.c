@@ -1,0 +1,322 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "test/unit/objstore/fake_s3.h"
+
+#include <stdio.h>
+
+#include "objstore/sigv4.h"
+
+enum { SKEW_MAX_S = 900, HEADERS_MAX = 16 };
+
+/* A request on its way through the bucket. */
+struct visit {
+    struct fake_s3 *fake;
+    struct net_http_req *req;
+    struct object_call call;
+    bool is_list;
+};
+
+static void respond(struct fake_s3 *f, struct net_http_req *req, int status, const char *region,
+                    struct slice body)
+{
+    struct net_http_header headers[2];
+    size_t count = 0;
+    if (region != NULL) {
+        headers[count++] = (struct net_http_header){"x-amz-bucket-region", slice_cstr(region)};
+    }
+    if (f->is_closing) {
+        headers[count++] = (struct net_http_header){"Connection", SLICE_LIT("close")};
+    }
+    net_http_respond(req, status, headers, count, body);
+}
+
+static void refuse(struct fake_s3 *f, struct net_http_req *req, int status, const char *code)
+{
+    struct buf body = BUF_INIT;
+    buf_printf(&body, "<Error><Code>%s</Code><Message>Because.</Message></Error>", code);
+    respond(f, req, status, NULL, buf_slice(&body));
+    buf_deinit(&body);
+}
+
+/* ---- what was signed ---- */
+
+static struct slice between(struct slice s, const char *before, char end)
+{
+    for (size_t i = 0; i + strlen(before) <= s.len; i++) {
+        if (memcmp(s.data + i, before, strlen(before)) == 0) {
+            s = slice_skip(s, i + strlen(before));
+            const uint8_t *to = memchr(s.data, end, s.len);
+            return to == NULL ? s : slice_make(s.data, (size_t)(to - s.data));
+        }
+    }
+    return SLICE_NULL;
+}
+
+static bool is_signed(const struct net_http_req *req)
+{
+    static const struct sigv4_key key = {FAKE_S3_ACCESS, FAKE_S3_SECRET, "us-east-1", "s3"};
+    struct slice given = net_http_header(req, "Authorization");
+    struct slice names = between(given, "SignedHeaders=", ',');
+    struct h1_header headers[HEADERS_MAX];
+    char texts[HEADERS_MAX][64];
+    struct buf path = BUF_INIT, query = BUF_INIT, method = BUF_INIT, hash = BUF_INIT,
+               want = BUF_INIT;
+    struct sigv4_request r = {.headers = headers};
+    while (names.len > 0 && r.count < HEADERS_MAX) {
+        struct slice name = between(names, "", ';');
+        (void)snprintf(texts[r.count], sizeof(texts[0]), "%.*s", (int)name.len,
+                       (const char *)name.data);
+        headers[r.count] = (struct h1_header){name, net_http_header(req, texts[r.count])};
+        r.count++;
+        names = slice_skip(names, name.len == names.len ? name.len : name.len + 1);
+    }
+    buf_append_slice(&method, net_http_method(req));
+    buf_append_slice(&path, net_http_path(req));
+    buf_append_slice(&query, net_http_query(req));
+    buf_append_slice(&hash, net_http_header(req, "x-amz-content-sha256"));
+    r.method = buf_cstr(&method);
+    r.path = buf_cstr(&path);
+    r.query = buf_cstr(&query);
+    r.body_hash = buf_cstr(&hash);
+    struct buf time = BUF_INIT;
+    buf_append_slice(&time, net_http_header(req, "x-amz-date"));
+    sigv4_sign(&key, buf_cstr(&time), &r, &want);
+    bool is_good = slice_equal(buf_slice(&want), given);
+    uint8_t body[SHA256_BYTES];
+    char hex[SHA256_HEX_BYTES];
+    sha256_of(net_http_body(req), body);
+    sha256_hex(body, hex);
+    is_good &= strcmp(hex, buf_cstr(&hash)) == 0;
+    struct buf *const all[] = {&path, &query, &method, &hash, &want, &time};
+    for (size_t i = 0; i < ARRAY_LEN(all); i++) {
+        buf_deinit(all[i]);
+    }
+    return is_good;
+}
+
+static bool is_in_time(const struct fake_s3 *f, const struct net_http_req *req)
+{
+    int64_t now_s = f->env->clock->ops->wall_ns(f->env->clock) / 1000000000;
+    struct slice given = net_http_header(req, "x-amz-date");
+    char lo[SIGV4_TIME_BYTES], hi[SIGV4_TIME_BYTES];
+    sigv4_time(now_s - SKEW_MAX_S, lo);
+    sigv4_time(now_s + SKEW_MAX_S, hi);
+    return slice_compare(given, slice_cstr(lo)) >= 0 && slice_compare(given, slice_cstr(hi)) <= 0;
+}
+
+/* ---- answers of the bucket ---- */
+
+static void list_write(const struct object_call *c, struct buf *out)
+{
+    buf_printf(out, "<?xml version=\"1.0\"?><ListBucketResult><IsTruncated>%s</IsTruncated>",
+               c->is_more ? "true" : "false");
+    for (size_t i = 0; i < c->count; i++) {
+        const struct object_name *n = &c->names[i];
+        if (n->name[strlen(n->name) - 1] == '/') {
+            buf_printf(out, "<CommonPrefixes><Prefix>prod/%s</Prefix></CommonPrefixes>", n->name);
+        } else {
+            buf_printf(out, "<Contents><Key>prod/%s</Key><Size>%llu</Size></Contents>", n->name,
+                       (unsigned long long)n->bytes);
+        }
+    }
+    if (c->is_more) {
+        buf_printf(out, "<NextContinuationToken>%s</NextContinuationToken>",
+                   c->names[c->count - 1].name);
+    }
+    buf_append_cstr(out, "</ListBucketResult>");
+}
+
+static void on_done(struct object_call *c)
+{
+    struct visit *v = container_of(c, struct visit, call);
+    struct buf text = BUF_INIT;
+    if (c->err != 0) {
+        refuse(v->fake, v->req, c->err == ERR_EXISTS ? 412 : 404,
+               c->err == ERR_EXISTS ? "PreconditionFailed" : "NoSuchKey");
+    } else if (v->is_list) {
+        list_write(c, &text);
+        respond(v->fake, v->req, 200, NULL, buf_slice(&text));
+    } else {
+        respond(v->fake, v->req, 200, NULL, c->bytes == NULL ? SLICE_NULL : rcbuf_slice(c->bytes));
+    }
+    buf_deinit(&text);
+    object_call_deinit(c);
+    mem_free(v);
+}
+
+static void list_visit(struct fake_s3 *f, struct visit *v, struct slice query)
+{
+    struct buf under = BUF_INIT, after = BUF_INIT, delimiter = BUF_INIT;
+    if (f->strangers > 0) {
+        f->strangers--;
+        respond(
+            f, v->req, 200, NULL,
+            SLICE_LIT("<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>"
+                      "log</NextContinuationToken><Contents><Key>prod/their file</Key></Contents>"
+                      "</ListBucketResult>"));
+        mem_free(v);
+        return;
+    }
+    ensure(net_http_query_get(query, "prefix", &under) && under.len >= 5);
+    bool folders = net_http_query_get(query, "delimiter", &delimiter);
+    if (net_http_query_get(query, "start-after", &after)) {
+        buf_consume(&after, 5);
+    }
+    buf_consume(&under, 5); /* "prod/" */
+    under.len -= under.len > 0 ? 1 : 0;
+    v->is_list = true;
+    /* A folder's end is "a0", which is behind "a/". */
+    object_list(f->truth, buf_cstr(&under), buf_cstr(&after), folders, &v->call);
+    buf_deinit(&under);
+    buf_deinit(&after);
+    buf_deinit(&delimiter);
+}
+
+static void object_visit(struct fake_s3 *f, struct visit *v)
+{
+    struct slice path = net_http_path(v->req), method = net_http_method(v->req);
+    struct buf name = BUF_INIT;
+    buf_append_slice(&name, slice_skip(path, strlen("/backups/prod/")));
+    if (slice_equal_cstr(method, "PUT")) {
+        struct rcbuf *body = rcbuf_from(net_http_body(v->req));
+        object_put(f->truth, buf_cstr(&name), body, &v->call);
+        rcbuf_unref(body);
+    } else if (slice_equal_cstr(method, "GET")) {
+        object_get(f->truth, buf_cstr(&name), &v->call);
+    } else {
+        ensure(slice_equal_cstr(method, "DELETE"));
+        object_remove(f->truth, buf_cstr(&name), &v->call);
+    }
+    buf_deinit(&name);
+}
+
+/* ---- who gives out credentials ---- */
+
+static void gift_write(struct fake_s3 *f, const char *form, struct buf *out)
+{
+    int64_t end_s = f->env->clock->ops->wall_ns(f->env->clock) / 1000000000 + 3600;
+    char t[SIGV4_TIME_BYTES], end[32];
+    sigv4_time(end_s, t);
+    (void)snprintf(end, sizeof(end), "%.4s-%.2s-%.2sT%.2s:%.2s:%.2sZ", t, t + 4, t + 6, t + 9,
+                   t + 11, t + 13);
+    (void)snprintf(f->gift, sizeof(f->gift), "gift-%u", ++f->gifts);
+    f->token = f->gift;
+    if (strcmp(form, "json") == 0) {
+        buf_printf(out,
+                   "{\"Code\":\"Success\",\"AccessKeyId\":\"%s\",\"SecretAccessKey\":\"%s\","
+                   "\"Token\":\"%s\",\"Expiration\":\"%s\"}",
+                   FAKE_S3_ACCESS, FAKE_S3_SECRET, f->gift, end);
+    } else {
+        buf_printf(out,
+                   "<AssumeRoleWithWebIdentityResponse><Credentials><AccessKeyId>%s</AccessKeyId>"
+                   "<SecretAccessKey>%s</SecretAccessKey><SessionToken>%s</SessionToken>"
+                   "<Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResponse>",
+                   FAKE_S3_ACCESS, FAKE_S3_SECRET, f->gift, end);
+    }
+}
+
+/* False: the question is for the bucket. */
+static bool gift_answer(struct fake_s3 *f, struct net_http_req *req)
+{
+    struct slice path = net_http_path(req), method = net_http_method(req);
+    struct buf body = BUF_INIT, proof = BUF_INIT, role = BUF_INIT;
+    bool is_proven = true;
+    if (slice_equal_cstr(path, "/latest/api/token")) {
+        is_proven = slice_equal_cstr(method, "PUT");
+        buf_append_cstr(&body, "v2-token");
+    } else if (slice_has_prefix(path, SLICE_LIT("/latest/meta-data/iam/security-credentials/"))) {
+        is_proven = slice_equal_cstr(net_http_header(req, "X-aws-ec2-metadata-token"), "v2-token");
+        if (path.data[path.len - 1] == '/') {
+            buf_append_cstr(&body, "backup-role");
+        } else {
+            gift_write(f, "json", &body);
+        }
+    } else if (slice_equal_cstr(path, "/container")) {
+        is_proven = slice_equal_cstr(net_http_header(req, "Authorization"), f->proof);
+        gift_write(f, "json", &body);
+    } else if (slice_equal_cstr(method, "POST")) {
+        is_proven = net_http_query_get(net_http_body(req), "WebIdentityToken", &proof) &&
+                    slice_equal_cstr(buf_slice(&proof), f->proof) &&
+                    net_http_query_get(net_http_body(req), "RoleArn", &role) &&
+                    slice_equal_cstr(buf_slice(&role), "arn:aws:iam::1:role/b");
+        gift_write(f, "xml", &body);
+    }
+    bool is_gift = body.len > 0;
+    if (is_gift && is_proven) {
+        respond(f, req, 200, NULL, buf_slice(&body));
+    } else if (is_gift) {
+        refuse(f, req, 401, "NoProof");
+    }
+    buf_deinit(&body);
+    buf_deinit(&proof);
+    buf_deinit(&role);
+    return is_gift;
+}
+
+static void on_request(void *arg, struct net_http_req *req)
+{
+    struct fake_s3 *f = arg;
+    struct slice token = net_http_header(req, "x-amz-security-token");
+    if (gift_answer(f, req)) {
+        return;
+    }
+    f->requests++;
+    if (f->bad_count > 0) {
+        f->bad_count--;
+        respond(f, req, f->bad_status, f->bad_region, slice_cstr(f->bad_body));
+    } else if (!is_in_time(f, req)) {
+        refuse(f, req, 403, "RequestTimeTooSkewed");
+    } else if (!is_signed(req)) {
+        refuse(f, req, 403, "SignatureDoesNotMatch");
+    } else if (!slice_equal_cstr(token, f->token == NULL ? "" : f->token)) {
+        refuse(f, req, 400, "ExpiredToken");
+    } else if (f->is_old && net_http_header(req, "if-none-match").len > 0) {
+        refuse(f, req, 501, "NotImplemented");
+    } else {
+        struct visit *v = mem_zalloc(sizeof(*v));
+        *v = (struct visit){.fake = f, .req = req, .call = {.on_done = on_done}};
+        if (slice_equal_cstr(net_http_path(req), "/backups")) {
+            list_visit(f, v, net_http_query(req));
+        } else {
+            object_visit(f, v);
+        }
+    }
+}
+
+/* ---- life ---- */
+
+struct fake_s3 *fake_s3_create(struct sim *s)
+{
+    struct fake_s3 *f = mem_zalloc(sizeof(*f));
+    f->env = sim_host_env(sim_host_add(s, "s3"));
+    f->bucket = sim_bucket_create(s, 1);
+    f->truth = sim_bucket_open(f->bucket, f->env, true);
+    f->server = net_server_create(&(struct net_server_options){.env = f->env});
+    f->handler = (struct net_http_handler){
+        .prefix = "/", .is_whole = true, .on_request = on_request, .arg = f};
+    struct net_listen_options o = {
+        .accept = NET_ACCEPT_HTTP, .has_plain = true, .handlers = &f->handler, .handler_count = 1};
+    struct net_listener *l;
+    ensure(net_server_listen(f->server, "0.0.0.0:9000", &o, &l) == 0);
+    return f;
+}
+
+static void on_stopped(void *arg)
+{
+    *(bool *)arg = true;
+}
+
+static bool is_true(void *arg)
+{
+    return *(bool *)arg;
+}
+
+void fake_s3_destroy(struct fake_s3 *f)
+{
+    bool is_stopped = false;
+    net_server_stop(f->server, 0, on_stopped, &is_stopped);
+    ensure(sim_run_until(sim_of(f->env), is_true, &is_stopped, 10000));
+    net_server_destroy(f->server);
+    object_close(f->truth);
+    sim_bucket_destroy(f->bucket);
+    mem_free(f);
+}

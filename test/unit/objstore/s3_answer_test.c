@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * objstore/s3_answer: lists and errors as stores write them, and as nobody should.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+
+#include "objstore/s3_answer.h"
+
+#define HEAD                                                                                       \
+    "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"                                                 \
+    "<ListBucketResult xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><Name>b</Name>"           \
+    "<Prefix>prod/</Prefix><KeyCount>9</KeyCount><MaxKeys>1000</MaxKeys>"
+#define FILE_OF(key, size)                                                                         \
+    "<Contents><Key>" key "</Key><LastModified>2026-12-19T22:44:03.000Z</LastModified>"            \
+    "<ETag>&quot;x&quot;</ETag><Size>" size "</Size></Contents>"
+#define FOLDER_OF(prefix) "<CommonPrefixes><Prefix>" prefix "</Prefix></CommonPrefixes>"
+
+static void check(const char *xml, struct s3_page *page, int want_err, const char *want)
+{
+    struct object_call answer = {.on_done = NULL};
+    struct buf got = BUF_INIT;
+    assert_int_equal(s3_page_read(slice_cstr(xml), page, &answer), want_err);
+    for (size_t i = 0; i < answer.count; i++) {
+        buf_printf(&got, "%s:%llu ", answer.names[i].name,
+                   (unsigned long long)answer.names[i].bytes);
+    }
+    assert_string_equal(buf_cstr(&got), want);
+    object_call_deinit(&answer);
+    buf_deinit(&got);
+}
+
+static void names_that_are_ours_are_taken(void **state)
+{
+    (void)state;
+    struct s3_page page = {.root = "prod/", .after = "a"};
+    check(HEAD "<IsTruncated>true</IsTruncated><NextContinuationToken>1ueG/+=</"
+               "NextContinuationToken>" FILE_OF("prod/a", "1")
+                   FILE_OF("prod/b/c.zst", "18446744073709551615") FILE_OF("other/d", "1")
+                       FILE_OF("prod/.hidden", "1") FILE_OF("prod/with space", "1")
+                           FILE_OF("prod/", "0") FILE_OF("prod/b&amp;c", "1")
+                               FILE_OF("prod/b/a", "1") FILE_OF("prod/d/", "0")
+                                   FILE_OF("prod/e", "x") "</ListBucketResult>",
+          &page, 0, "b/c.zst:18446744073709551615 e:0 ");
+    assert_true(page.is_truncated);
+    assert_string_equal(buf_cstr(&page.token), "1ueG/+=");
+    check(HEAD "<IsTruncated>false</IsTruncated></ListBucketResult>", &page, 0, "");
+    assert_false(page.is_truncated);
+    assert_int_equal(page.token.len, 0);
+    buf_deinit(&page.token);
+}
+
+static void folders_are_common_prefixes(void **state)
+{
+    (void)state;
+    struct s3_page page = {.root = "", .after = "", .folders = true};
+    check(HEAD FILE_OF("file", "3") FOLDER_OF("0001-a/") FOLDER_OF("0002-b/") FOLDER_OF("x y/")
+              FOLDER_OF("c") FOLDER_OF("/") "</ListBucketResult>",
+          &page, 0, "0001-a/:0 0002-b/:0 ");
+}
+
+static void what_is_no_list_is_refused(void **state)
+{
+    (void)state;
+    static const char *const texts[] = {"", "<", "<html>login</html>", "<Contents", "{}", ">"};
+    struct s3_page page = {.root = "", .after = ""};
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        check(texts[i], &page, ERR_MALFORMED, "");
+    }
+}
+
+static void errors_are_read_as_plain_text(void **state)
+{
+    (void)state;
+    struct s3_error e;
+    s3_error_read(SLICE_LIT("<?xml version=\"1.0\"?>\n<Error><Code>NoSuchKey</Code>"
+                            "<Message>The key\ndoes not exist.</Message><Key>Code</Key></Error>"),
+                  &e);
+    assert_string_equal(e.code, "NoSuchKey");
+    assert_string_equal(e.message, "The key does not exist");
+    s3_error_read(SLICE_LIT("Bad Gateway"), &e);
+    assert_string_equal(e.code, "");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(names_that_are_ours_are_taken),
+        cmocka_unit_test(folders_are_common_prefixes),
+        cmocka_unit_test(what_is_no_list_is_refused),
+        cmocka_unit_test(errors_are_read_as_plain_text),
+    };
+    return cmocka_run_group_tests_name("object/s3_answer", tests, NULL, NULL);
+}

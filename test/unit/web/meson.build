@@ -1,5 +1,0 @@
-foreach name : ['desc', 'json_in', 'json_out', 'json_scan', 'json_text']
-  test('web_' + name, executable('web_' + name + '_test', name + '_test.c',
-      include_directories: inc, dependencies: [web_json_dep, proto_dep, cmocka_dep]),
-    suite: 'unit')
-endforeach
