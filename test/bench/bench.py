@@ -301,7 +301,138 @@ class Bench:
         runs = {who: [] for who in self.servers}
         for _ in range(self.args.pairs):
             for who, server in self.servers.items():
-                return ''.join(f'  [{text}: {"met" if ok else "MISSED"}]' for ok, text in checks)
+                runs[who].append(self.measure(row, server))
+        med = {who: {k: statistics.median(r[k] for r in rs) for k in rs[0] if k != 'op'}
+               for who, rs in runs.items()}
+        self.results.append((row, med))
+        e, c = med['etcd'], med['cairn']
+        print(f'{row.name}{" [rt]" if self.is_rt else ""}: rate {c["rate"] / e["rate"]:.2f}x, '
+              f'mean {c["mean_us"] / e["mean_us"]:.2f}x{verdict(row, e, c, self.beside)}')
+        for who, m in med.items():
+            generator = f'  generator {m["load_cpu_us"]:.1f} us/op' if row.generator == 'load' else ''
+            print(f'  {self.label(who):6} {m["rate"]:9.0f}/s  mean {m["mean_us"]:8.0f} us  p50 {m["p50_us"]:8.0f}  '
+                  f'p99 {m["p99_us"]:8.0f}  p99.9 {m["p999_us"]:8.0f}  CPU {m["cpu_us"]:7.1f} us/op  '
+                  f'peak {m["hwm_mib"]:5.0f} MiB{generator}')
+        sys.stdout.flush()
+
+    # ---- stores ----
+
+    def fill(self, server, keys, prefix, value):
+        self.run_number += 1
+        batch = 50 if value <= 256 else 12
+        self.generate(server, 'fill', '--keys', keys, '--prefix', prefix, '--value', value,
+                      '--batch', batch, '--count', -(-keys // batch), '--streams', 3)
+
+    def start(self, binaries):
+        self.servers = {who: self.t.server(binary=binary, name=who,
+                                           args=['--log-level', 'warn', '--quota-backend-bytes', str(QUOTA)])
+                        for who, binary in binaries.items()}
+        for server in self.servers.values():
+            server.start()
+
+    def start_fresh(self, binaries):
+        """New ones; what was there before has ended."""
+        for server in self.servers.values():
+            for m in members_of(server):
+                m.stop()
+                shutil.rmtree(m.data_dir, ignore_errors=True)
+        self.start(binaries)
+
+    def start_group(self, binaries, size, is_tls):
+        """Clusters one beside the other; what was there before has ended."""
+        for server in self.servers.values():
+            for m in members_of(server):
+                m.stop()
+        self.servers = {}
+        for who, binary in binaries.items():
+            t = self.t.part(f'{who}-{size}{"-tls" if is_tls else ""}')
+            self.servers[who] = Cluster(t, size, is_tls=is_tls, binary=str(binary),
+                                        args=['--log-level', 'warn', '--quota-backend-bytes', str(QUOTA)]).start()
+
+    def group_rows(self, binaries, rows):
+        for store, (size, is_tls) in GROUPS.items():
+            mine = [r for r in rows if r.store == store]
+            if not mine:
+                continue
+            self.start_group(binaries, size, is_tls)
+            for server in self.servers.values():
+                self.fill(server, SMALL_KEYS, 'key/', 256)
+            for row in mine:
+                self.row(row)
+            if size > 1:
+                for who, server in self.servers.items():
+                    peaks = ', '.join(f'{status_mib(pid, "VmHWM"):.0f}' for pid in pids_of(server))
+                    print(f'  {self.label(who)}: peak memory of the members, last row: {peaks} MiB')
+
+    def small_store(self):
+        for server in self.servers.values():
+            self.fill(server, SMALL_KEYS, 'key/', 256)
+            self.fill(server, SMALL_KEYS, 'k1/', 1024)
+            server.ctl('put', 'bench', 'v')
+
+    def large_store(self):
+        """Fills to a million keys and says what they cost in memory, and at a start."""
+        memory = {}
+        for who, server in self.servers.items():
+            self.restart(server)
+            empty = self.rss(server)
+            begin = time.monotonic()
+            self.fill(server, LARGE_KEYS, 'key/', 256)
+            secs = time.monotonic() - begin
+            self.generate(server, 'put', '--count', TRIM_PUTS, '--keys', SMALL_KEYS)
+            time.sleep(2)
+            memory[who] = [empty, self.rss(server)]
+            print(f'{self.label(who)}: filled to a million keys in {secs:.1f} s, peak {status_mib(server.process.pid, "VmHWM"):.0f} MiB')
+        starts = {who: [] for who in self.servers}
+        for _ in range(self.args.pairs):
+            for who, server in self.servers.items():
+                starts[who].append(self.restart(server))
+        for who, server in self.servers.items():
+            memory[who].append(self.rss(server))
+        for i, what in ((1, 'as filled'), (2, 'after a restart')):
+            per = {who: (m[i] - m[0]) * (1 << 20) / LARGE_KEYS for who, m in memory.items()}
+            print(f'memory a key, {what}: {self.beside} {per["etcd"]:.0f} B, cairn {per["cairn"]:.0f} B: '
+                  f'{per["cairn"] / per["etcd"]:.2f} (at most 0.5)')
+        med = {who: statistics.median(s) for who, s in starts.items()}
+        print(f'start with a million keys: {self.beside} {med["etcd"]:.3f} s, cairn {med["cairn"]:.3f} s: '
+              f'{med["cairn"] / med["etcd"]:.2f}')
+        sys.stdout.flush()
+
+    def tell(self, name, what, lines):
+        what = self.label(what)
+        print(f'{name} ({what})', *lines, sep='\n  ', flush=True)
+        self.lines.append(f'| {name} ({what}) | ' + '<br>'.join(lines) + ' |')
+
+    def rss(self, server):
+        return status_mib(server.process.pid, 'VmRSS')
+
+    def restart(self, server):
+        """Seconds from the start of the program until /health is good."""
+        server.stop()
+        begin = time.monotonic()
+        server.start(wait=False)
+        while time.monotonic() - begin < HANG_S:
+            with contextlib.suppress(OSError):
+                if 'true' in server.get('/health', timeout=2)[1]:
+                    return time.monotonic() - begin
+            if server.process.poll() is not None:
+                break
+            time.sleep(0.002)
+        raise SystemExit(f'{server.binary} did not start:\n{server.log()[-2000:]}')
+
+
+# ---- report ----
+
+def verdict(row, e, c, beside):
+    if beside != 'etcd':
+        is_slower = c['rate'] < e['rate'] * (1 - SLOWER)
+        return f'  [not {SLOWER * 100:.0f} % slower: {"MISSED" if is_slower else "met"}]'
+    checks = []
+    if row.rate:
+        checks.append((c['rate'] / e['rate'] >= row.rate, f'rate >= {row.rate}x'))
+    if row.cpu:
+        checks.append((c['cpu_us'] / e['cpu_us'] <= row.cpu, f'CPU <= {row.cpu}x'))
+    return ''.join(f'  [{text}: {"met" if ok else "MISSED"}]' for ok, text in checks)
 
 
 def table(results, beside):
