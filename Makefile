@@ -132,7 +132,7 @@ instructions: all
 ## size     what 1, 10 and 100 million keys and 100 GB cost, at a start, in memory and at work (ARGS="--sizes 1M,10M")
 size: all whole
 	@tools/deps.sh build bench
-	@python3 test/bench/starts.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
+	@python3 test/bench/large_store.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 ## drill    the worst day again and again: what is lost, how soon it serves (ARGS="--runs 50 --jobs 10", --mib 2048)
 drill: all
@@ -152,7 +152,7 @@ swarm: all
 ## failover  what clients notice when the leader is killed, cut off, stopped or moved, alongside etcd (ARGS="--runs 50")
 failover: all
 	@tools/deps.sh build cluster
-	@python3 test/bench/leader_goes.py --build $(BUILD) $(ARGS)
+	@python3 test/bench/bench_failover.py --build $(BUILD) $(ARGS)
 
 ## fuzz     one libFuzzer target for SECS seconds: make fuzz T=bolt_open SECS=600 (all without T)
 fuzz:

@@ -1,6 +1,6 @@
 # The programs: build/bin/.  Beside each stands a link of etcd's name.
-cairn_exe = executable('cairn', '../src/programs/main/server_main.c', '../src/programs/main/server_advice.c',
-  '../src/programs/main/server_check.c',
+cairn_exe = executable('cairn', '../src/programs/main/server_main.c', '../src/programs/main/server_error_hints.c',
+  '../src/programs/main/backup_verify_main.c',
   dependencies: [proxy_cmd_dep, server_dep], link_args: server_link_args, install: true)
 cairnctl_exe = executable('cairnctl', '../src/programs/main/ctl_main.c', dependencies: ctl_dep, install: true)
 cairnutl_exe = executable('cairnutl', '../src/programs/main/utl_main.c', dependencies: utl_dep, install: true)

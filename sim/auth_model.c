@@ -27,7 +27,7 @@ static struct auth_state *state_push(struct auth_model *a)
     if (a->state_count > 0) {
         *s = *a->states[a->state_count - 1];
     }
-    ARRAY_ROOM(a->states, a->state_count, a->state_cap, 64);
+    ARRAY_RESERVE(a->states, a->state_count, a->state_cap, 64);
     a->states[a->state_count++] = s;
     return s;
 }
@@ -62,13 +62,13 @@ void auth_model_restart(struct auth_model *a, raft_index index)
         mem_free(a->states[--a->state_count - 1]);
     }
     a->states[1] = s;
-    s->index = s->off = index;
+    s->index = s->tokens_revoked_index = index;
     for (int i = 0; i < AUTH_MODEL_USERS; i++) {
-        s->users[i].off = index;
+        s->users[i].tokens_revoked_index = index;
     }
 }
 
-const struct auth_state *auth_model_now(const struct auth_model *a)
+const struct auth_state *auth_model_current(const struct auth_model *a)
 {
     return a->states[a->state_count - 1];
 }
@@ -101,7 +101,7 @@ static int number_of(struct slice name, const char *const *names, int count)
             return i;
         }
     }
-    return AUTH_NOBODY;
+    return AUTH_MODEL_NONE;
 }
 
 int auth_model_user(struct slice name)
@@ -114,13 +114,13 @@ int auth_model_role(struct slice name)
     return number_of(name, AUTH_MODEL_ROLE, AUTH_MODEL_ROLES);
 }
 
-static struct slice keep(struct auth_model *a, struct slice s)
+static struct slice copy_slice(struct auth_model *a, struct slice s)
 {
     return s.len == 0 ? SLICE_NULL : slice_make(arena_strndup(&a->arena, s.data, s.len), s.len);
 }
 
 /* Texts and messages by number. */
-static void fields_of(struct slice body, struct slice out[FIELDS])
+static void parse_fields(struct slice body, struct slice out[FIELDS])
 {
     struct wire_scan s;
     memset(out, 0, FIELDS * sizeof(out[0]));
@@ -131,7 +131,7 @@ static void fields_of(struct slice body, struct slice out[FIELDS])
     }
 }
 
-static int64_t number_in(struct slice body, uint32_t field)
+static int64_t parse_varint_field(struct slice body, uint32_t field)
 {
     struct wire_scan s;
     int64_t n = 0;
@@ -143,11 +143,11 @@ static int64_t number_in(struct slice body, uint32_t field)
 
 /* ---- users ---- */
 
-static struct slice hash_keep(struct auth_model *a, struct slice base64)
+static struct slice copy_hash(struct auth_model *a, struct slice base64)
 {
     struct buf hash = BUF_INIT;
-    int err = base64_take(&hash, base64, BASE64_STD, NULL);
-    struct slice kept = err == 0 ? keep(a, buf_slice(&hash)) : SLICE_NULL;
+    int err = base64_decode(&hash, base64, BASE64_STD, NULL);
+    struct slice kept = err == 0 ? copy_slice(a, buf_slice(&hash)) : SLICE_NULL;
     buf_deinit(&hash);
     return kept;
 }
@@ -155,13 +155,14 @@ static struct slice hash_keep(struct auth_model *a, struct slice base64)
 static int user_add(struct auth_model *a, struct auth_state *s, int user, const struct slice *f)
 {
     struct auth_model_user *u = &s->users[user];
-    if (u->is_there) {
+    if (u->exists) {
         return ERR_RPC_USER_EXISTS;
     }
-    const struct auth_model_user added = {
-        .is_there = true, .has_no_password = number_in(f[3], 1) != 0, .off = u->off};
+    const struct auth_model_user added = {.exists = true,
+                                          .has_no_password = parse_varint_field(f[3], 1) != 0,
+                                          .tokens_revoked_index = u->tokens_revoked_index};
     *u = added;
-    u->hash = u->has_no_password ? SLICE_NULL : hash_keep(a, f[4]);
+    u->hash = u->has_no_password ? SLICE_NULL : copy_hash(a, f[4]);
     return 0;
 }
 
@@ -170,10 +171,10 @@ static int user_delete(struct auth_state *s, int user)
     if (s->is_enabled && user == 0) {
         return ERR_RPC_INVALID_AUTH_MGMT;
     }
-    if (!s->users[user].is_there) {
+    if (!s->users[user].exists) {
         return ERR_RPC_USER_NOT_FOUND;
     }
-    s->users[user] = (struct auth_model_user){.off = s->index};
+    s->users[user] = (struct auth_model_user){.tokens_revoked_index = s->index};
     return 0;
 }
 
@@ -181,21 +182,21 @@ static int password_change(struct auth_model *a, struct auth_state *s, int user,
                            const struct slice *f)
 {
     struct auth_model_user *u = &s->users[user];
-    if (!u->is_there) {
+    if (!u->exists) {
         return ERR_RPC_USER_NOT_FOUND;
     }
-    u->hash = u->has_no_password ? SLICE_NULL : hash_keep(a, f[3]);
-    u->off = s->index;
+    u->hash = u->has_no_password ? SLICE_NULL : copy_hash(a, f[3]);
+    u->tokens_revoked_index = s->index;
     return 0;
 }
 
-static int role_give(struct auth_state *s, int user, int role)
+static int grant_role(struct auth_state *s, int user, int role)
 {
     struct auth_model_user *u = &s->users[user];
-    if (!u->is_there) {
+    if (!u->exists) {
         return ERR_RPC_USER_NOT_FOUND;
     }
-    if (role != 0 && !s->roles[role].is_there) {
+    if (role != 0 && !s->roles[role].exists) {
         return ERR_RPC_ROLE_NOT_FOUND;
     }
     s->revision -= (u->roles >> role & 1) != 0; /* nothing has changed */
@@ -203,13 +204,13 @@ static int role_give(struct auth_state *s, int user, int role)
     return 0;
 }
 
-static int role_take(struct auth_state *s, int user, int role)
+static int revoke_role(struct auth_state *s, int user, int role)
 {
     struct auth_model_user *u = &s->users[user];
     if (s->is_enabled && user == 0 && role == 0) {
         return ERR_RPC_INVALID_AUTH_MGMT;
     }
-    if (!u->is_there) {
+    if (!u->exists) {
         return ERR_RPC_USER_NOT_FOUND;
     }
     if ((u->roles >> role & 1) == 0) {
@@ -223,10 +224,10 @@ static int role_take(struct auth_state *s, int user, int role)
 
 static int role_add(struct auth_state *s, int role)
 {
-    if (s->roles[role].is_there) {
+    if (s->roles[role].exists) {
         return ERR_RPC_ROLE_EXISTS;
     }
-    s->roles[role] = (struct auth_model_role){.is_there = true};
+    s->roles[role] = (struct auth_model_role){.exists = true};
     return 0;
 }
 
@@ -235,10 +236,10 @@ static int role_delete(struct auth_state *s, int role)
     if (s->is_enabled && role == 0) {
         return ERR_RPC_INVALID_AUTH_MGMT;
     }
-    if (!s->roles[role].is_there) {
+    if (!s->roles[role].exists) {
         return ERR_RPC_ROLE_NOT_FOUND;
     }
-    s->roles[role] = (struct auth_model_role){.is_there = false};
+    s->roles[role] = (struct auth_model_role){.exists = false};
     for (int i = 0; i < AUTH_MODEL_USERS; i++) {
         s->users[i].roles &= ~(1u << role);
     }
@@ -247,13 +248,13 @@ static int role_delete(struct auth_state *s, int role)
 
 /* Another right, where the first one with this key has this end too; else one more, behind those
  * with its key.  So the same keys may stand there twice: etcd's way. */
-static int perm_give(struct auth_model *a, struct auth_state *s, int role, struct slice perm)
+static int grant_permission(struct auth_model *a, struct auth_state *s, int role, struct slice perm)
 {
     struct auth_model_role *r = &s->roles[role];
     struct slice f[FIELDS];
     size_t at = 0;
-    fields_of(perm, f);
-    if (!r->is_there) {
+    parse_fields(perm, f);
+    if (!r->exists) {
         return ERR_RPC_ROLE_NOT_FOUND;
     }
     while (at < r->perm_count && slice_compare(r->perms[at].key, f[2]) < 0) {
@@ -261,22 +262,23 @@ static int perm_give(struct auth_model *a, struct auth_state *s, int role, struc
     }
     if (at < r->perm_count && slice_equal(r->perms[at].key, f[2]) &&
         slice_equal(r->perms[at].end, f[3])) {
-        r->perms[at].type = number_in(perm, 1);
+        r->perms[at].type = parse_varint_field(perm, 1);
         return 0;
     }
     ensure(r->perm_count < AUTH_MODEL_PERMS);
     for (at = r->perm_count++; at > 0 && slice_compare(r->perms[at - 1].key, f[2]) > 0; at--) {
         r->perms[at] = r->perms[at - 1];
     }
-    r->perms[at] = (struct auth_model_perm){number_in(perm, 1), keep(a, f[2]), keep(a, f[3])};
+    r->perms[at] = (struct auth_model_perm){parse_varint_field(perm, 1), copy_slice(a, f[2]),
+                                            copy_slice(a, f[3])};
     return 0;
 }
 
-static int perm_take(struct auth_state *s, int role, struct slice key, struct slice end)
+static int revoke_permission(struct auth_state *s, int role, struct slice key, struct slice end)
 {
     struct auth_model_role *r = &s->roles[role];
     size_t left = 0;
-    if (!r->is_there) {
+    if (!r->exists) {
         return ERR_RPC_ROLE_NOT_FOUND;
     }
     for (size_t i = 0; i < r->perm_count; i++) {
@@ -284,16 +286,16 @@ static int perm_take(struct auth_state *s, int role, struct slice key, struct sl
             r->perms[left++] = r->perms[i];
         }
     }
-    bool has_gone = left < r->perm_count;
+    bool was_revoked = left < r->perm_count;
     r->perm_count = left;
-    return has_gone ? 0 : ERR_RPC_PERMISSION_NOT_GRANTED;
+    return was_revoked ? 0 : ERR_RPC_PERMISSION_NOT_GRANTED;
 }
 
 /* ---- changes ---- */
 
 static int enable(struct auth_state *s)
 {
-    if (!s->is_enabled && !s->users[0].is_there) {
+    if (!s->is_enabled && !s->users[0].exists) {
         return ERR_RPC_ROOT_USER_NOT_EXIST;
     }
     if (!s->is_enabled && (s->users[0].roles & 1) == 0) {
@@ -307,7 +309,7 @@ static int enable(struct auth_state *s)
 static int disable(struct auth_state *s)
 {
     s->revision -= !s->is_enabled;
-    s->off = s->is_enabled ? s->index : s->off;
+    s->tokens_revoked_index = s->is_enabled ? s->index : s->tokens_revoked_index;
     s->is_enabled = false;
     return 0;
 }
@@ -315,25 +317,25 @@ static int disable(struct auth_state *s)
 static int change(struct auth_model *a, struct auth_state *s, uint32_t which, const struct slice *f)
 {
     int user = auth_model_user(f[1]), role = auth_model_role(f[1]);
-    if ((which >= WIRE_INTERNAL_AUTH_ROLE_ADD ? role : user) == AUTH_NOBODY) {
+    if ((which >= WIRE_INTERNAL_AUTH_ROLE_ADD ? role : user) == AUTH_MODEL_NONE) {
         return ERR_INVALID;
     }
     switch (which) {
     case WIRE_INTERNAL_AUTH_USER_ADD: return user_add(a, s, user, f);
     case WIRE_INTERNAL_AUTH_USER_DELETE: return user_delete(s, user);
     case WIRE_INTERNAL_AUTH_USER_CHANGE_PASSWORD: return password_change(a, s, user, f);
-    case WIRE_INTERNAL_AUTH_USER_GRANT_ROLE: return role_give(s, user, auth_model_role(f[2]));
-    case WIRE_INTERNAL_AUTH_USER_REVOKE_ROLE: return role_take(s, user, auth_model_role(f[2]));
+    case WIRE_INTERNAL_AUTH_USER_GRANT_ROLE: return grant_role(s, user, auth_model_role(f[2]));
+    case WIRE_INTERNAL_AUTH_USER_REVOKE_ROLE: return revoke_role(s, user, auth_model_role(f[2]));
     case WIRE_INTERNAL_AUTH_ROLE_ADD: return role_add(s, role);
     case WIRE_INTERNAL_AUTH_ROLE_DELETE: return role_delete(s, role);
-    case WIRE_INTERNAL_AUTH_ROLE_GRANT_PERMISSION: return perm_give(a, s, role, f[2]);
-    case WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION: return perm_take(s, role, f[2], f[3]);
+    case WIRE_INTERNAL_AUTH_ROLE_GRANT_PERMISSION: return grant_permission(a, s, role, f[2]);
+    case WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION: return revoke_permission(s, role, f[2], f[3]);
     default: return ERR_INVALID;
     }
 }
 
 /* What has no effect on users and roles. */
-static int look(const struct auth_state *s, uint32_t which, struct slice name)
+static int apply_read_only(const struct auth_state *s, uint32_t which, struct slice name)
 {
     int user = auth_model_user(name), role = auth_model_role(name);
     switch (which) {
@@ -341,18 +343,18 @@ static int look(const struct auth_state *s, uint32_t which, struct slice name)
         if (!s->is_enabled) {
             return ERR_RPC_AUTH_NOT_ENABLED;
         }
-        return user != AUTH_NOBODY && s->users[user].is_there && !s->users[user].has_no_password
+        return user != AUTH_MODEL_NONE && s->users[user].exists && !s->users[user].has_no_password
                    ? 0
                    : ERR_RPC_AUTH_FAILED;
     case WIRE_INTERNAL_AUTH_USER_GET:
-        return user != AUTH_NOBODY && s->users[user].is_there ? 0 : ERR_RPC_USER_NOT_FOUND;
+        return user != AUTH_MODEL_NONE && s->users[user].exists ? 0 : ERR_RPC_USER_NOT_FOUND;
     case WIRE_INTERNAL_AUTH_ROLE_GET:
-        return role != AUTH_NOBODY && s->roles[role].is_there ? 0 : ERR_RPC_ROLE_NOT_FOUND;
+        return role != AUTH_MODEL_NONE && s->roles[role].exists ? 0 : ERR_RPC_ROLE_NOT_FOUND;
     default: return 0;
     }
 }
 
-static bool is_look(uint32_t which)
+static bool is_read_only(uint32_t which)
 {
     return which == WIRE_INTERNAL_AUTHENTICATE || which == WIRE_INTERNAL_AUTH_STATUS ||
            which == WIRE_INTERNAL_AUTH_USER_GET || which == WIRE_INTERNAL_AUTH_ROLE_GET ||
@@ -362,11 +364,11 @@ static bool is_look(uint32_t which)
 int auth_model_change(struct auth_model *a, raft_index index, uint32_t which, struct slice body)
 {
     struct slice f[FIELDS];
-    fields_of(body, f);
-    if (is_look(which)) {
-        return look(auth_model_now(a), which, f[1]);
+    parse_fields(body, f);
+    if (is_read_only(which)) {
+        return apply_read_only(auth_model_current(a), which, f[1]);
     }
-    const struct auth_state *before = auth_model_now(a);
+    const struct auth_state *before = auth_model_current(a);
     struct auth_state *s = state_push(a);
     s->index = index;
     s->revision++;
@@ -382,59 +384,62 @@ int auth_model_change(struct auth_model *a, raft_index index, uint32_t which, st
 
 /* ---- may he? ---- */
 
-int auth_state_identify(const struct auth_state *s, struct auth_token token, struct auth_asker *out)
+int auth_state_identify(const struct auth_state *s, struct auth_token token,
+                        struct auth_model_identity *out)
 {
-    *out = (struct auth_asker){AUTH_NOBODY, 0};
-    if (!s->is_enabled || token.user == AUTH_NOBODY) {
+    *out = (struct auth_model_identity){AUTH_MODEL_NONE, 0};
+    if (!s->is_enabled || token.user == AUTH_MODEL_NONE) {
         return 0;
     }
-    if (token.login <= s->off || token.login <= s->users[token.user].off) {
+    if (token.login <= s->tokens_revoked_index ||
+        token.login <= s->users[token.user].tokens_revoked_index) {
         return ERR_RPC_INVALID_AUTH_TOKEN;
     }
-    *out = (struct auth_asker){token.user, s->revision};
+    *out = (struct auth_model_identity){token.user, s->revision};
     return 0;
 }
 
-int auth_state_root(const struct auth_state *s, struct auth_asker who)
+int auth_state_check_root(const struct auth_state *s, struct auth_model_identity identity)
 {
     if (!s->is_enabled) {
         return 0;
     }
-    if (who.user == AUTH_NOBODY) {
+    if (identity.user == AUTH_MODEL_NONE) {
         return ERR_RPC_USER_EMPTY;
     }
-    if (!s->users[who.user].is_there) {
+    if (!s->users[identity.user].exists) {
         return ERR_RPC_USER_NOT_FOUND;
     }
-    return (s->users[who.user].roles & 1) != 0 ? 0 : ERR_RPC_PERMISSION_DENIED;
+    return (s->users[identity.user].roles & 1) != 0 ? 0 : ERR_RPC_PERMISSION_DENIED;
 }
 
-int auth_state_known(const struct auth_state *s, struct auth_asker who)
+int auth_state_check_authenticated(const struct auth_state *s, struct auth_model_identity identity)
 {
-    return s->is_enabled && who.user == AUTH_NOBODY ? ERR_RPC_USER_EMPTY : 0;
+    return s->is_enabled && identity.user == AUTH_MODEL_NONE ? ERR_RPC_USER_EMPTY : 0;
 }
 
-static bool is_open(struct slice end)
+static bool is_unbounded(struct slice end)
 {
     return end.len == 1 && end.data[0] == 0;
 }
 
 /* The permission reaches the farthest of all that contain `at`; NULL: none does. */
 static const struct auth_model_perm *farthest(const struct auth_state *s, unsigned roles,
-                                              enum auth_model_right right, struct slice at)
+                                              enum auth_model_access access, struct slice at)
 {
     const struct auth_model_perm *best = NULL;
     for (int i = 0; i < AUTH_MODEL_ROLES; i++) {
         for (size_t k = 0; (roles >> i & 1) != 0 && k < s->roles[i].perm_count; k++) {
             const struct auth_model_perm *p = &s->roles[i].perms[k];
-            bool has = p->end.len == 0 ? slice_equal(p->key, at)
-                                       : slice_compare(p->key, at) <= 0 &&
-                                             (is_open(p->end) || slice_compare(at, p->end) < 0);
-            if ((p->type != (int64_t)right && p->type != AUTH_MODEL_READWRITE) || !has) {
+            bool contains = p->end.len == 0
+                                ? slice_equal(p->key, at)
+                                : slice_compare(p->key, at) <= 0 &&
+                                      (is_unbounded(p->end) || slice_compare(at, p->end) < 0);
+            if ((p->type != (int64_t)access && p->type != AUTH_MODEL_READWRITE) || !contains) {
                 continue;
             }
-            if (best == NULL || is_open(p->end) ||
-                (!is_open(best->end) && slice_compare(p->end, best->end) > 0)) {
+            if (best == NULL || is_unbounded(p->end) ||
+                (!is_unbounded(best->end) && slice_compare(p->end, best->end) > 0)) {
                 best = p;
             }
         }
@@ -443,52 +448,52 @@ static const struct auth_model_perm *farthest(const struct auth_state *s, unsign
 }
 
 /* From permission to permission, until the end is reached. */
-static bool covers(const struct auth_state *s, unsigned roles, enum auth_model_right right,
+static bool covers(const struct auth_state *s, unsigned roles, enum auth_model_access access,
                    struct slice key, struct slice end)
 {
-    const struct auth_model_perm *p = farthest(s, roles, right, key);
+    const struct auth_model_perm *p = farthest(s, roles, access, key);
     if (end.len == 0) {
         return p != NULL;
     }
-    while (p != NULL && !is_open(p->end)) {
+    while (p != NULL && !is_unbounded(p->end)) {
         /* Alone it ends at the next key that there can be: its own and a zero byte, which is there
          * (arena_strndup). */
         struct slice next = p->end.len > 0 ? p->end : slice_make(p->key.data, p->key.len + 1);
-        if (!is_open(end) && slice_compare(end, next) <= 0) {
+        if (!is_unbounded(end) && slice_compare(end, next) <= 0) {
             return true;
         }
-        p = farthest(s, roles, right, next);
+        p = farthest(s, roles, access, next);
     }
     return p != NULL;
 }
 
-int auth_state_keys(const struct auth_state *s, struct auth_asker who, enum auth_model_right right,
-                    struct slice key, struct slice end)
+int auth_state_check_range(const struct auth_state *s, struct auth_model_identity identity,
+                           enum auth_model_access access, struct slice key, struct slice end)
 {
     if (!s->is_enabled) {
         return 0;
     }
-    if (who.revision == 0) {
+    if (identity.revision == 0) {
         return ERR_RPC_USER_EMPTY;
     }
-    if (who.revision < s->revision) {
+    if (identity.revision < s->revision) {
         return ERR_RPC_AUTH_OLD_REVISION;
     }
-    const struct auth_model_user *u = &s->users[who.user];
-    bool may = u->is_there && ((u->roles & 1) != 0 || covers(s, u->roles, right, key, end));
-    return may ? 0 : ERR_RPC_PERMISSION_DENIED;
+    const struct auth_model_user *u = &s->users[identity.user];
+    bool is_permitted = u->exists && ((u->roles & 1) != 0 || covers(s, u->roles, access, key, end));
+    return is_permitted ? 0 : ERR_RPC_PERMISSION_DENIED;
 }
 
-int auth_state_manage(const struct auth_state *s, struct auth_asker who, uint32_t which,
-                      struct slice body)
+int auth_state_check_admin(const struct auth_state *s, struct auth_model_identity identity,
+                           uint32_t which, struct slice body)
 {
     struct slice f[FIELDS];
-    fields_of(body, f);
-    int err = auth_state_root(s, who);
+    parse_fields(body, f);
+    int err = auth_state_check_root(s, identity);
     int user = auth_model_user(f[1]), role = auth_model_role(f[1]);
-    bool is_own = (which == WIRE_INTERNAL_AUTH_USER_GET && user == who.user) ||
-                  (which == WIRE_INTERNAL_AUTH_ROLE_GET && who.user != AUTH_NOBODY &&
-                   role != AUTH_NOBODY && (s->users[who.user].roles >> role & 1) != 0);
+    bool is_own = (which == WIRE_INTERNAL_AUTH_USER_GET && user == identity.user) ||
+                  (which == WIRE_INTERNAL_AUTH_ROLE_GET && identity.user != AUTH_MODEL_NONE &&
+                   role != AUTH_MODEL_NONE && (s->users[identity.user].roles >> role & 1) != 0);
     return which == WIRE_INTERNAL_AUTHENTICATE || is_own ? 0 : err;
 }
 
@@ -499,26 +504,26 @@ uint64_t auth_model_digest(uint32_t which, struct slice body)
     struct slice f[FIELDS];
     if (which == WIRE_INTERNAL_AUTHENTICATE || which == WIRE_INTERNAL_AUTH_USER_ADD ||
         which == WIRE_INTERNAL_AUTH_USER_CHANGE_PASSWORD) {
-        fields_of(body, f);
+        parse_fields(body, f);
         body = f[1];
     }
     return fnv1a64(body.data, body.len);
 }
 
-void auth_model_note(struct auth_model *a, const struct auth_outcome *o)
+void auth_model_record_outcome(struct auth_model *a, const struct auth_outcome *o)
 {
-    ARRAY_ROOM(a->outcomes, a->outcome_count, a->outcome_cap, 64);
+    ARRAY_RESERVE(a->outcomes, a->outcome_count, a->outcome_cap, 64);
     a->outcomes[a->outcome_count++] = *o;
 }
 
 const struct auth_outcome *auth_model_find(const struct auth_model *a, raft_index from,
-                                           const struct auth_outcome *like)
+                                           const struct auth_outcome *pattern)
 {
     const struct auth_outcome *first = NULL;
     for (size_t i = a->outcome_count; i > 0 && a->outcomes[i - 1].index > from; i--) {
         const struct auth_outcome *o = &a->outcomes[i - 1];
-        if (o->which == like->which && o->user == like->user && o->digest == like->digest &&
-            o->err == like->err) {
+        if (o->which == pattern->which && o->user == pattern->user &&
+            o->digest == pattern->digest && o->err == pattern->err) {
             first = o;
         }
     }

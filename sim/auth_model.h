@@ -22,13 +22,13 @@
 #include "raft/types.h"
 #include "wire/kv.h"
 
-enum { AUTH_MODEL_USERS = 4, AUTH_MODEL_ROLES = 4, AUTH_MODEL_PERMS = 32, AUTH_NOBODY = -1 };
+enum { AUTH_MODEL_USERS = 4, AUTH_MODEL_ROLES = 4, AUTH_MODEL_PERMS = 32, AUTH_MODEL_NONE = -1 };
 
 /* In byte order; [0] is root. */
 extern const char *const AUTH_MODEL_USER[AUTH_MODEL_USERS];
 extern const char *const AUTH_MODEL_ROLE[AUTH_MODEL_ROLES];
 
-enum auth_model_right { AUTH_MODEL_READ = 0, AUTH_MODEL_WRITE = 1, AUTH_MODEL_READWRITE = 2 };
+enum auth_model_access { AUTH_MODEL_READ = 0, AUTH_MODEL_WRITE = 1, AUTH_MODEL_READWRITE = 2 };
 
 struct auth_model_perm {
     int64_t type;
@@ -39,28 +39,28 @@ struct auth_state {
     raft_index index; /* of the entry that made it */
     uint64_t revision;
     bool is_enabled;
-    raft_index off; /* tokens of logins up to here are gone */
+    raft_index tokens_revoked_index; /* tokens of logins up to here are gone */
     struct auth_model_user {
-        bool is_there, has_no_password;
+        bool exists, has_no_password;
         struct slice hash;
-        unsigned roles; /* bits */
-        raft_index off; /* the same, his alone */
+        unsigned roles;                  /* bits */
+        raft_index tokens_revoked_index; /* the same, his alone */
     } users[AUTH_MODEL_USERS];
     struct auth_model_role {
-        bool is_there;
+        bool exists;
         size_t perm_count;
         struct auth_model_perm perms[AUTH_MODEL_PERMS]; /* by key */
     } roles[AUTH_MODEL_ROLES];
 };
 
 /* Who asks at a state: in an entry a name and a revision, at a member a token. */
-struct auth_asker {
-    int user; /* AUTH_NOBODY */
+struct auth_model_identity {
+    int user; /* AUTH_MODEL_NONE */
     uint64_t revision;
 };
 
 struct auth_token {
-    int user;         /* AUTH_NOBODY: none is sent */
+    int user;         /* AUTH_MODEL_NONE: none is sent */
     raft_index login; /* the entry's */
 };
 
@@ -79,14 +79,14 @@ void auth_model_destroy(struct auth_model *a);
 /* What there is now, made by the first entries of another log, up to index. */
 void auth_model_restart(struct auth_model *a, raft_index index);
 
-const struct auth_state *auth_model_now(const struct auth_model *a);
+const struct auth_state *auth_model_current(const struct auth_model *a);
 /* All there were, in order; the first is that of the beginning. */
 size_t auth_model_count(const struct auth_model *a);
 const struct auth_state *auth_model_state(const struct auth_model *a, size_t i);
 /* Behind the entry at index. */
 const struct auth_state *auth_model_at(const struct auth_model *a, raft_index index);
 
-/* The number of a name, or AUTH_NOBODY. */
+/* The number of a name, or AUTH_MODEL_NONE. */
 int auth_model_user(struct slice name);
 int auth_model_role(struct slice name);
 
@@ -98,22 +98,24 @@ MUST_USE int auth_model_change(struct auth_model *a, raft_index index, uint32_t 
 
 /* ERR_RPC_INVALID_AUTH_TOKEN; everybody is welcome while it is off. */
 MUST_USE int auth_state_identify(const struct auth_state *s, struct auth_token token,
-                                 struct auth_asker *out);
-MUST_USE int auth_state_root(const struct auth_state *s, struct auth_asker who);
-MUST_USE int auth_state_known(const struct auth_state *s, struct auth_asker who);
-MUST_USE int auth_state_keys(const struct auth_state *s, struct auth_asker who,
-                             enum auth_model_right right, struct slice key, struct slice end);
+                                 struct auth_model_identity *out);
+MUST_USE int auth_state_check_root(const struct auth_state *s, struct auth_model_identity identity);
+MUST_USE int auth_state_check_authenticated(const struct auth_state *s,
+                                            struct auth_model_identity identity);
+MUST_USE int auth_state_check_range(const struct auth_state *s, struct auth_model_identity identity,
+                                    enum auth_model_access access, struct slice key,
+                                    struct slice end);
 /* AuthEnable .. RoleRevokePermission: the check before any change. */
-MUST_USE int auth_state_manage(const struct auth_state *s, struct auth_asker who, uint32_t which,
-                               struct slice body);
+MUST_USE int auth_state_check_admin(const struct auth_state *s, struct auth_model_identity identity,
+                                    uint32_t which, struct slice body);
 
 /* ---- what became of requests ---- */
 
 /* The whole body; of what has a password or a token in it, the name alone. */
 uint64_t auth_model_digest(uint32_t which, struct slice body);
-void auth_model_note(struct auth_model *a, const struct auth_outcome *o);
+void auth_model_record_outcome(struct auth_model *a, const struct auth_outcome *o);
 /* The first one behind `from` that is equal but for its index; NULL: there is none. */
 const struct auth_outcome *auth_model_find(const struct auth_model *a, raft_index from,
-                                           const struct auth_outcome *like);
+                                           const struct auth_outcome *pattern);
 
 #endif

@@ -34,7 +34,7 @@ void blob_deinit(struct blob *b)
 }
 
 /* Places that are allocated for so many chunks: files grow a chunk at a time. */
-static size_t places(size_t chunk_count)
+static size_t chunk_capacity(size_t chunk_count)
 {
     size_t n = 4;
     while (n < chunk_count) {
@@ -50,7 +50,7 @@ void blob_copy(struct blob *out, const struct blob *b)
     if (b->chunk_count == 0) {
         return;
     }
-    out->chunks = mem_alloc_array(places(b->chunk_count), sizeof(b->chunks[0]));
+    out->chunks = mem_alloc_array(chunk_capacity(b->chunk_count), sizeof(b->chunks[0]));
     for (size_t i = 0; i < b->chunk_count; i++) {
         out->chunks[i] = b->chunks[i];
         if (b->chunks[i] != NULL) {
@@ -64,15 +64,15 @@ static void grow_to(struct blob *b, size_t chunk_count)
     if (chunk_count <= b->chunk_count) {
         return;
     }
-    if (b->chunks == NULL || places(chunk_count) > places(b->chunk_count)) {
-        b->chunks = mem_realloc(b->chunks, places(chunk_count) * sizeof(b->chunks[0]));
+    if (b->chunks == NULL || chunk_capacity(chunk_count) > chunk_capacity(b->chunk_count)) {
+        b->chunks = mem_realloc(b->chunks, chunk_capacity(chunk_count) * sizeof(b->chunks[0]));
     }
     memset(b->chunks + b->chunk_count, 0, (chunk_count - b->chunk_count) * sizeof(b->chunks[0]));
     b->chunk_count = chunk_count;
 }
 
 /* The chunk as one of our own, to be written into. */
-static uint8_t *chunk_own(struct blob *b, size_t idx)
+static uint8_t *chunk_make_writable(struct blob *b, size_t idx)
 {
     struct blob_chunk *c = b->chunks[idx];
     if (c != NULL && c->refs == 1) {
@@ -103,7 +103,7 @@ void blob_write(struct blob *b, const void *data, size_t len, uint64_t off)
     while (len > 0) {
         size_t at = (size_t)(off % SIM_CHUNK_BYTES);
         size_t n = SIM_CHUNK_BYTES - at < len ? SIM_CHUNK_BYTES - at : len;
-        memcpy(chunk_own(b, (size_t)(off / SIM_CHUNK_BYTES)) + at, src, n);
+        memcpy(chunk_make_writable(b, (size_t)(off / SIM_CHUNK_BYTES)) + at, src, n);
         src += n;
         off += n;
         len -= n;
@@ -146,7 +146,7 @@ void blob_resize(struct blob *b, uint64_t size)
         /* What a later extension shows again must be zeros. */
         size_t tail = (size_t)(size % SIM_CHUNK_BYTES);
         if (tail > 0 && b->chunk_count == keep && b->chunks[keep - 1] != NULL) {
-            memset(chunk_own(b, keep - 1) + tail, 0, SIM_CHUNK_BYTES - tail);
+            memset(chunk_make_writable(b, keep - 1) + tail, 0, SIM_CHUNK_BYTES - tail);
         }
     }
     b->size = size;

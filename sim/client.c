@@ -22,16 +22,16 @@ struct run_client {
     const struct run_slot *slot; /* at its other end */
     char addr[16];
     unsigned next; /* number of the next request */
-    bool is_asking;
-    bool is_up; /* the member has accepted the connection */
-    bool has_answer;
+    bool is_in_flight;
+    bool is_connected; /* the member has accepted the connection */
+    bool has_response;
     struct buf parts; /* of a streamed answer */
     bool must_drop;   /* the channel, when the call has ended */
     struct grpc_client_call *call;
     struct run_op op;
 };
 
-static void think_again(struct run_client *c)
+static void schedule_next(struct run_client *c)
 {
     struct env_exec *x = c->env->exec;
     x->ops->timer_start(x, &c->think, 1 + prng_below(&c->run->prng, c->run->o.think_max_ms));
@@ -41,7 +41,7 @@ static void think_again(struct run_client *c)
 
 static void on_up(void *arg)
 {
-    ((struct run_client *)arg)->is_up = true;
+    ((struct run_client *)arg)->is_connected = true;
 }
 
 static void channel_drop(struct run_client *c)
@@ -63,7 +63,7 @@ static void on_down(void *arg, int err, const char *text)
 
 static const struct net_channel_events channel_events = {.on_up = on_up, .on_down = on_down};
 
-static bool channel_take(struct run_client *c)
+static bool channel_ensure(struct run_client *c)
 {
     struct run *r = c->run;
     if (c->channel != NULL) {
@@ -74,7 +74,7 @@ static bool channel_take(struct run_client *c)
         return false;
     }
     c->slot = s;
-    c->is_up = false;
+    c->is_connected = false;
     (void)snprintf(c->addr, sizeof(c->addr), "%s:%d", s->name, SIM_CLIENT_PORT);
     struct net_channel_options o = {
         .env = c->env,
@@ -99,9 +99,9 @@ static void on_message(void *arg, struct grpc_client_call *call, struct slice ms
         for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
             buf_append_slice(&c->parts, s.field == 1 ? s.bytes : SLICE_NULL);
         }
-    } else if (!c->has_answer) {
-        c->has_answer = true;
-        op_judge(c->run, &c->op, msg);
+    } else if (!c->has_response) {
+        c->has_response = true;
+        op_check_response(c->run, &c->op, msg);
     }
 }
 
@@ -111,45 +111,45 @@ static void on_done(void *arg, struct grpc_client_call *call, const struct grpc_
     struct run *r = c->run;
     (void)call;
     if (c->op.is_streamed && status->code == GRPC_OK) {
-        c->has_answer = true;
-        op_judge(r, &c->op, buf_slice(&c->parts));
+        c->has_response = true;
+        op_check_response(r, &c->op, buf_slice(&c->parts));
     }
     trace(r, "c%u %s %u by %s: %s%.*s", c->number, op_name(c->op.kind), c->op.number, c->addr,
-          c->has_answer ? "answered " : "", (int)status->message.len,
+          c->has_response ? "answered " : "", (int)status->message.len,
           (const char *)status->message.data);
-    if (!c->has_answer) {
-        op_failed(r, &c->op, status->code, status->message);
-        failover_judge(r, &c->op, status, c->is_up);
+    if (!c->has_response) {
+        op_check_error(r, &c->op, status->code, status->message);
+        failover_check_error(r, &c->op, status, c->is_connected);
     }
-    c->is_asking = false;
+    c->is_in_flight = false;
     c->call = NULL;
     op_deinit(&c->op);
     bool is_lost = status->code == GRPC_UNAVAILABLE || status->code == GRPC_DEADLINE_EXCEEDED;
     c->must_drop = run_chance(r, is_lost ? 50 : 2);
-    think_again(c);
+    schedule_next(c);
 }
 
 static const struct grpc_client_call_ops call_ops = {.on_message = on_message, .on_done = on_done};
 
-static void ask(struct run_client *c)
+static void send_request(struct run_client *c)
 {
     struct run *r = c->run;
     op_draw(r, &c->op, c->slot, c->number, c->next++);
-    const struct run_token *token = &c->op.asker.token;
-    const struct grpc_metadata shown = {SLICE_LIT("token"), slice_cstr(token->text)};
+    const struct run_token *token = &c->op.auth.token;
+    const struct grpc_metadata token_metadata = {SLICE_LIT("token"), slice_cstr(token->text)};
     trace(r, "c%u %s %u key %s end %s rev %" PRId64 " lease %" PRId64 " to %s%s%s", c->number,
           op_name(c->op.kind), c->op.number, c->op.key, c->op.end, c->op.rev, c->op.lease_id,
           c->addr, token->text[0] != 0 ? " with " : "", token->text);
     struct grpc_client_call_options o = {
         .path = c->op.method,
-        .metadata = &shown,
-        .metadata_count = token->of.user != AUTH_NOBODY,
+        .metadata = &token_metadata,
+        .metadata_count = token->info.user != AUTH_MODEL_NONE,
         .timeout_ms = run_draw(r, 100, r->o.timeout_max_ms),
         .ops = &call_ops,
         .arg = c,
     };
-    c->is_asking = true;
-    c->has_answer = false;
+    c->is_in_flight = true;
+    c->has_response = false;
     buf_clear(&c->parts);
     c->call = grpc_client_request(net_channel_client(c->channel), &o, buf_slice(&c->op.message));
 }
@@ -161,16 +161,16 @@ static void on_think(struct env_timer *t)
         channel_drop(c);
         c->must_drop = false;
     }
-    if (!c->run->is_quiet && channel_take(c)) {
-        ask(c);
+    if (!c->run->is_quiet && channel_ensure(c)) {
+        send_request(c);
     } else {
-        think_again(c);
+        schedule_next(c);
     }
 }
 
 /* ---- life ---- */
 
-struct run_client *client_start(struct run *r, unsigned number)
+struct run_client *run_client_start(struct run *r, unsigned number)
 {
     char name[16];
     struct run_client *c = mem_zalloc(sizeof(*c));
@@ -179,18 +179,18 @@ struct run_client *client_start(struct run *r, unsigned number)
     c->number = number;
     c->env = sim_host_env(sim_host_add(r->sim, name));
     c->think.fire = on_think;
-    think_again(c);
+    schedule_next(c);
     return c;
 }
 
-bool client_is_idle(const struct run_client *c)
+bool run_client_is_idle(const struct run_client *c)
 {
-    return !c->is_asking;
+    return !c->is_in_flight;
 }
 
-void client_free(struct run_client *c)
+void run_client_free(struct run_client *c)
 {
-    ensure(!c->is_asking);
+    ensure(!c->is_in_flight);
     c->env->exec->ops->timer_stop(c->env->exec, &c->think);
     channel_drop(c);
     buf_deinit(&c->parts);

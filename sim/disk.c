@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "sim/disk_impl.h"
+#include "sim/disk_internal.h"
 
-enum { COPY_PIECE_BYTES = 1 << 20, FATES_SEED = 0x5eed };
+enum { COPY_PIECE_BYTES = 1 << 20, FAILED_SYNC_SEED = 0x5eed };
 
 static const struct env_disk_ops disk_ops;
 
@@ -93,7 +93,7 @@ static struct sim_disk *disk_new(void)
     d->capacity = UINT64_MAX;
     d->text = "";
     list_init(&d->files);
-    prng_init(&d->prng, FATES_SEED);
+    prng_init(&d->prng, FAILED_SYNC_SEED);
     return d;
 }
 
@@ -107,7 +107,7 @@ struct sim_disk *sim_disk_create(void)
     return d;
 }
 
-static void files_kill(struct sim_disk *d)
+static void invalidate_open_files(struct sim_disk *d)
 {
     LIST_FOREACH (&d->files, node) {
         struct sim_file *f = LIST_ENTRY(node, struct sim_file, node);
@@ -208,7 +208,7 @@ struct sim_disk *sim_disk_clone(const struct sim_disk *d)
 
 /* ---- power ---- */
 
-static void names_restart(struct sim_disk *d)
+static void reset_entries_to_durable(struct sim_disk *d)
 {
     for (size_t i = 0; i < d->inode_count; i++) {
         struct inode *n = d->inodes[i];
@@ -236,9 +236,9 @@ void sim_disk_crash(struct sim_disk *d, enum sim_crash_policy policy, uint64_t s
 {
     struct prng prng;
     prng_init(&prng, seed);
-    files_kill(d);
+    invalidate_open_files(d);
     sim_dir_changes_crash(d, policy, &prng);
-    names_restart(d);
+    reset_entries_to_durable(d);
     for (size_t i = 0; i < d->inode_count; i++) {
         struct inode *n = d->inodes[i];
         if (n != NULL) {
@@ -253,13 +253,13 @@ void sim_disk_crash(struct sim_disk *d, enum sim_crash_policy policy, uint64_t s
     d->cut_after = UINT64_MAX;
 }
 
-void sim_disk_settle(struct sim_disk *d)
+void sim_disk_sync_all(struct sim_disk *d)
 {
     struct prng unused;
     prng_init(&unused, 0);
     for (size_t i = 0; i < d->inode_count; i++) {
         if (d->inodes[i] != NULL && !d->inodes[i]->is_dir) {
-            sim_file_settle(d->inodes[i]);
+            sim_file_make_durable(d->inodes[i]);
         }
     }
     sim_dir_changes_crash(d, SIM_CRASH_KEEP_ALL, &unused);
@@ -383,7 +383,7 @@ static int open_new(struct sim_disk *d, const char *path, uint32_t mode, inode_i
     return err;
 }
 
-static int open_old(struct sim_disk *d, const char *path, unsigned flags, inode_id id)
+static int open_existing(struct sim_disk *d, const char *path, unsigned flags, inode_id id)
 {
     if ((flags & (ENV_OPEN_CREATE | ENV_OPEN_EXCL)) == (ENV_OPEN_CREATE | ENV_OPEN_EXCL)) {
         return fail(d, ERR_EXISTS);
@@ -408,7 +408,7 @@ static int disk_open(struct env_disk *ed, const char *path, unsigned flags, uint
     }
     inode_id id = sim_path_find(d, path);
     if (id != 0) {
-        err = open_old(d, path, flags, id);
+        err = open_existing(d, path, flags, id);
     } else if ((flags & ENV_OPEN_CREATE) != 0) {
         err = open_new(d, path, mode, &id);
     } else {
@@ -468,7 +468,7 @@ static void rename_record(struct sim_disk *d, struct dir_change c, bool had_targ
         sim_dir_change_add(d, c);
         return;
     }
-    struct dir_change part = {.is_free = true, .inode = c.inode};
+    struct dir_change part = {.is_independent = true, .inode = c.inode};
     part.kind = DIR_UNLINK;
     part.dir = c.dir2;
     part.name = c.name2;
@@ -582,7 +582,7 @@ static int disk_stat(struct env_disk *ed, const char *path, struct env_stat *out
     *out = (struct env_stat){.is_dir = n->is_dir,
                              .mode = n->mode,
                              .size = n->is_dir ? SIM_CHUNK_BYTES : n->cur.size,
-                             .changed_ms = n->changed_ms};
+                             .mtime_ms = n->changed_ms};
     return 0;
 }
 
@@ -629,7 +629,7 @@ static int disk_sync_dir(struct env_disk *ed, const char *path)
     return 0;
 }
 
-static int disk_room(struct env_disk *ed, const char *path, uint64_t *out_bytes)
+static int disk_free_bytes(struct env_disk *ed, const char *path, uint64_t *out_bytes)
 {
     const struct sim_disk *d = sim_disk_of_env(ed);
     (void)path;
@@ -651,8 +651,8 @@ static const struct env_disk_ops disk_ops = {
     .stat = disk_stat,
     .list = disk_list,
     .sync_dir = disk_sync_dir,
-    .room = disk_room,
-    .last_text = disk_last_text,
+    .free_space = disk_free_bytes,
+    .last_error_text = disk_last_text,
 };
 
 /* ---- import, export ---- */
@@ -726,7 +726,7 @@ int sim_disk_import(struct sim_disk *d, const char *to, struct env_disk *src, co
 {
     struct tree_copy c = {&d->base, src, to, from, 0};
     int err = tree_copy(&c);
-    sim_disk_settle(d); /* as if it had always been there */
+    sim_disk_sync_all(d); /* as if it had always been there */
     return err;
 }
 

@@ -3,7 +3,7 @@
  * sim/disk_fault: the number of each operation, the log, the power switch and the faults asked for.
  */
 #include "base/array.h"
-#include "sim/disk_impl.h"
+#include "sim/disk_internal.h"
 
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -72,7 +72,7 @@ static void log_add(struct sim_disk *d, enum sim_op_kind kind, const char *path,
     } else if (kind == SIM_OP_TRUNCATE || kind == SIM_OP_PREALLOCATE) {
         buf_printf(&line, " size %" PRIu64, len);
     }
-    ARRAY_ROOM(d->log, d->log_len, d->log_cap, 64);
+    ARRAY_RESERVE(d->log, d->log_len, d->log_cap, 64);
     d->log[d->log_len++] = mem_strdup(buf_cstr(&line));
     buf_deinit(&line);
 }
@@ -121,7 +121,7 @@ static bool fault_hits(struct fault *f, enum sim_op_kind kind, uint64_t op_no, c
     return true;
 }
 
-static int faults_look(struct sim_disk *d, enum sim_op_kind kind, const char *path)
+static int check_faults(struct sim_disk *d, enum sim_op_kind kind, const char *path)
 {
     int err = 0;
     for (size_t i = 0; i < d->fault_count; i++) {
@@ -206,7 +206,7 @@ void sim_faults_free(struct sim_disk *d)
 
 /* ---- begin ---- */
 
-static int power_look(struct sim_disk *d, bool is_numbered)
+static int check_power(struct sim_disk *d, bool is_numbered)
 {
     if (is_numbered && d->op_count > d->cut_after) {
         d->is_cut = true;
@@ -221,7 +221,7 @@ int sim_op_begin(struct sim_disk *d, enum sim_op_kind kind, inode_id inode, cons
         d->hook(d->hook_arg, d->op_count + 1);
     }
     d->op_count++;
-    int err = power_look(d, true);
+    int err = check_power(d, true);
     if (!d->is_logging && d->fault_count == 0) {
         return err;
     }
@@ -234,7 +234,7 @@ int sim_op_begin(struct sim_disk *d, enum sim_op_kind kind, inode_id inode, cons
         log_add(d, kind, buf_cstr(&text), path2 == NULL ? NULL : buf_cstr(&text2), off, len);
     }
     if (err == 0) {
-        err = faults_look(d, kind, buf_cstr(&text));
+        err = check_faults(d, kind, buf_cstr(&text));
     }
     buf_deinit(&text);
     buf_deinit(&text2);
@@ -243,13 +243,13 @@ int sim_op_begin(struct sim_disk *d, enum sim_op_kind kind, inode_id inode, cons
 
 int sim_call_begin(struct sim_disk *d, enum sim_op_kind kind, inode_id inode, const char *path)
 {
-    int err = power_look(d, false);
+    int err = check_power(d, false);
     if (err != 0 || d->fault_count == 0) {
         return err;
     }
     struct buf text = BUF_INIT;
     path_text(d, inode, path, &text);
-    err = faults_look(d, kind, buf_cstr(&text));
+    err = check_faults(d, kind, buf_cstr(&text));
     buf_deinit(&text);
     return err;
 }

@@ -10,7 +10,7 @@
  *             the size changes.
  */
 #include "base/array.h"
-#include "sim/disk_impl.h"
+#include "sim/disk_internal.h"
 
 #include <string.h>
 
@@ -25,7 +25,7 @@ static struct sim_file *file_of(struct env_file *f)
 
 static void change_add(struct inode *n, struct change c)
 {
-    ARRAY_ROOM(n->changes, n->change_count, n->change_cap, 16);
+    ARRAY_RESERVE(n->changes, n->change_count, n->change_cap, 16);
     n->changes[n->change_count++] = c;
 }
 
@@ -73,7 +73,7 @@ static uint64_t sector_ceil(uint64_t off)
     return sector_floor(off + SIM_SECTOR_BYTES - 1);
 }
 
-void sim_file_settle(struct inode *n)
+void sim_file_make_durable(struct inode *n)
 {
     for (size_t i = 0; i < n->change_count; i++) {
         const struct change *c = &n->changes[i];
@@ -102,15 +102,15 @@ enum tear_shape {
     TEAR_SHAPES_COUNT,
 };
 
-struct fates {
+struct crash_params {
     struct prng *prng;
     bool is_tearing;    /* SIM_CRASH_TEAR */
     uint64_t keep_of_8; /* mood of this crash: how likely a write is kept whole */
 };
 
 /* Of count sectors from first on: copies those that survived from seen to result. */
-static void keep_torn(struct fates *f, struct blob *result, const struct blob *seen, uint64_t first,
-                      uint64_t count)
+static void keep_torn(struct crash_params *f, struct blob *result, const struct blob *seen,
+                      uint64_t first, uint64_t count)
 {
     enum tear_shape shape = (enum tear_shape)prng_below(f->prng, TEAR_SHAPES_COUNT);
     /* One sector at least on each side, or it is not torn. */
@@ -128,8 +128,8 @@ static void keep_torn(struct fates *f, struct blob *result, const struct blob *s
     }
 }
 
-static void write_fate(struct fates *f, struct blob *result, const struct blob *seen,
-                       const struct change *c)
+static void resolve_write(struct crash_params *f, struct blob *result, const struct blob *seen,
+                          const struct change *c)
 {
     uint64_t first = sector_floor(c->off);
     uint64_t count = (sector_ceil(c->off + c->bytes->len) - first) / SIM_SECTOR_BYTES;
@@ -162,7 +162,7 @@ static size_t size_prefix(const struct inode *n, struct prng *prng)
 }
 
 /* The last surviving growth of a file may have come to any sector on its way. */
-static uint64_t torn_size(struct fates *f, uint64_t old_size, uint64_t new_size)
+static uint64_t torn_size(struct crash_params *f, uint64_t old_size, uint64_t new_size)
 {
     uint64_t sectors = (sector_ceil(new_size) - sector_floor(old_size)) / SIM_SECTOR_BYTES;
     if (sectors <= 1 || !prng_chance(f->prng, 1, 3)) {
@@ -174,7 +174,7 @@ static uint64_t torn_size(struct fates *f, uint64_t old_size, uint64_t new_size)
 }
 
 /* result: the durable content with the surviving changes. */
-static void changes_replay(const struct inode *n, struct fates *f, struct blob *result)
+static void changes_replay(const struct inode *n, struct crash_params *f, struct blob *result)
 {
     struct blob seen; /* as reads saw it at this point of the list */
     blob_copy(&seen, &n->dur);
@@ -194,25 +194,26 @@ static void changes_replay(const struct inode *n, struct fates *f, struct blob *
             blob_resize(result, is_torn ? torn_size(f, result->size, end) : end);
         }
         if (c->kind == CHANGE_WRITE && c->bytes->len > 0) {
-            write_fate(f, result, &seen, c);
+            resolve_write(f, result, &seen, c);
         }
     }
     blob_deinit(&seen);
 }
 
-static void fates_draw(struct fates *f, struct prng *prng, bool is_tearing)
+static void crash_params_draw(struct crash_params *f, struct prng *prng, bool is_tearing)
 {
-    static const uint64_t moods[] = {1, 4, 7};
-    *f = (struct fates){prng, is_tearing, moods[prng_below(prng, ARRAY_LEN(moods))]};
+    static const uint64_t keep_rates[] = {1, 4, 7};
+    *f = (struct crash_params){prng, is_tearing,
+                               keep_rates[prng_below(prng, ARRAY_LEN(keep_rates))]};
 }
 
-static void dur_replay(struct inode *n, struct prng *prng, bool is_tearing)
+static void resolve_pending(struct inode *n, struct prng *prng, bool is_tearing)
 {
-    struct fates fates;
+    struct crash_params params;
     struct blob result;
-    fates_draw(&fates, prng, is_tearing);
+    crash_params_draw(&params, prng, is_tearing);
     blob_copy(&result, &n->dur);
-    changes_replay(n, &fates, &result);
+    changes_replay(n, &params, &result);
     blob_deinit(&n->dur);
     n->dur = result;
     changes_clear(n);
@@ -220,7 +221,7 @@ static void dur_replay(struct inode *n, struct prng *prng, bool is_tearing)
 
 void sim_file_sync_failed(struct sim_disk *d, struct inode *n)
 {
-    dur_replay(n, &d->prng, false);
+    resolve_pending(n, &d->prng, false);
 }
 
 void sim_file_crash(struct sim_disk *d, struct inode *n, enum sim_crash_policy policy,
@@ -230,7 +231,7 @@ void sim_file_crash(struct sim_disk *d, struct inode *n, enum sim_crash_policy p
         blob_deinit(&n->dur);
         blob_copy(&n->dur, &n->cur);
     } else if (policy != SIM_CRASH_LOSE_ALL) {
-        dur_replay(n, prng, policy == SIM_CRASH_TEAR);
+        resolve_pending(n, prng, policy == SIM_CRASH_TEAR);
     }
     changes_clear(n);
     d->used += n->dur.size - n->cur.size;
@@ -330,7 +331,7 @@ static int sync_any(struct env_file *f, enum sim_op_kind kind)
         return err;
     }
     if (!sim_sync_is_ignored(sf->disk, sf->inode)) {
-        sim_file_settle(n);
+        sim_file_make_durable(n);
     }
     return 0;
 }

@@ -2,7 +2,7 @@
  *
  * sim/exec: env_exec of a host: lanes as queues, timers on the simulated clock, deferred calls.
  *
- * A turn of the loop is at most TURN_EVENTS events; the deferred calls run when it is through or
+ * A turn of the loop is at most ITERATION_EVENTS events; the deferred calls run when it is through or
  * nothing else is ready.  In SEED order the turn may end early, lanes and loop are drawn, and jobs
  * of the WORK lane overtake each other, as threads do.
  */
@@ -10,39 +10,39 @@
 
 #include "base/array.h"
 #include "base/assert.h"
-#include "base/lane.h"
-#include "sim/impl.h"
+#include "base/thread_role.h"
+#include "sim/internal.h"
 
-enum { TURN_EVENTS = 64, DEFERRED_MIN = 16 };
+enum { ITERATION_EVENTS = 64, DEFERRED_MIN = 16 };
 
 enum ready {
     READY_TIMER,
     READY_NET,
     READY_DONE,
     READY_DEFERRED,
-    READY_LANES, /* + lane */
-    READY_COUNT = READY_LANES + ENV_LANE_COUNT,
+    READY_WORKERS, /* + lane */
+    READY_COUNT = READY_WORKERS + ENV_THREAD_COUNT,
 };
 
 /* ---- table ---- */
 
 /* A lane does one job at a time: the next one is through at due_ns. */
-static void lane_begin(struct sim_host *h, enum env_lane lane)
+static void schedule_next_job(struct sim_host *h, enum env_thread worker)
 {
     struct sim_exec *x = &h->exec;
-    uint64_t min = x->job_min_ns[lane], max = x->job_max_ns[lane];
-    x->due_ns[lane] =
+    uint64_t min = x->job_min_ns[worker], max = x->job_max_ns[worker];
+    x->due_ns[worker] =
         h->sim->now_ns + (max > min ? min + prng_below(&h->sim->prng, max - min + 1) : min);
 }
 
-static void exec_submit(struct env_exec *e, enum env_lane lane, struct env_job *job)
+static void exec_submit(struct env_exec *e, enum env_thread worker, struct env_job *job)
 {
     struct sim_host *h = sim_host_of_exec(e);
-    ensure((unsigned)lane < ENV_LANE_COUNT);
-    if (h->exec.waiting[lane]++ == 0) {
-        lane_begin(h, lane);
+    ensure((unsigned)worker < ENV_THREAD_COUNT);
+    if (h->exec.waiting[worker]++ == 0) {
+        schedule_next_job(h, worker);
     }
-    list_push_back(&h->exec.lanes[lane], &job->node);
+    list_push_back(&h->exec.queues[worker], &job->node);
 }
 
 static void exec_timer_start(struct env_exec *e, struct env_timer *t, uint64_t delay_ms)
@@ -63,7 +63,7 @@ static void exec_timer_stop(struct env_exec *e, struct env_timer *t)
 static void exec_defer(struct env_exec *e, void (*fn)(void *arg), void *arg)
 {
     struct sim_deferred_list *l = &sim_host_of_exec(e)->exec.deferred;
-    ARRAY_ROOM(l->at, l->len, l->cap, DEFERRED_MIN);
+    ARRAY_RESERVE(l->at, l->len, l->cap, DEFERRED_MIN);
     l->at[l->len++] = (struct sim_deferred){fn, arg};
 }
 
@@ -76,13 +76,13 @@ static void queues_init(struct sim_exec *x)
 {
     timer_heap_init(&x->timers);
     list_init(&x->done);
-    for (size_t i = 0; i < ENV_LANE_COUNT; i++) {
-        list_init(&x->lanes[i]);
+    for (size_t i = 0; i < ENV_THREAD_COUNT; i++) {
+        list_init(&x->queues[i]);
         x->is_held[i] = false;
         x->waiting[i] = 0;
     }
-    x->turn_left = TURN_EVENTS;
-    x->epoch++;
+    x->events_left = ITERATION_EVENTS;
+    x->reset_count++;
 }
 
 void sim_exec_init(struct sim_host *h)
@@ -114,7 +114,7 @@ static void run_deferred(struct sim_exec *x)
     x->deferred = x->running;
     x->deferred.len = 0;
     x->running = now;
-    x->turn_left = TURN_EVENTS;
+    x->events_left = ITERATION_EVENTS;
     /* running.len, not now.len: a crash of this host in a call ends the list. */
     for (size_t i = 0; i < x->running.len; i++) {
         now.at[i].fn(now.at[i].arg);
@@ -122,11 +122,11 @@ static void run_deferred(struct sim_exec *x)
     x->running.len = 0;
 }
 
-static struct list_node *job_take(struct sim_host *h, enum env_lane lane)
+static struct list_node *job_dequeue(struct sim_host *h, enum env_thread worker)
 {
-    struct list *jobs = &h->exec.lanes[lane];
+    struct list *jobs = &h->exec.queues[worker];
     struct list_node *node = list_first(jobs);
-    if (lane == ENV_LANE_WORK && h->sim->order == SIM_ORDER_SEED) {
+    if (worker == ENV_THREAD_WORKER && h->sim->order == SIM_ORDER_SEED) {
         size_t count = 0;
         LIST_FOREACH (jobs, n) {
             count++;
@@ -139,17 +139,17 @@ static struct list_node *job_take(struct sim_host *h, enum env_lane lane)
     return node;
 }
 
-static void run_job(struct sim_host *h, enum env_lane lane)
+static void run_job(struct sim_host *h, enum env_thread worker)
 {
     struct sim_exec *x = &h->exec;
-    struct list_node *node = job_take(h, lane);
+    struct list_node *node = job_dequeue(h, worker);
     struct env_job *job = LIST_ENTRY(node, struct env_job, node);
-    unsigned epoch = x->epoch;
-    if (--x->waiting[lane] > 0) {
-        lane_begin(h, lane);
+    unsigned reset_count = x->reset_count;
+    if (--x->waiting[worker] > 0) {
+        schedule_next_job(h, worker);
     }
     job->run(job);
-    if (x->epoch == epoch) { /* else the host crashed under it */
+    if (x->reset_count == reset_count) { /* else the host crashed under it */
         list_push_back(&x->done, node);
     }
 }
@@ -177,12 +177,12 @@ static bool is_ready(struct sim_host *h, enum ready r)
     case READY_NET: return sim_net_is_ready(h);
     case READY_DONE: return !list_is_empty(&x->done);
     case READY_DEFERRED: return x->deferred.len > 0;
-    case READY_LANES:
+    case READY_WORKERS:
     case READY_COUNT:
     default: {
-        size_t lane = (size_t)r - READY_LANES;
-        return !x->is_held[lane] && !list_is_empty(&x->lanes[lane]) &&
-               x->due_ns[lane] <= h->sim->now_ns;
+        size_t worker = (size_t)r - READY_WORKERS;
+        return !x->is_held[worker] && !list_is_empty(&x->queues[worker]) &&
+               x->due_ns[worker] <= h->sim->now_ns;
     }
     }
 }
@@ -190,26 +190,27 @@ static bool is_ready(struct sim_host *h, enum ready r)
 static void run_ready(struct sim_host *h, enum ready r)
 {
     struct sim_exec *x = &h->exec;
-    unsigned before = lane_enter(r < READY_LANES ? (unsigned)LANE_LOOP : 1U << (r - READY_LANES));
-    if (r < READY_DEFERRED && x->turn_left > 0) {
-        x->turn_left--;
+    unsigned before =
+        thread_role_set(r < READY_WORKERS ? (unsigned)THREAD_MAIN : 1U << (r - READY_WORKERS));
+    if (r < READY_DEFERRED && x->events_left > 0) {
+        x->events_left--;
     }
     switch (r) {
     case READY_TIMER: run_timer(h); break;
     case READY_NET: ensure(sim_net_step(h)); break;
     case READY_DONE: run_done(x); break;
     case READY_DEFERRED: run_deferred(x); break;
-    case READY_LANES:
+    case READY_WORKERS:
     case READY_COUNT:
-    default: run_job(h, (enum env_lane)(r - READY_LANES)); break;
+    default: run_job(h, (enum env_thread)(r - READY_WORKERS)); break;
     }
-    (void)lane_enter(before);
+    (void)thread_role_set(before);
 }
 
 /* FIFO: the turn's events, its deferred calls, then the lanes. */
 static bool step_fifo(struct sim_host *h)
 {
-    if (h->exec.turn_left == 0 && h->exec.deferred.len > 0) {
+    if (h->exec.events_left == 0 && h->exec.deferred.len > 0) {
         run_ready(h, READY_DEFERRED);
         return true;
     }
@@ -247,7 +248,7 @@ uint64_t sim_exec_next_ns(const struct sim_host *h)
 {
     const struct sim_exec *x = &h->exec;
     uint64_t next = timer_heap_next_ns(&x->timers);
-    for (size_t i = 0; i < ENV_LANE_COUNT; i++) {
+    for (size_t i = 0; i < ENV_THREAD_COUNT; i++) {
         if (!x->is_held[i] && x->waiting[i] > 0 && x->due_ns[i] < next) {
             next = x->due_ns[i];
         }
@@ -259,27 +260,28 @@ bool sim_exec_is_idle(const struct sim_host *h)
 {
     const struct sim_exec *x = &h->exec;
     bool has_jobs = !list_is_empty(&x->done);
-    for (size_t i = 0; i < ENV_LANE_COUNT; i++) {
+    for (size_t i = 0; i < ENV_THREAD_COUNT; i++) {
         has_jobs |= x->waiting[i] > 0;
     }
-    return !has_jobs && x->deferred.len == 0 && list_is_empty(&h->net.ends);
+    return !has_jobs && x->deferred.len == 0 && list_is_empty(&h->net.conns);
 }
 
-void sim_lane_time_set(struct env *env, enum env_lane lane, uint64_t min_ns, uint64_t max_ns)
+void sim_worker_latency_set(struct env *env, enum env_thread worker, uint64_t min_ns,
+                            uint64_t max_ns)
 {
     struct sim_exec *x = &sim_host_of(env)->exec;
-    x->job_min_ns[lane] = min_ns;
-    x->job_max_ns[lane] = max_ns;
+    x->job_min_ns[worker] = min_ns;
+    x->job_max_ns[worker] = max_ns;
 }
 
 /* ---- looking ---- */
 
-void sim_lane_hold(struct env *env, enum env_lane lane, bool is_held)
+void sim_worker_hold(struct env *env, enum env_thread worker, bool is_held)
 {
-    sim_host_of(env)->exec.is_held[lane] = is_held;
+    sim_host_of(env)->exec.is_held[worker] = is_held;
 }
 
-size_t sim_lane_jobs(const struct env *env, enum env_lane lane)
+size_t sim_worker_jobs(const struct env *env, enum env_thread worker)
 {
-    return sim_host_of((struct env *)(uintptr_t)env)->exec.waiting[lane];
+    return sim_host_of((struct env *)(uintptr_t)env)->exec.waiting[worker];
 }

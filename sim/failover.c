@@ -2,8 +2,8 @@
  *
  * sim/failover: leaders that end, or seem to have ended, and what nobody may notice of it.
  *
- * Signs       Members that see a leader's connections end elect another one at once (peer/gone.c,
- *             raft/gone.c).  Who is killed gives the sign truly; here it is given while the leader
+ * Signs       Members that see a leader's connections end elect another one at once (peer/failure_detector.c,
+ *             raft/fast_election.c).  Who is killed gives the sign truly; here it is given while the leader
  *             lives, also late, and to some members only.  All that must hold always must hold then;
  *             and what one follower alone has seen deposes nobody.
  * Gentle      In gentle runs one thing at a time is done to a whole cluster.  Then an orderly stop
@@ -17,60 +17,60 @@
 #include "sim/op.h"
 
 enum {
-    SIGN_LATE_MS = 3000,
-    WHOLE_MS = 1000, /* connections are there, and idle ones have been used */
-    WRITE_MS = 1000, /* a write that takes so long was noticed */
+    PEER_DOWN_DELAY_MAX_MS = 3000,
+    HEALTHY_MS = 1000, /* connections are there, and idle ones have been used */
+    WRITE_MS = 1000,   /* a write that takes so long was noticed */
 };
 
 /* ---- signs ---- */
 
-static void sign_give(struct run *r, const struct run_sign *g)
+static void peer_down_deliver(struct run *r, const struct run_peer_down *g)
 {
     struct run_slot *s = &r->slots[g->slot];
-    if (slot_is_ready(s) && assembly_stage(s->member->assembly) < ASSEMBLY_LEAVING &&
-        s->id != g->id) {
+    if (slot_is_ready(s) && node_stage(s->member->node) < NODE_DRAINING && s->id != g->id) {
         trace(r, "%s is told that %" PRIx64 " has ended", s->name, g->id);
-        driver_peer_gone(s->member->parts->driver, g->id);
+        driver_peer_down(s->member->parts->driver, g->id);
     }
 }
 
-static void sign_later(struct run *r, unsigned slot, uint64_t id, uint64_t ms)
+static void peer_down_schedule(struct run *r, unsigned slot, uint64_t id, uint64_t ms)
 {
     struct run_failover *f = &r->failover;
-    const struct run_sign g = {sim_now_ns(r->sim) + ms * 1000000, slot, id};
+    const struct run_peer_down g = {sim_now_ns(r->sim) + ms * 1000000, slot, id};
     if (ms == 0) {
-        sign_give(r, &g);
-    } else if (f->sign_count < RUN_SIGNS_MAX) {
-        f->signs[f->sign_count++] = g;
+        peer_down_deliver(r, &g);
+    } else if (f->peer_down_count < RUN_PEER_DOWN_MAX) {
+        f->peer_downs[f->peer_down_count++] = g;
     }
 }
 
-void failover_sign(struct run *r)
+void failover_inject_peer_down(struct run *r)
 {
     const struct run_slot *leader = slot_leader(r);
     if (leader == NULL) {
         return;
     }
-    unsigned lone = (leader->at + 1 + (unsigned)prng_below(&r->prng, 2)) % r->slot_count;
-    if (r->o.has_lone_signs && r->failover.term == 0) {
+    unsigned follower = (leader->index + 1 + (unsigned)prng_below(&r->prng, 2)) % r->slot_count;
+    if (r->o.notifies_one_follower && r->failover.term == 0) {
         r->failover.term = core_term(slot_core(leader));
     }
-    bool is_late = !r->o.has_lone_signs && run_chance(r, 30);
+    bool is_late = !r->o.notifies_one_follower && run_chance(r, 30);
     for (unsigned i = 0; i < r->slot_count; i++) {
-        if (r->o.has_lone_signs ? i == lone : i != leader->at && run_chance(r, 80)) {
-            sign_later(r, i, leader->id, is_late ? run_draw(r, 1, SIGN_LATE_MS) : 0);
+        if (r->o.notifies_one_follower ? i == follower : i != leader->index && run_chance(r, 80)) {
+            peer_down_schedule(r, i, leader->id,
+                               is_late ? run_draw(r, 1, PEER_DOWN_DELAY_MAX_MS) : 0);
         }
     }
 }
 
-static void signs_give(struct run *r)
+static void peer_down_deliver_due(struct run *r)
 {
     struct run_failover *f = &r->failover;
-    for (size_t i = 0; i < f->sign_count;) {
-        if (f->signs[i].at_ns <= sim_now_ns(r->sim)) {
-            struct run_sign g = f->signs[i];
-            f->signs[i] = f->signs[--f->sign_count];
-            sign_give(r, &g);
+    for (size_t i = 0; i < f->peer_down_count;) {
+        if (f->peer_downs[i].at_ns <= sim_now_ns(r->sim)) {
+            struct run_peer_down g = f->peer_downs[i];
+            f->peer_downs[i] = f->peer_downs[--f->peer_down_count];
+            peer_down_deliver(r, &g);
         } else {
             i++;
         }
@@ -79,12 +79,12 @@ static void signs_give(struct run *r)
 
 /* ---- gentle runs ---- */
 
-static bool is_whole(struct run *r)
+static bool is_healthy(struct run *r)
 {
     const struct run_slot *leader = slot_leader(r);
     for (unsigned i = 0; i < r->slot_count && leader != NULL; i++) {
         const struct run_slot *s = &r->slots[i];
-        if (!slot_is_ready(s) || assembly_stage(s->member->assembly) >= ASSEMBLY_LEAVING) {
+        if (!slot_is_ready(s) || node_stage(s->member->node) >= NODE_DRAINING) {
             return false;
         }
         const struct replica *log = slot_core(s)->replica;
@@ -96,23 +96,23 @@ static bool is_whole(struct run *r)
     return leader != NULL;
 }
 
-bool failover_may(const struct run *r)
+bool failover_allows_fault(const struct run *r)
 {
-    uint64_t since = r->failover.whole_ns;
-    return !r->o.is_gentle ||
-           (since != 0 && sim_now_ns(r->sim) - since >= WHOLE_MS * UINT64_C(1000000));
+    uint64_t since = r->failover.healthy_since_ns;
+    return !r->o.is_single_fault ||
+           (since != 0 && sim_now_ns(r->sim) - since >= HEALTHY_MS * UINT64_C(1000000));
 }
 
-void failover_killed(const struct run_slot *s)
+void failover_on_kill(const struct run_slot *s)
 {
     struct run *r = s->run;
-    if (r->o.is_gentle && slot_leader(r) == s) {
+    if (r->o.is_single_fault && slot_leader(r) == s) {
         r->failover.died_ns = sim_now_ns(r->sim);
         r->failover.died_term = core_term(slot_core(s));
     }
 }
 
-static void successor_judge(struct run *r)
+static void check_failover_time(struct run *r)
 {
     struct run_failover *f = &r->failover;
     const struct run_slot *leader = slot_leader(r);
@@ -120,7 +120,7 @@ static void successor_judge(struct run *r)
         return;
     }
     if (leader != NULL && core_term(slot_core(leader)) > f->died_term) {
-        r->stats.successors++;
+        r->stats.fast_failovers++;
         f->died_ns = 0;
     } else if (sim_now_ns(r->sim) - f->died_ns > r->o.election_ms * UINT64_C(500000)) {
         run_fail(r, "a leader whose process has died is replaced within %u ms",
@@ -128,18 +128,20 @@ static void successor_judge(struct run *r)
     }
 }
 
-void failover_keep(struct run *r)
+void failover_tick(struct run *r)
 {
     struct run_failover *f = &r->failover;
     const struct run_slot *leader = slot_leader(r);
-    signs_give(r);
+    peer_down_deliver_due(r);
     if (!r->has_faults) {
         return;
     }
-    if (r->o.is_gentle) {
+    if (r->o.is_single_fault) {
         uint64_t now = sim_now_ns(r->sim);
-        f->whole_ns = !is_whole(r) ? 0 : f->whole_ns == 0 ? now : f->whole_ns;
-        successor_judge(r);
+        f->healthy_since_ns = !is_healthy(r)             ? 0
+                              : f->healthy_since_ns == 0 ? now
+                                                         : f->healthy_since_ns;
+        check_failover_time(r);
     }
     if (f->term != 0 && leader != NULL && core_term(slot_core(leader)) != f->term) {
         run_fail(r, "a sign that one member alone has seen deposes nobody: %s leads term %" PRIu64,
@@ -147,15 +149,16 @@ void failover_keep(struct run *r)
     }
 }
 
-void failover_judge(struct run *r, const struct run_op *op, const struct grpc_status *status,
-                    bool was_up)
+void failover_check_error(struct run *r, const struct run_op *op, const struct grpc_status *status,
+                          bool was_connected)
 {
-    uint32_t orderly = 1u << FAULT_STOP | 1u << FAULT_TRANSFER;
-    uint64_t took_ms = (sim_now_ns(r->sim) - op->asked_ns) / 1000000;
-    if (!r->o.is_gentle || (r->o.faults & ~orderly) != 0 || !r->has_faults || op->which == 0) {
+    uint32_t graceful = 1u << FAULT_STOP | 1u << FAULT_TRANSFER;
+    uint64_t took_ms = (sim_now_ns(r->sim) - op->sent_ns) / 1000000;
+    if (!r->o.is_single_fault || (r->o.faults & ~graceful) != 0 || !r->has_faults ||
+        op->which == 0) {
         return;
     }
-    bool is_lost = status->code == GRPC_UNAVAILABLE && status->is_sent && was_up;
+    bool is_lost = status->code == GRPC_UNAVAILABLE && status->is_sent && was_connected;
     bool is_late = status->code == GRPC_DEADLINE_EXCEEDED && took_ms >= WRITE_MS;
     if (is_lost || is_late) {
         run_fail(r,

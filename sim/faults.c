@@ -12,14 +12,14 @@
 enum {
     DOWN_MAX_MS = 6000,
     DOWN_SHORT_MS = 60, /* back within the same term */
-    DOWN_GENTLE_MS = 1000,
-    LAST_MAX_MS = 5000,
+    DOWN_SINGLE_FAULT_MS = 1000,
+    FAULT_DURATION_MAX_MS = 5000,
     POWER_OPS_MAX = 40,
-    KEEP_MS = 50,
+    SUPERVISOR_MS = 50,
     DRIFT_PPM = 50000,
     CHANGE_MS = 10000,
-    FAULTS_CRASHING =
-        1 << FAULT_POWER | 1 << FAULT_KILL | 1 << FAULT_ERROR | 1 << FAULT_FULL | 1 << FAULT_ROT
+    FAULTS_CRASHING = 1 << FAULT_POWER | 1 << FAULT_KILL | 1 << FAULT_DISK_ERROR |
+                      1 << FAULT_DISK_FULL | 1 << FAULT_CORRUPTION
 };
 
 static const char *const names[FAULT_COUNT] = {
@@ -38,7 +38,7 @@ const char *fault_name(enum run_fault f)
 static void undo_later(struct run *r, enum run_fault f, unsigned a, unsigned b)
 {
     if (r->undo_count < RUN_UNDO_MAX) {
-        uint64_t ms = run_draw(r, 1, LAST_MAX_MS);
+        uint64_t ms = run_draw(r, 1, FAULT_DURATION_MAX_MS);
         r->undo[r->undo_count++] = (struct run_undo){sim_now_ns(r->sim) + ms * 1000000, f, a, b};
     }
 }
@@ -70,8 +70,8 @@ static void disk_heal(struct run_slot *s)
 {
     const struct run_options *o = &s->run->o;
     struct env *env = sim_host_env(s->host);
-    sim_lane_hold(env, ENV_LANE_LOG, false);
-    sim_lane_time_set(env, ENV_LANE_LOG, o->disk_min_ns, o->disk_max_ns);
+    sim_worker_hold(env, ENV_THREAD_WAL, false);
+    sim_worker_latency_set(env, ENV_THREAD_WAL, o->disk_min_ns, o->disk_max_ns);
     sim_disk_capacity_set(sim_host_disk(s->host), UINT64_MAX);
 }
 
@@ -82,7 +82,7 @@ static void undo(struct run *r, const struct run_undo *u)
         u->fault == FAULT_SLOW_LINK) {
         links_heal(r);
     } else if (u->fault == FAULT_MESSAGES) {
-        r->loss = r->doubling = r->disorder = 0;
+        r->loss_permille = r->duplicate_permille = r->reorder_permille = 0;
     } else if (!s->is_used) {
         return;
     } else if (u->fault == FAULT_PAUSE) {
@@ -109,27 +109,27 @@ static void undo_due(struct run *r, uint64_t now)
 
 /* ---- members ---- */
 
-static void change_done(struct run_ask *q)
+static void change_done(struct run_request *q)
 {
     trace(q->run, "change %d of %" PRIx64 ": %s", (int)q->as.change.op, q->as.change.member_id,
           q->req.err == 0 ? "done" : err_name(q->req.err));
-    q->run->changes_open--;
+    q->run->requests_in_flight--;
     q->run->change = NULL;
 }
 
 /* A change has no time-out of its own, as in etcd: its client goes. */
-static void change_start(struct run_ask *q)
+static void change_start(struct run_request *q)
 {
     struct run *r = q->run;
-    r->changes_open++;
+    r->requests_in_flight++;
     r->change = q;
     r->change_end_ns = sim_now_ns(r->sim) + CHANGE_MS * UINT64_C(1000000);
-    ask_start(q);
+    admin_request_submit(q);
 }
 
-static void change_end_maybe(struct run *r)
+static void cancel_expired_change(struct run *r)
 {
-    struct run_ask *q = r->change;
+    struct run_request *q = r->change;
     if (q != NULL && sim_now_ns(r->sim) >= r->change_end_ns && q->slot->member == q->member) {
         r->change_end_ns = UINT64_MAX;
         driver_cancel(q->member->parts->driver, &q->req);
@@ -164,42 +164,42 @@ static void joiner_begin(struct run_slot *s, uint64_t id, const struct core *fro
 }
 
 /* Otherwise nobody knows: it may be done, or still be done. */
-static bool is_refused(int err)
+static bool is_definite_failure(int err)
 {
     return err == ERR_RPC_MEMBER_EXISTS || err == ERR_RPC_PEER_URL_EXISTS ||
            err == ERR_RPC_TOO_MANY_LEARNERS || err == ERR_RPC_MEMBER_NOT_ENOUGH_STARTED ||
            err == ERR_RPC_UNHEALTHY || err == ERR_RPC_TOO_MANY_REQUESTS;
 }
 
-static void added(struct run_ask *q)
+static void on_add_done(struct run_request *q)
 {
     struct run_slot *s = &q->run->slots[q->number];
     change_done(q);
     if (q->req.err == 0) {
         joiner_begin(s, q->as.change.member_id, slot_core(q->slot));
-    } else if (is_refused(q->req.err)) {
+    } else if (is_definite_failure(q->req.err)) {
         slot_clear(s);
     } else {
-        s->is_asked = true;
+        s->is_add_unconfirmed = true;
     }
 }
 
 /* Who asked for a member and got no answer looks at the list: without that member there may be no
  * quorum. */
-static void added_find(struct run_slot *s)
+static void resolve_unconfirmed_add(struct run_slot *s)
 {
     struct run *r = s->run;
     for (unsigned i = 0; i < r->slot_count; i++) {
         const struct run_slot *by = &r->slots[i];
         if (!by->is_used || by->member == NULL || !by->has_started ||
-            core_applied_index(slot_core(by)) < s->asked_index) {
+            core_applied_index(slot_core(by)) < s->add_applied_index) {
             continue;
         }
         const struct membership *ms = core_members(slot_core(by));
         for (size_t k = 0; k < ms->count; k++) {
             if (strcmp(ms->members[k].peer_urls.items[0], s->peer_url) == 0) {
                 trace(r, "%s was added, says %s", s->name, by->name);
-                s->is_asked = false;
+                s->is_add_unconfirmed = false;
                 joiner_begin(s, ms->members[k].id, slot_core(by));
                 return;
             }
@@ -214,12 +214,12 @@ static void member_add(struct run *r, struct run_slot *by)
         return;
     }
     bool is_learner = run_chance(r, 60);
-    struct run_ask *q = ask_new(by, CORE_CONF_CHANGE, added);
+    struct run_request *q = admin_request_new(by, CORE_CONF_CHANGE, on_add_done);
     q->as.change.op = is_learner ? CORE_MEMBER_ADD_LEARNER : CORE_MEMBER_ADD;
     q->as.change.unix_s = 1700000000 + (int64_t)(sim_now_ns(r->sim) / 1000000);
-    q->number = s->at;
-    s->asked_index = core_applied_index(slot_core(by));
-    strs_add(&q->urls, slice_cstr(s->peer_url));
+    q->number = s->index;
+    s->add_applied_index = core_applied_index(slot_core(by));
+    strv_add(&q->urls, slice_cstr(s->peer_url));
     trace(r, "add %s %s by %s", is_learner ? "learner" : "voter", s->name, by->name);
     change_start(q);
 }
@@ -240,7 +240,7 @@ static void member_change(struct run *r, struct run_slot *by, enum core_member_o
     if (n == 0 || (op == CORE_MEMBER_REMOVE && membership_voter_count(ms) <= voters_min)) {
         return;
     }
-    struct run_ask *q = ask_new(by, CORE_CONF_CHANGE, change_done);
+    struct run_request *q = admin_request_new(by, CORE_CONF_CHANGE, change_done);
     q->as.change.op = op;
     q->as.change.member_id = ids[prng_below(&r->prng, n)];
     trace(r, "%s %" PRIx64 " by %s", op == CORE_MEMBER_REMOVE ? "remove" : "promote",
@@ -251,7 +251,8 @@ static void member_change(struct run *r, struct run_slot *by, enum core_member_o
 static void members_fault(struct run *r)
 {
     struct run_slot *by = slot_leader(r);
-    if (by == NULL || r->changes_open > 0 || !sim_member_is_ready(by->member) || rot_is_there(r)) {
+    if (by == NULL || r->requests_in_flight > 0 || !sim_member_is_ready(by->member) ||
+        corruption_exists(r)) {
         return;
     }
     switch (prng_below(&r->prng, 4)) {
@@ -261,7 +262,7 @@ static void members_fault(struct run *r)
     }
 }
 
-static void replaced(struct run_ask *q)
+static void on_replace_removed(struct run_request *q)
 {
     struct run *r = q->run;
     struct run_slot *s = &r->slots[q->number];
@@ -278,20 +279,20 @@ static void replaced(struct run_ask *q)
 void member_replace(struct run *r, struct run_slot *s)
 {
     struct run_slot *by = slot_leader(r);
-    if (by == NULL || r->changes_open > 0 || !sim_member_is_ready(by->member)) {
+    if (by == NULL || r->requests_in_flight > 0 || !sim_member_is_ready(by->member)) {
         return;
     }
-    struct run_ask *q = ask_new(by, CORE_CONF_CHANGE, replaced);
+    struct run_request *q = admin_request_new(by, CORE_CONF_CHANGE, on_replace_removed);
     q->as.change.op = CORE_MEMBER_REMOVE;
     q->as.change.member_id = s->id;
-    q->number = s->at;
+    q->number = s->index;
     trace(r, "replace %s by %s", s->name, by->name);
     change_start(q);
 }
 
 /* ---- other requests ---- */
 
-static void asked(struct run_ask *q)
+static void on_request_done(struct run_request *q)
 {
     trace(q->run, "request %d of %s: %s", (int)q->req.kind, q->slot->name,
           q->req.err == 0 ? "done" : err_name(q->req.err));
@@ -301,9 +302,9 @@ static void transfer(struct run *r)
 {
     struct run_slot *by = slot_leader(r), *to = slot_any_running(r);
     if (by != NULL && to != by && sim_member_is_ready(by->member)) {
-        struct run_ask *q = ask_new(by, CORE_TRANSFER_LEADER, asked);
+        struct run_request *q = admin_request_new(by, CORE_TRANSFER_LEADER, on_request_done);
         q->as.transfer.member_id = to->id;
-        ask_start(q);
+        admin_request_submit(q);
     }
 }
 
@@ -345,10 +346,11 @@ static void disk_error(struct run *r, struct run_slot *s)
         SIM_OP_ANY_SYNC,
         SIM_OP_BIT(SIM_OP_RENAME) | SIM_OP_BIT(SIM_OP_CREATE),
     };
-    s->is_power_doubtful = true;
+    s->has_disk_fault = true;
     sim_disk_faults_clear(sim_host_disk(s->host));
     sim_disk_fail_match(sim_host_disk(s->host), kinds[prng_below(&r->prng, ARRAY_LEN(kinds))],
-                        r->o.fail_in, run_draw(r, 1, r->o.fail_in != NULL ? 2 : 20), false, ERR_IO);
+                        r->o.error_file_pattern,
+                        run_draw(r, 1, r->o.error_file_pattern != NULL ? 2 : 20), false, ERR_IO);
 }
 
 static void disk_fault(struct run *r, struct run_slot *s, enum run_fault f)
@@ -356,36 +358,36 @@ static void disk_fault(struct run *r, struct run_slot *s, enum run_fault f)
     struct env *env = sim_host_env(s->host);
     struct sim_disk *d = sim_host_disk(s->host);
     if (f == FAULT_SLOW_DISK) {
-        sim_lane_time_set(env, ENV_LANE_LOG, 10000000, run_draw(r, 11, 600) * 1000000);
-    } else if (f == FAULT_HANG) {
-        sim_lane_hold(env, ENV_LANE_LOG, true);
-    } else if (f == FAULT_FULL) {
-        s->is_power_doubtful = true;
+        sim_worker_latency_set(env, ENV_THREAD_WAL, 10000000, run_draw(r, 11, 600) * 1000000);
+    } else if (f == FAULT_DISK_STALL) {
+        sim_worker_hold(env, ENV_THREAD_WAL, true);
+    } else if (f == FAULT_DISK_FULL) {
+        s->has_disk_fault = true;
         sim_disk_capacity_set(d, sim_disk_used_bytes(d) + prng_below(&r->prng, 200000));
     } else {
         disk_error(r, s);
         return;
     }
-    undo_later(r, f, s->at, s->at);
+    undo_later(r, f, s->index, s->index);
 }
 
 void fault_pause(struct run *r, struct run_slot *s)
 {
     sim_host_pause(s->host, true);
-    undo_later(r, FAULT_PAUSE, s->at, s->at);
+    undo_later(r, FAULT_PAUSE, s->index, s->index);
 }
 
 static void process_fault(struct run *r, struct run_slot *s, enum run_fault f)
 {
     uint64_t down_ms = run_draw(r, 1, run_chance(r, 40) ? DOWN_SHORT_MS : DOWN_MAX_MS);
     struct sim_disk *d = sim_host_disk(s->host);
-    down_ms += r->o.is_gentle ? DOWN_GENTLE_MS : 0;
+    down_ms += r->o.is_single_fault ? DOWN_SINGLE_FAULT_MS : 0;
     if (f == FAULT_POWER && run_chance(r, 30)) {
         slot_crash(s, true, down_ms);
     } else if (f == FAULT_POWER) { /* in the middle of what it does next */
         sim_disk_power_cut_after(d, sim_disk_op_count(d) + run_draw(r, 1, POWER_OPS_MAX));
     } else if (f == FAULT_KILL) {
-        failover_killed(s);
+        failover_on_kill(s);
         slot_crash(s, false, down_ms);
     } else if (f == FAULT_STOP) {
         s->start_ns = sim_now_ns(r->sim) + down_ms * 1000000;
@@ -398,14 +400,14 @@ static void process_fault(struct run *r, struct run_slot *s, enum run_fault f)
 static void clock_fault(struct run *r, struct run_slot *s, enum run_fault f)
 {
     int64_t by = (int64_t)run_draw(r, 0, 2 * DRIFT_PPM) - DRIFT_PPM;
-    if (f == FAULT_DRIFT) {
+    if (f == FAULT_CLOCK_DRIFT) {
         sim_host_drift_set(s->host, by);
     } else {
         sim_wall_offset_set(sim_host_env(s->host), by * 10000000);
     }
 }
 
-void fault_now(struct run *r, enum run_fault f)
+void fault_inject(struct run *r, enum run_fault f)
 {
     struct run_slot *s = slot_any_running(r);
     if (s == NULL) {
@@ -418,26 +420,26 @@ void fault_now(struct run *r, enum run_fault f)
     } else if (f <= FAULT_RESET) {
         network_fault(r, f);
     } else if (f == FAULT_MESSAGES) {
-        r->loss = (unsigned)prng_below(&r->prng, 300);
-        r->doubling = (unsigned)prng_below(&r->prng, 200);
-        r->disorder = (unsigned)prng_below(&r->prng, 200);
-        undo_later(r, f, s->at, s->at);
-    } else if (f <= FAULT_FULL) {
+        r->loss_permille = (unsigned)prng_below(&r->prng, 300);
+        r->duplicate_permille = (unsigned)prng_below(&r->prng, 200);
+        r->reorder_permille = (unsigned)prng_below(&r->prng, 200);
+        undo_later(r, f, s->index, s->index);
+    } else if (f <= FAULT_DISK_FULL) {
         disk_fault(r, s, f);
-    } else if (f <= FAULT_JUMP) {
+    } else if (f <= FAULT_CLOCK_JUMP) {
         clock_fault(r, s, f);
-    } else if (f == FAULT_MEMBERS) {
+    } else if (f == FAULT_MEMBERSHIP) {
         members_fault(r);
     } else if (f == FAULT_TRANSFER) {
         transfer(r);
     } else if (f == FAULT_DEFRAG) {
-        ask_start(ask_new(s, CORE_DEFRAG, asked));
-    } else if (f == FAULT_LEVEL) {
-        level_change(r);
-    } else if (f == FAULT_SIGN) {
-        failover_sign(r);
+        admin_request_submit(admin_request_new(s, CORE_DEFRAG, on_request_done));
+    } else if (f == FAULT_COMPAT_VERSION) {
+        compat_version_change(r);
+    } else if (f == FAULT_FALSE_PEER_DOWN) {
+        failover_inject_peer_down(r);
     } else {
-        rot_now(r, s);
+        corruption_inject(r, s);
     }
 }
 
@@ -449,16 +451,16 @@ size_t faults_messages(struct run *r, struct run_slot *s, const struct raft_mess
     size_t n = 0;
     (void)s;
     for (size_t i = 0; i < count; i++) {
-        if (r->loss > 0 && prng_chance(&r->prng, r->loss, 1000)) {
+        if (r->loss_permille > 0 && prng_chance(&r->prng, r->loss_permille, 1000)) {
             continue;
         }
         out[n++] = in[i];
         /* A proposal that comes twice is proposed twice: no transport may do that. */
-        if (r->doubling > 0 && in[i].type != RAFT_MSG_PROP && n + (count - i) < max &&
-            prng_chance(&r->prng, r->doubling, 1000)) {
+        if (r->duplicate_permille > 0 && in[i].type != RAFT_MSG_PROP && n + (count - i) < max &&
+            prng_chance(&r->prng, r->duplicate_permille, 1000)) {
             out[n++] = in[i];
         }
-        if (r->disorder > 0 && n > 1 && prng_chance(&r->prng, r->disorder, 1000)) {
+        if (r->reorder_permille > 0 && n > 1 && prng_chance(&r->prng, r->reorder_permille, 1000)) {
             struct raft_message m = out[n - 1];
             out[n - 1] = out[n - 2];
             out[n - 2] = m;
@@ -469,7 +471,7 @@ size_t faults_messages(struct run *r, struct run_slot *s, const struct raft_mess
 
 /* ---- timers ---- */
 
-static void timer_again(struct run *r, struct env_timer *t, uint64_t ms)
+static void timer_restart(struct run *r, struct env_timer *t, uint64_t ms)
 {
     struct env_exec *x = sim_host_env(r->control)->exec;
     x->ops->timer_start(x, t, ms);
@@ -478,18 +480,18 @@ static void timer_again(struct run *r, struct env_timer *t, uint64_t ms)
 static void on_fault(struct env_timer *t)
 {
     struct run *r = container_of(t, struct run, fault_timer);
-    enum run_fault able[FAULT_COUNT];
+    enum run_fault enabled[FAULT_COUNT];
     unsigned n = 0;
     for (int f = 0; f < FAULT_COUNT; f++) {
         if ((r->o.faults >> f & 1) != 0) {
-            able[n++] = (enum run_fault)f;
+            enabled[n++] = (enum run_fault)f;
         }
     }
     if (r->has_faults && n > 0) {
-        if (failover_may(r)) {
-            fault_now(r, able[prng_below(&r->prng, n)]);
+        if (failover_allows_fault(r)) {
+            fault_inject(r, enabled[prng_below(&r->prng, n)]);
         }
-        timer_again(r, t, run_draw(r, r->o.fault_min_ms, r->o.fault_max_ms));
+        timer_restart(r, t, run_draw(r, r->o.fault_min_ms, r->o.fault_max_ms));
     }
 }
 
@@ -505,7 +507,7 @@ static bool is_orphan(struct run *r, struct run_slot *s)
     return is_new && membership_is_removed(core_members(slot_core(leader)), s->id);
 }
 
-static void orphan_end(struct run_slot *s)
+static void orphan_remove(struct run_slot *s)
 {
     trace(s->run, "%s is removed, and nobody told it", s->name);
     s->is_removed = true;
@@ -517,50 +519,51 @@ static void orphan_end(struct run_slot *s)
 }
 
 /* Who is down is started again; who must not stay paused goes on. */
-static void on_keep(struct env_timer *t)
+static void on_supervisor_tick(struct env_timer *t)
 {
-    struct run *r = container_of(t, struct run, keeper_timer);
+    struct run *r = container_of(t, struct run, supervisor_timer);
     uint64_t now = sim_now_ns(r->sim);
     undo_due(r, now);
-    change_end_maybe(r);
-    rot_keep(r);
-    quota_keep(r);
-    failover_keep(r);
+    cancel_expired_change(r);
+    corruption_tick(r);
+    quota_admin_tick(r);
+    failover_tick(r);
     for (unsigned i = 0; i < r->slot_count && !r->is_failed; i++) {
         struct run_slot *s = &r->slots[i];
         if (s->is_used && s->is_removed && s->member == NULL) { /* killed on its way out */
             slot_clear(s);
         }
-        if (s->is_used && s->is_asked) {
-            added_find(s);
+        if (s->is_used && s->is_add_unconfirmed) {
+            resolve_unconfirmed_add(s);
         }
         if (s->is_used && !s->is_removed && is_orphan(r, s)) {
-            orphan_end(s);
+            orphan_remove(s);
         }
-        if (s->is_used && s->member == NULL && !s->is_damaged && s->start_ns != 0 &&
+        if (s->is_used && s->member == NULL && !s->is_unstartable && s->start_ns != 0 &&
             s->start_ns <= now) {
             slot_start(s);
         }
     }
-    timer_again(r, t, KEEP_MS);
+    timer_restart(r, t, SUPERVISOR_MS);
 }
 
 /* Raft's figure 8: whoever has entries of the new term is not heard by the others any more, and
  * what it has sent is lost.  So leaders leave entries that only they have, and old entries reach a
  * quorum without a new one. */
-void faults_coup(struct run *r, const struct run_slot *leader, raft_term term, bool is_elected)
+void faults_isolate_leader(struct run *r, const struct run_slot *leader, raft_term term,
+                           bool is_elected)
 {
     uint64_t now = sim_now_ns(r->sim);
-    if (!r->o.cuts_leaders || !r->has_faults || leader == NULL || now < r->next_coup_ns ||
+    if (!r->o.isolates_leaders || !r->has_faults || leader == NULL || now < r->next_isolation_ns ||
         (is_elected && run_chance(r, 50))) {
         return;
     }
-    r->next_coup_ns = now + r->o.election_ms * 500000;
+    r->next_isolation_ns = now + r->o.election_ms * 500000;
     trace(r, "%s, leader of term %" PRIu64 ", is not heard any more", leader->name, term);
     for (unsigned i = 0; i < r->slot_count; i++) {
         for (unsigned k = 0; k < r->slot_count; k++) {
-            bool is_new = i == leader->at || r->slots[i].last_term == term;
-            if (is_new && k != leader->at && r->slots[k].last_term != term) {
+            bool is_new = i == leader->index || r->slots[i].last_term == term;
+            if (is_new && k != leader->index && r->slots[k].last_term != term) {
                 cut(r, i, k, true, false);
                 if (is_elected) {
                     sim_net_reset_between(r->slots[i].host, r->slots[k].host);
@@ -568,16 +571,16 @@ void faults_coup(struct run *r, const struct run_slot *leader, raft_term term, b
             }
         }
     }
-    undo_later(r, FAULT_ONE_WAY, leader->at, leader->at);
+    undo_later(r, FAULT_ONE_WAY, leader->index, leader->index);
 }
 
 void faults_start(struct run *r)
 {
     r->fault_timer.fire = on_fault;
-    r->keeper_timer.fire = on_keep;
+    r->supervisor_timer.fire = on_supervisor_tick;
     r->has_faults = true;
-    timer_again(r, &r->fault_timer, run_draw(r, r->o.fault_min_ms, r->o.fault_max_ms));
-    timer_again(r, &r->keeper_timer, KEEP_MS);
+    timer_restart(r, &r->fault_timer, run_draw(r, r->o.fault_min_ms, r->o.fault_max_ms));
+    timer_restart(r, &r->supervisor_timer, SUPERVISOR_MS);
 }
 
 void faults_end(struct run *r)
@@ -585,7 +588,7 @@ void faults_end(struct run *r)
     r->has_faults = false;
     undo_due(r, UINT64_MAX);
     links_heal(r);
-    r->loss = r->doubling = r->disorder = 0;
+    r->loss_permille = r->duplicate_permille = r->reorder_permille = 0;
     for (unsigned i = 0; i < r->slot_count; i++) {
         struct run_slot *s = &r->slots[i];
         if (s->is_used) {

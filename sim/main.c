@@ -29,7 +29,8 @@ struct args {
 
 struct totals {
     uint64_t passed, failed, steps, simulated_ms, entries;
-    uint64_t faults[FAULT_COUNT], ops[OP_COUNT], refused, events, starts, hand_overs, successors;
+    uint64_t faults[FAULT_COUNT], ops[OP_COUNT], rejected, events, starts, leader_transfers,
+        fast_failovers;
 };
 
 /* For the signal handler alone: what was running when an invariant broke. */
@@ -81,9 +82,9 @@ static void totals_add(struct totals *t, const struct run *r, bool is_ok)
     t->entries += model_index(r->model);
     t->events += r->stats.events;
     t->starts += r->stats.starts;
-    t->hand_overs += r->stats.hand_overs;
-    t->successors += r->stats.successors;
-    t->refused += r->stats.refused;
+    t->leader_transfers += r->stats.leader_transfers;
+    t->fast_failovers += r->stats.fast_failovers;
+    t->rejected += r->stats.rejected;
     for (int i = 0; i < FAULT_COUNT; i++) {
         t->faults[i] += r->stats.faults[i];
     }
@@ -93,14 +94,14 @@ static void totals_add(struct totals *t, const struct run *r, bool is_ok)
 }
 
 /* trace_hash: of the whole run. */
-static bool run_life(const struct args *a, struct run *r, struct totals *t, uint64_t *trace_hash)
+static bool run_cluster(const struct args *a, struct run *r, struct totals *t, uint64_t *trace_hash)
 {
     running = r;
     double begin_s = seconds_of(CLOCK_PROCESS_CPUTIME_ID);
     bool is_ok = run_execute(r);
     double cpu_s = seconds_of(CLOCK_PROCESS_CPUTIME_ID) - begin_s;
     if (!is_ok) {
-        (void)fprintf(stderr, "BROKEN %s\n", r->rule);
+        (void)fprintf(stderr, "BROKEN %s\n", r->failure);
         replay_print(stderr, r);
     }
     if (a->is_verbose || !is_ok) {
@@ -123,7 +124,7 @@ static bool run_one(const struct args *a, const struct run_options *o, const cha
     struct run *r = run_create(o, file);
     bool is_ok = true;
     while (r != NULL && is_ok) {
-        is_ok = run_life(a, r, t, trace_hash);
+        is_ok = run_cluster(a, r, t, trace_hash);
         if (is_ok) { /* what is broken may not be able to end */
             struct run *next = restore_begin(r, file);
             run_destroy(r);
@@ -168,7 +169,8 @@ static void run_scenarios(const struct args *a, struct totals *t)
         for (uint64_t k = 0; k < SCENARIO_SEEDS; k++) {
             run_seed(a, s, a->seed + k, t);
         }
-        (void)printf("%-24s %-40s %s\n", s->name, s->about, failed == t->failed ? "ok" : "BROKEN");
+        (void)printf("%-24s %-40s %s\n", s->name, s->description,
+                     failed == t->failed ? "ok" : "BROKEN");
     }
 }
 
@@ -191,12 +193,12 @@ static void totals_print(const struct totals *t, double cpu_s)
                  " entries, %" PRIu64 " watch events, %" PRIu64 " starts, %" PRIu64
                  " handed over, %" PRIu64 " successors of the dead in time\n",
                  t->steps, t->simulated_ms / 1000, cpu_s, (double)t->simulated_ms / 1000 / cpu_s,
-                 t->entries, t->events, t->starts, t->hand_overs, t->successors);
+                 t->entries, t->events, t->starts, t->leader_transfers, t->fast_failovers);
     for (int i = 0; i < OP_COUNT; i++) {
         (void)printf("%s%s %" PRIu64, i > 0 ? ", " : "answers: ", op_name((enum run_op_kind)i),
                      t->ops[i]);
     }
-    (void)printf(", refused %" PRIu64 "\n", t->refused);
+    (void)printf(", refused %" PRIu64 "\n", t->rejected);
     for (int i = 0; i < FAULT_COUNT; i++) {
         (void)printf("%s%s %" PRIu64, i > 0 ? ", " : "faults: ", fault_name((enum run_fault)i),
                      t->faults[i]);

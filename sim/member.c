@@ -5,9 +5,9 @@
 #include "auth/password.h"
 #include "node/backup.h"
 #include "base/err.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "core/internal.h"
-#include "mvcc/watch_hub.h"
+#include "mvcc/watch_internal.h"
 #include "peer/peer.h"
 #include "sim/bucket.h"
 #include "sim/sim.h"
@@ -16,16 +16,16 @@ enum {
     REQUEST_TIMEOUT_MS = 7000,
     WATCH_PROGRESS_MS = 2000,
     BACKUP_MS = 4000,
-    COMPARE_REST_MS = 5000,
-    BACKUP_IMAGE_S = 60,
-    BACKUP_KEEP_S = 86400,
+    DIVERGENCE_CHECK_MS = 5000,
+    BASE_BACKUP_AGE_S = 60,
+    BACKUP_RETENTION_S = 86400,
     SEND_MAX = 512, /* messages of one call that faults may touch */
 };
 
 static void on_serving(void *arg)
 {
     struct sim_member *m = arg;
-    if (!m->is_forgotten) {
+    if (!m->is_retired) {
         m->events->on_ready(m->arg);
     }
 }
@@ -39,7 +39,7 @@ static void on_ended(void *arg)
 static void on_fatal(void *arg, int err, const char *text)
 {
     struct sim_member *m = arg;
-    if (!m->is_forgotten) {
+    if (!m->is_retired) {
         m->events->on_fatal(m->arg, err, text);
     }
 }
@@ -47,7 +47,7 @@ static void on_fatal(void *arg, int err, const char *text)
 static void on_removed(void *arg)
 {
     struct sim_member *m = arg;
-    if (!m->is_forgotten) {
+    if (!m->is_retired) {
         m->events->on_removed(m->arg);
     }
 }
@@ -56,14 +56,14 @@ static void on_messages(void *arg, const struct raft_message *messages, size_t c
 {
     struct sim_member *m = arg;
     static struct raft_message out[SEND_MAX]; /* too large for the stack; one thread */
-    if (!m->is_forgotten && count <= SEND_MAX / 2) {
+    if (!m->is_retired && count <= SEND_MAX / 2) {
         count = m->events->on_send(m->arg, messages, count, out, SEND_MAX);
         messages = out;
     }
     peer_send(m->parts->transport, messages, count);
 }
 
-static const struct assembly_events events = {
+static const struct node_events events = {
     .on_serving = on_serving,
     .on_ended = on_ended,
     .on_fatal = on_fatal,
@@ -85,10 +85,10 @@ static int next_record(void *arg, struct slice *key, struct slice *value)
     return r->err;
 }
 
-static void check_start(const struct sim_member *m)
+static void check_index_at_start(const struct sim_member *m)
 {
     struct core *c = driver_core(m->parts->driver);
-    unsigned before = lane_enter(LANE_ALL);
+    unsigned before = thread_role_set(THREAD_ALL);
     struct backend_view *v = backend_view_pin(core_backend(c));
     struct mvcc_tx_source *src;
     if (mvcc_tx_source_open(backend_view_tx(v), &src) == 0) {
@@ -98,7 +98,7 @@ static void check_start(const struct sim_member *m)
         mvcc_tx_source_close(src);
     }
     backend_view_unpin(v);
-    (void)lane_enter(before);
+    (void)thread_role_set(before);
 }
 
 int sim_member_create(const struct sim_member_config *config, struct sim_member **out,
@@ -108,7 +108,7 @@ int sim_member_create(const struct sim_member_config *config, struct sim_member 
     m->host = config->host;
     m->events = config->events;
     m->arg = config->arg;
-    struct assembly_config ac = {
+    struct node_config ac = {
         .env = sim_host_env(config->host),
         .driver = config->driver,
         .service = {.request_timeout_ms = REQUEST_TIMEOUT_MS,
@@ -120,11 +120,11 @@ int sim_member_create(const struct sim_member_config *config, struct sim_member 
         .client_urls = {{config->is_hidden ? "http://0.0.0.0:12379" : "http://0.0.0.0:2379"}, 1},
         .peer_urls = {{"http://0.0.0.0:2380"}, 1},
         .backup_interval_ms = BACKUP_MS,
-        .backup_image_age_s = BACKUP_IMAGE_S,
+        .backup_base_age_s = BASE_BACKUP_AGE_S,
         .backup_piece_bytes = config->backup_piece_bytes,
-        .backup_keep = {.points_s = BACKUP_KEEP_S},
-        .has_plain_pages = true,
-        .compare_rest_ms = COMPARE_REST_MS,
+        .backup_retention = {.points_s = BACKUP_RETENTION_S},
+        .allows_insecure_extensions = true,
+        .divergence_pause_ms = DIVERGENCE_CHECK_MS,
         .client_connections_max = config->connections_max,
         .events = &events,
         .arg = m,
@@ -132,38 +132,38 @@ int sim_member_create(const struct sim_member_config *config, struct sim_member 
     if (config->bucket != NULL) {
         ac.backup_store = sim_bucket_open(config->bucket, ac.env, false);
     }
-    int err = assembly_open(&ac, &m->assembly, text);
+    int err = node_open(&ac, &m->node, text);
     if (err != 0) {
         if (ac.backup_store != NULL) {
-            object_close(ac.backup_store);
+            objstore_close(ac.backup_store);
         }
         mem_free(m);
         return err;
     }
-    m->parts = assembly_parts(m->assembly);
-    if (config->watch_looks_max != 0) {
-        driver_watch_hub(m->parts->driver)->looks_max = config->watch_looks_max;
+    m->parts = node_parts(m->node);
+    if (config->watch_scans_max != 0) {
+        driver_watch_hub(m->parts->driver)->visits_max = config->watch_scans_max;
     }
-    check_start(m);
-    err = assembly_listen(m->assembly, text);
+    check_index_at_start(m);
+    err = node_listen(m->node, text);
     ensure(err == 0); /* nobody else is on that host */
-    assembly_start(m->assembly);
+    node_start(m->node);
     *out = m;
     return 0;
 }
 
-void sim_member_forget(struct sim_member *m)
+void sim_member_retire(struct sim_member *m)
 {
-    m->is_forgotten = true;
+    m->is_retired = true;
     if (m->parts->backup->store != NULL) {
         sim_bucket_cut(m->parts->backup->store, true);
     }
-    assembly_stop(m->assembly);
+    node_stop(m->node);
 }
 
 void sim_member_destroy(struct sim_member *m)
 {
-    assembly_destroy(m->assembly);
+    node_close(m->node);
     mem_free(m);
 }
 
@@ -177,6 +177,6 @@ void sim_member_check(const struct sim_member *m)
     auth_store_check(core_auth(c));
     auth_tokens_check(m->parts->tokens);
     membership_check(core_members(c));
-    watch_hub_check(driver_watch_hub(m->parts->driver));
+    watchable_check(driver_watch_hub(m->parts->driver));
     peer_transport_check(m->parts->transport);
 }

@@ -1,6 +1,6 @@
 # The simulated world: linked by unit fixtures and the simulator, never by the product.
 sim_lib = static_library('cairn_sim',
-  files('blob.c', 'disk.c', 'disk_fault.c', 'disk_file.c', 'disk_names.c', 'exec.c', 'net.c',
+  files('blob.c', 'disk.c', 'disk_fault.c', 'disk_file.c', 'disk_dir.c', 'exec.c', 'net.c',
     'world.c'),
   include_directories: inc, dependencies: [env_dep])
 sim_dep = declare_dependency(link_with: sim_lib, dependencies: [env_dep])
@@ -10,9 +10,9 @@ bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, o
 
 # The simulator: whole members on it.
 if get_option('tests')
-  simulator_sources = files('ask.c', 'asker.c', 'auth_model.c', 'backup.c', 'client.c', 'failover.c', 'faults.c', 'greedy.c', 'level.c', 'main.c',
-    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'order.c', 'pages.c', 'past.c', 'permit.c', 'quota.c', 'recover.c', 'repair.c', 'restore.c', 'revive.c', 'revive_machine.c', 'rot.c', 'run.c', 'scenario.c', 'ship.c', 'task.c', 'ship_try.c', 'slots.c', 'stops.c',
-    'trace.c', 'truth.c', 'truth_auth.c', 'watch.c')
+  simulator_sources = files('admin_request.c', 'auth_client.c', 'auth_model.c', 'snapshot_client.c', 'client.c', 'failover.c', 'faults.c', 'greedy_client.c', 'compat_version.c', 'main.c',
+    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'quota_admin.c', 'quorum_loss.c', 'db_resync.c', 'restore.c', 'disaster_recovery.c', 'restore_process.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'task.c', 'backup_faults.c', 'slots.c', 'shutdown_checker.c',
+    'trace.c', 'state_checker.c', 'state_checker_auth.c', 'watch_client.c')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [sim_dep, bucket_dep, auto_restore_dep, restore_dep, threads_dep])
 

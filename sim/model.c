@@ -8,7 +8,7 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "raft/raft.h"
-#include "sim/permit.h"
+#include "sim/authz.h"
 
 enum { MIN_CAP = 64, ARENA_BYTES = 1 << 16, ALARM_NOSPACE = 1, ALARM_CORRUPT = 2, ALARMS_MAX = 64 };
 
@@ -17,7 +17,7 @@ struct key_entry {
     size_t last; /* its newest record */
 };
 
-struct point {
+struct index_state {
     int64_t rev;
     int64_t compact_rev;
 };
@@ -35,7 +35,7 @@ struct model {
     size_t record_count, record_cap;
     struct key_entry *keys; /* ascending */
     size_t key_count, key_cap;
-    struct point *points; /* by index - 1 */
+    struct index_state *points; /* by index - 1 */
     size_t point_count, point_cap;
     struct model_lease *leases;
     size_t lease_count, lease_cap;
@@ -88,8 +88,8 @@ bool model_in_range(struct slice key, struct slice range_end, struct slice k)
     if (range_end.len == 0) {
         return slice_equal(key, k);
     }
-    bool is_open = range_end.len == 1 && range_end.data[0] == 0;
-    return key_compare(k, key) >= 0 && (is_open || key_compare(k, range_end) < 0);
+    bool is_unbounded = range_end.len == 1 && range_end.data[0] == 0;
+    return key_compare(k, key) >= 0 && (is_unbounded || key_compare(k, range_end) < 0);
 }
 
 /* ---- keys ---- */
@@ -104,23 +104,23 @@ static struct key_entry *key_find(const struct model *m, struct slice key)
     return NULL;
 }
 
-static struct slice keep(struct model *m, struct slice s)
+static struct slice copy_slice(struct model *m, struct slice s)
 {
     return s.len == 0 ? SLICE_NULL : slice_make(arena_strndup(&m->arena, s.data, s.len), s.len);
 }
 
-static struct key_entry *key_take(struct model *m, struct slice key)
+static struct key_entry *key_find_or_add(struct model *m, struct slice key)
 {
     struct key_entry *e = key_find(m, key);
     if (e != NULL) {
         return e;
     }
-    ARRAY_ROOM(m->keys, m->key_count, m->key_cap, MIN_CAP);
+    ARRAY_RESERVE(m->keys, m->key_count, m->key_cap, MIN_CAP);
     size_t i = m->key_count++;
     for (; i > 0 && key_compare(m->keys[i - 1].key, key) > 0; i--) {
         m->keys[i] = m->keys[i - 1];
     }
-    m->keys[i] = (struct key_entry){.key = keep(m, key), .last = MODEL_NONE};
+    m->keys[i] = (struct key_entry){.key = copy_slice(m, key), .last = MODEL_NONE};
     return &m->keys[i];
 }
 
@@ -163,7 +163,7 @@ size_t model_range(const struct model *m, struct slice key, struct slice range_e
 
 static uint64_t mix(uint64_t h, const void *data, size_t len)
 {
-    h = fnv1a64_more(h, data, len);
+    h = fnv1a64_update(h, data, len);
     return h ^ h >> 29;
 }
 
@@ -179,7 +179,7 @@ static void record_add(struct model *m, struct key_entry *e, const struct model_
 {
     size_t cap = m->record_cap;
     uint64_t before = m->record_count > 0 ? m->digests[m->record_count - 1] : FNV1A64_EMPTY;
-    ARRAY_ROOM(m->records, m->record_count, m->record_cap, MIN_CAP);
+    ARRAY_RESERVE(m->records, m->record_count, m->record_cap, MIN_CAP);
     if (cap != m->record_cap) {
         m->digests = mem_realloc(m->digests, m->record_cap * sizeof(m->digests[0]));
     }
@@ -200,7 +200,7 @@ static struct model_record record_begin(struct model *m, const struct key_entry 
 
 static void put(struct model *m, const struct wire_put_req *req)
 {
-    struct key_entry *e = key_take(m, req->key);
+    struct key_entry *e = key_find_or_add(m, req->key);
     const struct model_record *old =
         e->last == MODEL_NONE || m->records[e->last].is_delete ? NULL : &m->records[e->last];
     struct model_record r = record_begin(m, e, false);
@@ -209,7 +209,7 @@ static void put(struct model *m, const struct wire_put_req *req)
         .create_revision = old != NULL ? old->kv.create_revision : r.rev,
         .mod_revision = r.rev,
         .version = old != NULL ? old->kv.version + 1 : 1,
-        .value = keep(m, req->value),
+        .value = copy_slice(m, req->value),
         .lease = req->ignore_lease && old != NULL ? old->kv.lease : req->lease,
     };
     record_add(m, e, &r);
@@ -281,13 +281,13 @@ static const struct wire_op *branch(const struct model *m, const struct wire_txn
 }
 
 /* A range at a revision that is not there fails the whole transaction. */
-static bool ranges_are_there(const struct model *m, const struct wire_txn_req *txn)
+static bool range_revisions_exist(const struct model *m, const struct wire_txn_req *txn)
 {
     size_t count;
     const struct wire_op *ops = branch(m, txn, &count);
     for (size_t i = 0; i < count; i++) {
         if (ops[i].kind == WIRE_OP_TXN
-                ? !ranges_are_there(m, ops[i].txn)
+                ? !range_revisions_exist(m, ops[i].txn)
                 : ops[i].kind == WIRE_OP_RANGE && ops[i].range.revision > 0 &&
                       (ops[i].range.revision < m->compact_rev || ops[i].range.revision > m->rev)) {
             return false;
@@ -311,13 +311,13 @@ static void txn_run(struct model *m, const struct wire_txn_req *txn)
     }
 }
 
-static bool txn_costs(const struct wire_txn_req *txn)
+static bool txn_has_put(const struct wire_txn_req *txn)
 {
     bool has_put = false;
     for (size_t i = 0; i < txn->success_count + txn->failure_count; i++) {
         const struct wire_op *op =
             i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
-        has_put |= op->kind == WIRE_OP_PUT || (op->kind == WIRE_OP_TXN && txn_costs(op->txn));
+        has_put |= op->kind == WIRE_OP_PUT || (op->kind == WIRE_OP_TXN && txn_has_put(op->txn));
     }
     return has_put;
 }
@@ -368,23 +368,23 @@ static bool grant(struct model *m, struct slice body)
         return false;
     }
     if (n[2] != 0 && lease_find(m, n[2], true) == NULL) {
-        ARRAY_ROOM(m->leases, m->lease_count, m->lease_cap, MIN_CAP);
-        m->leases[m->lease_count++] =
-            (struct model_lease){.id = n[2], .ttl_s = n[1], .is_alive = true, .granted = m->index};
+        ARRAY_RESERVE(m->leases, m->lease_count, m->lease_cap, MIN_CAP);
+        m->leases[m->lease_count++] = (struct model_lease){
+            .id = n[2], .ttl_s = n[1], .is_alive = true, .granted_index = m->index};
     }
     return true;
 }
 
-void model_leases_end(struct model *m)
+void model_end_leases(struct model *m)
 {
     for (size_t i = 0; i < m->lease_count; i++) {
         m->leases[i].is_alive = false;
     }
 }
 
-void model_lease_revive(struct model *m, int64_t id, int64_t ttl_s)
+void model_restore_lease(struct model *m, int64_t id, int64_t ttl_s)
 {
-    ARRAY_ROOM(m->leases, m->lease_count, m->lease_cap, MIN_CAP);
+    ARRAY_RESERVE(m->leases, m->lease_count, m->lease_cap, MIN_CAP);
     m->leases[m->lease_count++] = (struct model_lease){.id = id, .ttl_s = ttl_s, .is_alive = true};
 }
 
@@ -399,7 +399,7 @@ static bool revoke(struct model *m, struct slice body)
         return true;
     }
     l->is_alive = false;
-    l->revoked = m->index;
+    l->revoked_index = m->index;
     for (size_t i = 0; i < m->key_count; i++) {
         struct key_entry *e = &m->keys[i];
         const struct model_record *r = e->last == MODEL_NONE ? NULL : &m->records[e->last];
@@ -418,7 +418,7 @@ static void remember_removed(struct model *m, const struct raft_entry *e)
     }
     for (uint32_t i = 0; i < cc.count; i++) {
         if (cc.changes[i].type == RAFT_CONF_REMOVE_NODE) {
-            ARRAY_ROOM(m->removed, m->removed_count, m->removed_cap, 8);
+            ARRAY_RESERVE(m->removed, m->removed_count, m->removed_cap, 8);
             m->removed[m->removed_count++] = cc.changes[i].node_id;
         }
     }
@@ -435,7 +435,8 @@ static bool is_removed(const struct model *m, uint64_t member_id)
 
 /* What a member does because of its quota it does for itself, or for who is gone: an entry's id begins
  * with the end of its proposer's. */
-static bool is_of_others(const struct model *m, const struct wire_internal *req, uint64_t member_id)
+static bool is_foreign_quota_alarm(const struct model *m, const struct wire_internal *req,
+                                   uint64_t member_id)
 {
     enum { BY_QUOTA = 2001 };
     struct wire_scan s;
@@ -449,7 +450,7 @@ static bool is_of_others(const struct model *m, const struct wire_internal *req,
 static bool alarm_change(struct model *m, const struct wire_internal *req)
 {
     int64_t n[4];
-    if (!numbers(req->body, n) || is_of_others(m, req, (uint64_t)n[2])) {
+    if (!numbers(req->body, n) || is_foreign_quota_alarm(m, req, (uint64_t)n[2])) {
         return false;
     }
     const struct alarm a = {(uint64_t)n[2], n[3]};
@@ -467,7 +468,7 @@ static bool alarm_change(struct model *m, const struct wire_internal *req)
     return true;
 }
 
-bool model_alarm_off(const struct model *m, struct buf *body)
+bool model_encode_disarm(const struct model *m, struct buf *body)
 {
     if (m->alarm_count == 0) {
         return false;
@@ -516,8 +517,8 @@ static bool apply_put(struct model *m, struct slice body)
     if (wire_put_req_decode(body, &req) != 0) {
         return false;
     }
-    bool is_there = model_get(m, req.key, m->rev) != NULL;
-    if (!has_alarm(m, ALARM_NOSPACE) && (is_there || !req.ignore_lease) &&
+    bool exists = model_get(m, req.key, m->rev) != NULL;
+    if (!has_alarm(m, ALARM_NOSPACE) && (exists || !req.ignore_lease) &&
         (req.lease == 0 || lease_find(m, req.lease, true))) {
         put(m, &req);
     }
@@ -541,7 +542,7 @@ static bool apply_txn(struct model *m, struct slice body)
     if (wire_txn_req_decode(body, &m->scratch, &req) != 0) {
         return false;
     }
-    if ((!has_alarm(m, ALARM_NOSPACE) || !txn_costs(&req)) && ranges_are_there(m, &req)) {
+    if ((!has_alarm(m, ALARM_NOSPACE) || !txn_has_put(&req)) && range_revisions_exist(m, &req)) {
         txn_run(m, &req);
     }
     return true;
@@ -565,7 +566,7 @@ static bool apply_request(struct model *m, const struct wire_internal *req)
     if (is_store && has_alarm(m, ALARM_CORRUPT)) {
         return true;
     }
-    int err = permit_apply(m, m->auth, &m->scratch, m->index, req);
+    int err = authz_apply(m, m->auth, &m->scratch, m->index, req);
     if (err != 0) {
         return err != ERR_INVALID;
     }
@@ -595,8 +596,8 @@ bool model_apply(struct model *m, const struct raft_entry *e)
         is_ok = wire_internal_decode(e->data, &req) == 0 && apply_request(m, &req);
     }
     m->rev += m->sub > 0;
-    ARRAY_ROOM(m->points, m->point_count, m->point_cap, MIN_CAP);
-    m->points[m->point_count++] = (struct point){m->rev, m->compact_rev};
+    ARRAY_RESERVE(m->points, m->point_count, m->point_cap, MIN_CAP);
+    m->points[m->point_count++] = (struct index_state){m->rev, m->compact_rev};
     m->nospace_until = has_alarm(m, ALARM_NOSPACE) ? m->point_count : m->nospace_until;
     return is_ok;
 }
@@ -611,8 +612,8 @@ void model_restart(struct model *m, raft_index index, int64_t bump)
     }
     m->point_count = 0;
     for (raft_index i = 0; i < index; i++) {
-        ARRAY_ROOM(m->points, m->point_count, m->point_cap, MIN_CAP);
-        m->points[m->point_count++] = (struct point){m->rev, m->compact_rev};
+        ARRAY_RESERVE(m->points, m->point_count, m->point_cap, MIN_CAP);
+        m->points[m->point_count++] = (struct index_state){m->rev, m->compact_rev};
     }
     m->alarm_count = 0; /* not restored */
     m->nospace_until = 0;

@@ -38,8 +38,8 @@ struct model_lease {
     int64_t id;
     int64_t ttl_s;
     bool is_alive;
-    raft_index granted;
-    raft_index revoked; /* 0: not yet */
+    raft_index granted_index;
+    raft_index revoked_index; /* 0: not yet */
 };
 
 struct model *model_create(void);
@@ -49,8 +49,8 @@ void model_destroy(struct model *m);
  * it. bump: as --bump-revision with --mark-compacted; 0: neither. */
 void model_restart(struct model *m, raft_index index, int64_t bump);
 /* Behind that, what a backup has of leases: all are gone but for those that are named then. */
-void model_leases_end(struct model *m);
-void model_lease_revive(struct model *m, int64_t id, int64_t ttl_s);
+void model_end_leases(struct model *m);
+void model_restore_lease(struct model *m, int64_t id, int64_t ttl_s);
 /* The entry at this index, in order. */
 MUST_USE bool model_apply(struct model *m, const struct raft_entry *e);
 
@@ -83,7 +83,7 @@ const struct model_lease *model_lease_at(const struct model *m, size_t i);
 /* Somebody has said that members differ. */
 bool model_is_corrupt(const struct model *m);
 /* Active alarms: a body that deactivates one of them; false: there is none. */
-bool model_alarm_off(const struct model *m, struct buf *body);
+bool model_encode_disarm(const struct model *m, struct buf *body);
 bool model_has_nospace(const struct model *m, uint64_t member_id);
 /* The newest index up to which NOSPACE was active; 0: never. */
 raft_index model_nospace_until(const struct model *m);

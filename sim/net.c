@@ -20,7 +20,7 @@
 
 #include "base/assert.h"
 #include "base/rcbuf.h"
-#include "sim/impl.h"
+#include "sim/internal.h"
 
 enum {
     NAME_MAX_BYTES = 300,
@@ -38,7 +38,7 @@ enum end_state {
     END_CONNECTING,
     END_OPEN,
     END_CLOSING,
-    END_GONE, /* on_close is due */
+    END_CLOSED, /* on_close is due */
 };
 
 struct segment {
@@ -62,7 +62,7 @@ struct sim_end {
     bool must_accept; /* on_accept of listener is due before anything else */
     bool is_finished; /* nothing more is written */
     bool has_sent_fin;
-    bool is_told;         /* GONE: the other side says so, when its word gets through */
+    bool is_remote_close; /* GONE: the other side says so, when its word gets through */
     uint64_t begin_ns;    /* CONNECTING: when the other side hears of it */
     uint64_t deadline_ns; /* CONNECTING, CLOSING */
     uint64_t due_ns;      /* GONE, must_drain, must_accept */
@@ -155,12 +155,12 @@ static void inbox_clear(struct sim_end *e)
 }
 
 /* on_close(err) is due at due_ns; the peer loses its other end. */
-static void end_go(struct sim_end *e, int err, uint64_t due_ns)
+static void end_set_closed(struct sim_end *e, int err, uint64_t due_ns)
 {
-    if (e->state == END_GONE) {
+    if (e->state == END_CLOSED) {
         return;
     }
-    e->state = END_GONE;
+    e->state = END_CLOSED;
     e->err = err;
     e->due_ns = due_ns;
     inbox_clear(e);
@@ -170,7 +170,7 @@ static void end_go(struct sim_end *e, int err, uint64_t due_ns)
         peer->peer = NULL;
         e->peer = NULL;
         if (peer->state == END_CLOSING) {
-            end_go(peer, 0, arrival_ns(e)); /* nobody takes the rest any more */
+            end_set_closed(peer, 0, arrival_ns(e)); /* nobody takes the rest any more */
         }
     }
 }
@@ -184,18 +184,18 @@ static void fin_send(struct sim_end *e)
 }
 
 /* Moves what the window lets through; an empty queue is news for the owner. */
-static void out_move(struct sim_end *e)
+static void flush_output(struct sim_end *e)
 {
     size_t window = e->host->sim->net.window_bytes;
     window = window == 0 ? WINDOW_DEFAULT : window;
     if (e->peer == NULL || e->out.len == 0 || e->in_flight >= window) {
         return;
     }
-    size_t room = window - e->in_flight;
-    if (room < e->out.len && room < SEND_MIN_BYTES && e->in_flight > 0) {
+    size_t window_left = window - e->in_flight;
+    if (window_left < e->out.len && window_left < SEND_MIN_BYTES && e->in_flight > 0) {
         return; /* as TCP: no crumbs while more is under way */
     }
-    size_t n = room < e->out.len ? room : e->out.len;
+    size_t n = window_left < e->out.len ? window_left : e->out.len;
     segment_send(e, e->out.data, n, false);
     buf_consume(&e->out, n);
     if (e->out.len > 0) {
@@ -206,7 +206,7 @@ static void out_move(struct sim_end *e)
     }
     if (e->state == END_CLOSING) {
         fin_send(e);
-        end_go(e, 0, now_of(e));
+        end_set_closed(e, 0, now_of(e));
     } else if (!e->must_drain) {
         e->must_drain = true;
         e->due_ns = now_of(e);
@@ -220,8 +220,8 @@ static void end_write(struct env_conn *c, const struct slice *parts, size_t coun
         return;
     }
     if (e->state == END_OPEN && e->peer == NULL) {
-        end_go(e, ERR_NET, arrival_ns(e)); /* the other side answers with a reset */
-        e->is_told = true;
+        end_set_closed(e, ERR_NET, arrival_ns(e)); /* the other side answers with a reset */
+        e->is_remote_close = true;
         return;
     }
     bool had_queue = e->out.len > 0, had_drain = e->must_drain;
@@ -229,7 +229,7 @@ static void end_write(struct env_conn *c, const struct slice *parts, size_t coun
         buf_append_slice(&e->out, parts[i]);
     }
     if (e->state == END_OPEN) {
-        out_move(e);
+        flush_output(e);
         /* Taken at once: nothing was queued, so nothing is reported as drained. */
         e->must_drain = had_queue || had_drain ? e->must_drain : false;
     }
@@ -238,8 +238,8 @@ static void end_write(struct env_conn *c, const struct slice *parts, size_t coun
 static void end_close(struct env_conn *c, uint64_t flush_ms)
 {
     struct sim_end *e = end_of(c);
-    if (e->state == END_GONE && e->is_told) { /* no need to wait for the news any more */
-        e->is_told = false;
+    if (e->state == END_CLOSED && e->is_remote_close) { /* no need to wait for the news any more */
+        e->is_remote_close = false;
         e->due_ns = now_of(e);
     }
     if (e->state != END_OPEN && e->state != END_CONNECTING) {
@@ -250,12 +250,12 @@ static void end_close(struct env_conn *c, uint64_t flush_ms)
         e->deadline_ns = now_of(e) + flush_ms * 1000000;
         inbox_clear(e);
         if (e->peer != NULL) {
-            out_move(e->peer); /* it may send again, into nothing */
+            flush_output(e->peer); /* it may send again, into nothing */
         }
         return;
     }
     fin_send(e);
-    end_go(e, 0, now_of(e));
+    end_set_closed(e, 0, now_of(e));
 }
 
 static void end_finish(struct env_conn *c)
@@ -292,7 +292,7 @@ static const struct env_conn_ops end_ops = {
     .queued = end_queued,
     .read_pause = end_read_pause,
     .read_resume = end_read_resume,
-    .finish = end_finish,
+    .half_close = end_finish,
     .close = end_close,
     .peer_name = end_peer_name,
 };
@@ -306,7 +306,7 @@ static struct sim_end *end_create(struct sim_host *h, struct sim_host *peer_host
     e->host = h;
     e->peer_host = peer_host;
     list_init(&e->inbox);
-    list_push_back(&h->net.ends, &e->node);
+    list_push_back(&h->net.conns, &e->node);
     return e;
 }
 
@@ -327,9 +327,9 @@ static void peer_reset(struct sim_end *e)
         uint64_t due_ns = arrival_ns(e);
         e->peer = NULL;
         peer->peer = NULL;
-        if (peer->state != END_GONE) {
-            end_go(peer, ERR_NET, due_ns);
-            peer->is_told = true;
+        if (peer->state != END_CLOSED) {
+            end_set_closed(peer, ERR_NET, due_ns);
+            peer->is_remote_close = true;
         }
     }
 }
@@ -343,20 +343,20 @@ static void peer_orphan(struct sim_end *e)
         peer->peer = NULL;
         peer->probe_ns = now_of(peer) + KEEPALIVE_NS;
         if (peer->state == END_CLOSING) {
-            end_go(peer, 0, now_of(peer));
+            end_set_closed(peer, 0, now_of(peer));
         }
     }
 }
 
 /* A machine that is back knows nothing of the connection; one that is off says nothing. */
-static void probe(struct sim_end *e)
+static void keepalive_probe(struct sim_end *e)
 {
     const struct sim *s = e->host->sim;
     const struct sim_host *other = e->peer_host;
-    bool is_heard = other == NULL || (!other->is_off && !sim_is_cut(s, e->host, other) &&
-                                      !sim_is_cut(s, other, e->host));
-    if (is_heard) {
-        end_go(e, ERR_NET, now_of(e));
+    bool is_reachable = other == NULL || (!other->is_off && !sim_is_cut(s, e->host, other) &&
+                                          !sim_is_cut(s, other, e->host));
+    if (is_reachable) {
+        end_set_closed(e, ERR_NET, now_of(e));
     } else {
         e->probe_ns = now_of(e) + KEEPALIVE_NS;
     }
@@ -366,12 +366,12 @@ void sim_conn_reset(struct env_conn *c)
 {
     struct sim_end *e = end_of(c);
     peer_reset(e);
-    end_go(e, ERR_NET, now_of(e));
+    end_set_closed(e, ERR_NET, now_of(e));
 }
 
 /* ---- addresses ---- */
 
-struct place {
+struct address {
     struct sim_host *host; /* NULL: nobody has this name */
     char *key;             /* freed by the caller */
 };
@@ -387,11 +387,11 @@ static bool is_own_name(const char *name, size_t len)
     return false;
 }
 
-static int place_parse(struct sim_host *from, const char *addr, struct place *out)
+static int address_parse(struct sim_host *from, const char *addr, struct address *out)
 {
     if (strncmp(addr, "unix:", 5) == 0) {
         const char *path = addr + 5 + (strncmp(addr + 5, "//", 2) == 0 ? 2 : 0);
-        *out = (struct place){from, mem_strdup(path)};
+        *out = (struct address){from, mem_strdup(path)};
         return 0;
     }
     const char *colon = strrchr(addr, ':');
@@ -421,7 +421,7 @@ static struct sim_listener *listener_find(struct sim_host *h, const char *key)
 
 static void listener_free(struct sim_listener *l)
 {
-    LIST_FOREACH (&l->host->net.ends, node) {
+    LIST_FOREACH (&l->host->net.conns, node) {
         struct sim_end *e = LIST_ENTRY(node, struct sim_end, node);
         if (e->must_accept && e->listener == l) {
             peer_reset(e);
@@ -452,7 +452,7 @@ static const struct env_listener_ops listener_ops = {listener_close, listener_lo
                                                      listener_hold};
 
 /* Port 0 becomes a free one. */
-static void port_choose(struct sim_host *h, struct place *p)
+static void port_choose(struct sim_host *h, struct address *p)
 {
     char port[16];
     if (strcmp(p->key, "0") != 0) {
@@ -470,9 +470,9 @@ static int net_listen(struct env_net *n, const char *addr, const struct env_list
                       struct env_listener **out)
 {
     struct sim_host *h = container_of(n, struct sim_host, net.base);
-    struct place p;
+    struct address p;
     (void)opts;
-    int err = place_parse(h, addr, &p);
+    int err = address_parse(h, addr, &p);
     if (err != 0) {
         return err;
     }
@@ -507,8 +507,8 @@ static int net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
                        const struct env_conn_events *events, void *arg, struct env_conn **out)
 {
     struct sim_host *h = container_of(n, struct sim_host, net.base);
-    struct place p;
-    int err = place_parse(h, addr, &p);
+    struct address p;
+    int err = address_parse(h, addr, &p);
     if (err != 0) {
         return err;
     }
@@ -520,9 +520,9 @@ static int net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
     snprintf(e->peer_name, sizeof(e->peer_name), "%s", addr);
     if (h->is_retired) {
         e->peer_host = h;
-        end_go(e, ERR_NET, now_of(e));
+        end_set_closed(e, ERR_NET, now_of(e));
     } else if (p.host == NULL) {
-        end_go(e, ERR_NOT_FOUND, now_of(e));
+        end_set_closed(e, ERR_NOT_FOUND, now_of(e));
     } else {
         e->begin_ns = arrival_ns(e);
     }
@@ -535,7 +535,7 @@ static void connect_arrives(struct sim_end *e)
 {
     struct sim_listener *l = listener_find(e->peer_host, e->target);
     if (l == NULL) {
-        end_go(e, ERR_REFUSED, arrival_ns(e));
+        end_set_closed(e, ERR_REFUSED, arrival_ns(e));
         return;
     }
     struct sim_end *peer = end_create(e->peer_host, e->host);
@@ -572,7 +572,7 @@ static uint64_t end_next_ns(struct sim_end *e)
         return e->host->net.is_accept_failing || e->listener->is_held ? UINT64_MAX : e->due_ns;
     }
     switch (e->state) {
-    case END_GONE: return e->is_told && is_cut ? UINT64_MAX : e->due_ns;
+    case END_CLOSED: return e->is_remote_close && is_cut ? UINT64_MAX : e->due_ns;
     case END_CLOSING: return e->deadline_ns;
     case END_CONNECTING:
         is_cut |= sim_is_cut(s, e->host, e->peer_host);
@@ -604,7 +604,7 @@ static void deliver_bytes(struct sim_end *e, struct segment *seg)
     }
     if (e->peer != NULL) {
         e->peer->in_flight -= n;
-        out_move(e->peer);
+        flush_output(e->peer);
     }
     e->base.events->on_data(e->base.arg, chunk);
     rcbuf_unref(bytes);
@@ -625,17 +625,17 @@ static void deliver(struct sim_end *e)
     }
 }
 
-static void accept_now(struct sim_end *e)
+static void deliver_accept(struct sim_end *e)
 {
     e->must_accept = false;
     e->listener->on_accept(e->listener->arg, &e->base);
-    if (e->base.events == NULL && e->state != END_GONE) {
+    if (e->base.events == NULL && e->state != END_CLOSED) {
         fin_send(e);
-        end_go(e, 0, now_of(e));
+        end_set_closed(e, 0, now_of(e));
     }
 }
 
-static void gone_now(struct sim_end *e)
+static void deliver_close(struct sim_end *e)
 {
     if (e->base.events != NULL) {
         e->base.events->on_close(e->base.arg, e->err);
@@ -643,12 +643,12 @@ static void gone_now(struct sim_end *e)
     end_free(e);
 }
 
-static void connecting_now(struct sim_end *e)
+static void finish_connect(struct sim_end *e)
 {
     bool is_cut = sim_is_cut(e->host->sim, e->host, e->peer_host) ||
                   sim_is_cut(e->host->sim, e->peer_host, e->host);
     if (is_cut || e->begin_ns > now_of(e)) {
-        end_go(e, ERR_TIMED_OUT, now_of(e));
+        end_set_closed(e, ERR_TIMED_OUT, now_of(e));
     } else {
         connect_arrives(e);
     }
@@ -657,23 +657,23 @@ static void connecting_now(struct sim_end *e)
 static void end_step(struct sim_end *e)
 {
     if (e->must_accept) {
-        accept_now(e);
-    } else if (e->state == END_GONE) {
-        gone_now(e);
+        deliver_accept(e);
+    } else if (e->state == END_CLOSED) {
+        deliver_close(e);
     } else if (e->state == END_CONNECTING) {
-        connecting_now(e);
+        finish_connect(e);
     } else if (e->state == END_CLOSING) {
         buf_clear(&e->out); /* the peer does not read: the flush ends here */
         fin_send(e);
-        end_go(e, 0, now_of(e));
+        end_set_closed(e, 0, now_of(e));
     } else if (e->probe_ns != 0 && e->probe_ns <= now_of(e)) {
-        probe(e);
+        keepalive_probe(e);
     } else if (e->must_drain && e->due_ns <= now_of(e)) {
         e->must_drain = false;
         if (e->base.events->on_drain != NULL) {
             e->base.events->on_drain(e->base.arg);
         }
-        out_move(e); /* what was written while connecting */
+        flush_output(e); /* what was written while connecting */
         if (e->is_finished && e->state == END_OPEN && e->out.len == 0) {
             fin_send(e);
         }
@@ -687,7 +687,7 @@ static struct sim_end *end_choose(struct sim_host *h)
 {
     struct sim_end *chosen = NULL;
     uint64_t first = UINT64_MAX, count = 0;
-    LIST_FOREACH (&h->net.ends, node) {
+    LIST_FOREACH (&h->net.conns, node) {
         struct sim_end *e = LIST_ENTRY(node, struct sim_end, node);
         uint64_t at = end_next_ns(e);
         if (at > h->sim->now_ns) {
@@ -722,7 +722,7 @@ bool sim_net_is_ready(struct sim_host *h)
 uint64_t sim_net_next_ns(struct sim_host *h)
 {
     uint64_t next = UINT64_MAX;
-    LIST_FOREACH (&h->net.ends, node) {
+    LIST_FOREACH (&h->net.conns, node) {
         uint64_t at = end_next_ns(LIST_ENTRY(node, struct sim_end, node));
         next = at < next ? at : next;
     }
@@ -736,7 +736,7 @@ static const struct env_net_ops net_ops = {net_listen, net_connect};
 void sim_net_init(struct sim_host *h)
 {
     h->net.base.ops = &net_ops;
-    list_init(&h->net.ends);
+    list_init(&h->net.conns);
     list_init(&h->net.listeners);
 }
 
@@ -745,28 +745,28 @@ void sim_net_reset(struct sim_host *h)
     LIST_FOREACH (&h->net.listeners, node) {
         listener_free(LIST_ENTRY(node, struct sim_listener, node));
     }
-    while (!list_is_empty(&h->net.ends)) {
-        struct sim_end *e = LIST_ENTRY(list_first(&h->net.ends), struct sim_end, node);
+    while (!list_is_empty(&h->net.conns)) {
+        struct sim_end *e = LIST_ENTRY(list_first(&h->net.conns), struct sim_end, node);
         peer_reset(e);
         end_free(e);
     }
     h->net.is_accept_failing = false;
 }
 
-void sim_net_retire(struct sim_host *h, struct sim_host *successor, bool is_silent)
+void sim_net_retire(struct sim_host *h, struct sim_host *successor, bool is_power_loss)
 {
     LIST_FOREACH (&h->sim->hosts, host_node) {
         struct sim_host *other = LIST_ENTRY(host_node, struct sim_host, node);
-        LIST_FOREACH (&other->net.ends, end_node) {
+        LIST_FOREACH (&other->net.conns, end_node) {
             struct sim_end *e = LIST_ENTRY(end_node, struct sim_end, node);
             if (e->peer_host == h) {
                 e->peer_host = other == h ? h : successor;
             }
         }
     }
-    LIST_FOREACH (&h->net.ends, node) {
+    LIST_FOREACH (&h->net.conns, node) {
         struct sim_end *e = LIST_ENTRY(node, struct sim_end, node);
-        if (is_silent) {
+        if (is_power_loss) {
             peer_orphan(e);
         } else {
             peer_reset(e);
@@ -776,24 +776,24 @@ void sim_net_retire(struct sim_host *h, struct sim_host *successor, bool is_sile
             continue;
         }
         e->must_drain = false;
-        e->is_told = false;
-        end_go(e, ERR_NET, now_of(e));
+        e->is_remote_close = false;
+        end_set_closed(e, ERR_NET, now_of(e));
         e->due_ns = now_of(e);
     }
 }
 
-void sim_net_forget(struct sim_host *h)
+void sim_net_detach_host(struct sim_host *h)
 {
     LIST_FOREACH (&h->sim->hosts, host_node) {
         struct sim_host *other = LIST_ENTRY(host_node, struct sim_host, node);
-        LIST_FOREACH (&other->net.ends, end_node) {
+        LIST_FOREACH (&other->net.conns, end_node) {
             struct sim_end *e = LIST_ENTRY(end_node, struct sim_end, node);
             if (e->peer_host != h || other == h) {
                 continue;
             }
             e->peer_host = NULL;
             if (e->state == END_CONNECTING) {
-                end_go(e, ERR_TIMED_OUT, e->deadline_ns);
+                end_set_closed(e, ERR_TIMED_OUT, e->deadline_ns);
             }
         }
     }
@@ -801,7 +801,7 @@ void sim_net_forget(struct sim_host *h)
 
 void sim_net_reset_between(struct sim_host *a, struct sim_host *b)
 {
-    LIST_FOREACH (&a->net.ends, node) {
+    LIST_FOREACH (&a->net.conns, node) {
         struct sim_end *e = LIST_ENTRY(node, struct sim_end, node);
         if (e->peer_host == b && e->state == END_OPEN && !e->must_accept && e->peer != NULL &&
             !e->peer->must_accept) {

@@ -4,9 +4,9 @@
 #include <inttypes.h>
 
 #include "base/err.h"
-#include "sim/asker.h"
+#include "sim/auth_client.h"
 #include "sim/op_auth.h"
-#include "sim/order.h"
+#include "sim/range_sort.h"
 
 enum { ARENA_BYTES = 4096, RANGE_MAX = 512, BRANCH_MAX = 4, TTL_MIN_S = 4, TTL_MAX_S = 12 };
 
@@ -78,7 +78,7 @@ static void put_draw(struct run *r, struct run_op *op)
 }
 
 /* A revision of the past, perhaps compacted; often the oldest ones that are left. */
-static int64_t past_draw(struct run *r)
+static int64_t old_revision_draw(struct run *r)
 {
     if (r->acked_rev <= 1) {
         return 0;
@@ -95,7 +95,7 @@ static void get_draw(struct run *r, struct run_op *op)
 {
     range_draw(r, op);
     op->is_serializable = run_chance(r, 25);
-    op->rev = run_chance(r, 15) ? past_draw(r) : 0;
+    op->rev = run_chance(r, 15) ? old_revision_draw(r) : 0;
     op->range = (struct wire_range_req){.key = slice_cstr(op->key),
                                         .range_end = slice_cstr(op->end),
                                         .revision = op->rev,
@@ -106,7 +106,7 @@ static void get_draw(struct run *r, struct run_op *op)
     op->is_streamed = run_chance(r, 20);
     op->method = op->is_streamed ? "/etcdserverpb.KV/RangeStream" : "/etcdserverpb.KV/Range";
     if (!op->is_streamed) { /* the other has neither */
-        order_draw(r, &op->range);
+        range_sort_draw(r, &op->range);
     }
     wire_range_req_encode(&op->message, &op->range);
 }
@@ -133,7 +133,7 @@ static struct wire_compare compare_draw(struct run *r, struct run_op *op)
         const int64_t numbers[] = {rec->kv.version, rec->kv.create_revision, rec->kv.mod_revision};
         c.number = numbers[c.target];
     }
-    if (rec != NULL && r->o.rots_lagging) { /* applying it then needs the stored record */
+    if (rec != NULL && r->o.corrupts_while_lagging) { /* applying it then needs the stored record */
         c.target = WIRE_COMPARE_VALUE;
         c.operand_field = 7;
         c.number = 0;
@@ -170,9 +170,10 @@ static size_t branch_draw(struct run *r, struct run_op *op, struct wire_op *ops,
     size_t n = 0;
     if (run_chance(r, 50)) {
         ops[n].kind = WIRE_OP_RANGE;
-        ops[n++].range = (struct wire_range_req){.key = slice_cstr("k"),
-                                                 .range_end = slice_cstr("l"),
-                                                 .revision = run_chance(r, 25) ? past_draw(r) : 0};
+        ops[n++].range =
+            (struct wire_range_req){.key = slice_cstr("k"),
+                                    .range_end = slice_cstr("l"),
+                                    .revision = run_chance(r, 25) ? old_revision_draw(r) : 0};
     }
     if (run_chance(r, 70)) {
         ops[n].kind = WIRE_OP_PUT;
@@ -264,7 +265,7 @@ static void lease_use_draw(struct run *r, struct run_op *op)
 static enum run_op_kind kind_draw(struct run *r)
 {
     unsigned sum = 0;
-    if (auth_model_now(model_auth(r->model))->is_enabled &&
+    if (auth_model_current(model_auth(r->model))->is_enabled &&
         run_chance(r, r->token_count < RUN_TOKENS_MAX / 2 ? 20 : 5)) {
         return OP_LOGIN;
     }
@@ -285,10 +286,10 @@ void op_draw(struct run *r, struct run_op *op, const struct run_slot *slot, unsi
     *op = (struct run_op){.run = r, .client = client, .number = number};
     arena_init(&op->arena, ARENA_BYTES);
     op->kind = kind_draw(r);
-    asker_draw(r, slot, op->kind == OP_AUTH || op->kind == OP_COMPACT, &op->asker);
+    auth_client_draw(r, slot, op->kind == OP_AUTH || op->kind == OP_COMPACT, &op->auth);
     op->acked_rev = r->acked_rev;
-    op->floor = slot->member != NULL ? slot->floor : UINT64_MAX;
-    op->asked_ns = sim_now_ns(r->sim);
+    op->min_read_index = slot->member != NULL ? slot->min_read_index : UINT64_MAX;
+    op->sent_ns = sim_now_ns(r->sim);
     switch (op->kind) {
     case OP_PUT: put_draw(r, op); break;
     case OP_GET: get_draw(r, op); break;
@@ -297,7 +298,7 @@ void op_draw(struct run *r, struct run_op *op, const struct run_slot *slot, unsi
     case OP_COMPACT: compact_draw(r, op); break;
     case OP_GRANT: grant_draw(r, op); break;
     case OP_LOGIN: login_draw(r, op); break;
-    case OP_AUTH: auth_draw(r, op); break;
+    case OP_AUTH: auth_op_draw(r, op); break;
     case OP_REVOKE:
     case OP_KEEPALIVE:
     case OP_COUNT:
@@ -313,7 +314,7 @@ void op_deinit(struct run_op *op)
 
 /* ---- judge ---- */
 
-static void wrong(struct run *r, const struct run_op *op, const char *what, int64_t rev)
+static void fail_check(struct run *r, const struct run_op *op, const char *what, int64_t rev)
 {
     run_fail(r,
              "linearizable: %s %u of client %u (key %s end %s): %s at revision %" PRId64
@@ -324,31 +325,35 @@ static void wrong(struct run *r, const struct run_op *op, const char *what, int6
 
 /* What a member shows that asks nobody: not what it had before it was started again.  Its answer
  * may come when it is already in its next life. */
-static bool is_below_floor(const struct run *r, const struct run_op *op, int64_t rev)
+static bool is_older_than_restart(const struct run *r, const struct run_op *op, int64_t rev)
 {
-    const struct run_slot *s = op->asker.slot;
-    bool is_same_life = s->lives == op->asker.lives && op->floor != UINT64_MAX;
-    raft_index before = s->last_floor < op->floor ? s->last_floor : op->floor;
-    raft_index floor = is_same_life || s->floor < before ? s->floor : before;
-    if (!s->is_used || s->lives > op->asker.lives + 1 || floor > model_index(r->model)) {
+    const struct run_slot *s = op->auth.slot;
+    bool is_same_process =
+        s->start_count == op->auth.start_count && op->min_read_index != UINT64_MAX;
+    raft_index before =
+        s->prev_min_read_index < op->min_read_index ? s->prev_min_read_index : op->min_read_index;
+    raft_index min_index =
+        is_same_process || s->min_read_index < before ? s->min_read_index : before;
+    if (!s->is_used || s->start_count > op->auth.start_count + 1 ||
+        min_index > model_index(r->model)) {
         return false;
     }
-    return rev < model_rev_at(r->model, floor);
+    return rev < model_rev_at(r->model, min_index);
 }
 
-static bool rev_judge(struct run *r, const struct run_op *op, int64_t rev, bool is_write)
+static bool check_revision(struct run *r, const struct run_op *op, int64_t rev, bool is_write)
 {
     if (rev > model_rev(r->model)) {
-        wrong(r, op, "nothing is committed there", rev);
+        fail_check(r, op, "nothing is committed there", rev);
         return false;
     }
-    if (op->is_serializable && is_below_floor(r, op, rev)) {
-        wrong(r, op, "its member shows less than was committed when it started", rev);
+    if (op->is_serializable && is_older_than_restart(r, op, rev)) {
+        fail_check(r, op, "its member shows less than was committed when it started", rev);
         return false;
     }
-    bool is_old = is_write ? rev <= op->acked_rev : rev < op->acked_rev;
-    if (is_old && !op->is_serializable) {
-        wrong(r, op, "an answer from the past", rev);
+    bool is_stale = is_write ? rev <= op->acked_rev : rev < op->acked_rev;
+    if (is_stale && !op->is_serializable) {
+        fail_check(r, op, "an answer from the past", rev);
         return false;
     }
     r->acked_rev = rev > r->acked_rev ? rev : r->acked_rev;
@@ -362,18 +367,18 @@ static bool kv_equal(const struct wire_kv *a, const struct wire_kv *b)
            a->version == b->version && a->lease == b->lease;
 }
 
-static void range_judge(struct run *r, const struct run_op *op, const struct wire_range_resp *got,
+static void check_range(struct run *r, const struct run_op *op, const struct wire_range_resp *got,
                         const char *key, const char *end, int64_t rev)
 {
     const struct model_record *want[RANGE_MAX];
     size_t n = model_range(r->model, slice_cstr(key), slice_cstr(end), rev, want, RANGE_MAX);
-    size_t passed = order_apply(&op->range, want, n);
+    size_t passed = range_sort_apply(&op->range, want, n);
     int64_t limit = op->range.limit;
-    size_t shown = limit > 0 && (size_t)limit < passed ? (size_t)limit : passed;
+    size_t returned = limit > 0 && (size_t)limit < passed ? (size_t)limit : passed;
     bool is_count = op->range.count_only;
-    if ((size_t)got->count != n || got->kv_count != (is_count ? 0 : shown) ||
-        got->more != (shown < passed && !is_count)) {
-        wrong(r, op, "another number of keys", rev);
+    if ((size_t)got->count != n || got->kv_count != (is_count ? 0 : returned) ||
+        got->more != (returned < passed && !is_count)) {
+        fail_check(r, op, "another number of keys", rev);
         return;
     }
     for (size_t i = 0; i < got->kv_count; i++) {
@@ -383,20 +388,20 @@ static void range_judge(struct run *r, const struct run_op *op, const struct wir
             kv.lease = got->kvs[i].lease == 0 ? 0 : kv.lease;
         }
         if (!kv_equal(&got->kvs[i], &kv)) {
-            wrong(r, op, "another value", rev);
+            fail_check(r, op, "another value", rev);
             return;
         }
     }
 }
 
-static void get_judge(struct run *r, struct run_op *op, struct slice answer)
+static void check_get(struct run *r, struct run_op *op, struct slice response)
 {
     struct wire_range_resp resp;
-    if (wire_range_resp_decode(answer, &op->arena, &resp) != 0) {
-        wrong(r, op, "an answer that cannot be read", 0);
-    } else if (rev_judge(r, op, resp.header.revision, false)) {
+    if (wire_range_resp_decode(response, &op->arena, &resp) != 0) {
+        fail_check(r, op, "an answer that cannot be read", 0);
+    } else if (check_revision(r, op, resp.header.revision, false)) {
         int64_t rev = op->rev > 0 ? op->rev : resp.header.revision;
-        range_judge(r, op, &resp, op->key, op->end, rev);
+        check_range(r, op, &resp, op->key, op->end, rev);
     }
 }
 
@@ -414,40 +419,40 @@ static bool is_own_put(const struct run_op *op, const struct model_record *rec)
            slice_equal_cstr(rec->kv.key, op->key);
 }
 
-static void put_judge(struct run *r, struct run_op *op, struct slice answer)
+static void check_put(struct run *r, struct run_op *op, struct slice response)
 {
     struct wire_put_resp resp;
     size_t first;
-    if (wire_put_resp_decode(answer, &resp) != 0) {
-        wrong(r, op, "an answer that cannot be read", 0);
-    } else if (rev_judge(r, op, resp.header.revision, true) &&
+    if (wire_put_resp_decode(response, &resp) != 0) {
+        fail_check(r, op, "an answer that cannot be read", 0);
+    } else if (check_revision(r, op, resp.header.revision, true) &&
                (records_of(r, resp.header.revision, &first) != 1 ||
                 !is_own_put(op, model_record(r->model, first)))) {
-        wrong(r, op, "acknowledged writes are there; another one is", resp.header.revision);
+        fail_check(r, op, "acknowledged writes are there; another one is", resp.header.revision);
     }
 }
 
-static void delete_judge(struct run *r, struct run_op *op, struct slice answer)
+static void check_delete(struct run *r, struct run_op *op, struct slice response)
 {
     struct wire_delete_resp resp;
-    if (wire_delete_resp_decode(answer, &op->arena, &resp) != 0) {
-        wrong(r, op, "an answer that cannot be read", 0);
+    if (wire_delete_resp_decode(response, &op->arena, &resp) != 0) {
+        fail_check(r, op, "an answer that cannot be read", 0);
         return;
     }
     int64_t rev = resp.header.revision;
-    if (!rev_judge(r, op, rev, resp.deleted > 0)) {
+    if (!check_revision(r, op, rev, resp.deleted > 0)) {
         return;
     }
     const struct model_record *live[RANGE_MAX];
     size_t n = model_range(r->model, slice_cstr(op->key), slice_cstr(op->end),
                            resp.deleted > 0 ? rev - 1 : rev, live, RANGE_MAX);
     if ((size_t)resp.deleted != n) {
-        wrong(r, op, "another number of keys was deleted", rev);
+        fail_check(r, op, "another number of keys was deleted", rev);
     }
     size_t first, count = records_of(r, rev, &first);
     for (size_t i = 0; resp.deleted > 0 && i < count; i++) {
         if (!model_record(r->model, first + i)->is_delete || count != n) {
-            wrong(r, op, "acknowledged deletions are there; something else is", rev);
+            fail_check(r, op, "acknowledged deletions are there; something else is", rev);
             return;
         }
     }
@@ -466,89 +471,90 @@ static bool txn_has_written(const struct wire_txn_resp *resp)
     return false;
 }
 
-static void txn_judge(struct run *r, struct run_op *op, struct slice answer)
+static void check_txn(struct run *r, struct run_op *op, struct slice response)
 {
     struct wire_txn_resp resp;
-    if (wire_txn_resp_decode(answer, &op->arena, &resp) != 0) {
-        wrong(r, op, "an answer that cannot be read", 0);
+    if (wire_txn_resp_decode(response, &op->arena, &resp) != 0) {
+        fail_check(r, op, "an answer that cannot be read", 0);
         return;
     }
     int64_t rev = resp.header.revision;
     bool has_written = txn_has_written(&resp);
-    if (!rev_judge(r, op, rev, has_written)) {
+    if (!check_revision(r, op, rev, has_written)) {
         return;
     }
     int64_t before = has_written ? rev - 1 : rev;
     if (model_compare(r->model, &op->txn, before) != resp.succeeded) {
-        wrong(r, op, resp.succeeded ? "the compare did not hold" : "the compare did hold", rev);
+        fail_check(r, op, resp.succeeded ? "the compare did not hold" : "the compare did hold",
+                   rev);
     }
     size_t first, count = records_of(r, rev, &first);
     const struct wire_op *ops = resp.succeeded ? op->txn.success : op->txn.failure;
     size_t op_count = resp.succeeded ? op->txn.success_count : op->txn.failure_count;
     if (op_count != resp.response_count) {
-        wrong(r, op, "another number of responses", rev);
+        fail_check(r, op, "another number of responses", rev);
         return;
     }
     for (size_t i = 0; i < op_count; i++) {
         if (ops[i].kind == WIRE_OP_RANGE) { /* comes before the writes */
-            range_judge(r, op, &resp.responses[i].range, "k", "l",
+            check_range(r, op, &resp.responses[i].range, "k", "l",
                         ops[i].range.revision > 0 ? ops[i].range.revision : before);
         } else if (ops[i].kind == WIRE_OP_TXN && model_compare(r->model, ops[i].txn, before) !=
                                                      resp.responses[i].txn->succeeded) {
-            wrong(r, op, "the nested compare is answered wrongly", rev);
+            fail_check(r, op, "the nested compare is answered wrongly", rev);
         } else if (ops[i].kind == WIRE_OP_PUT &&
                    (count == 0 || !is_own_put(op, model_record(r->model, first)))) {
-            wrong(r, op, "acknowledged writes are there; another one is", rev);
+            fail_check(r, op, "acknowledged writes are there; another one is", rev);
         }
     }
 }
 
-static void compact_judge(struct run *r, struct run_op *op)
+static void check_compact(struct run *r, struct run_op *op)
 {
     if (model_compact_rev(r->model) < op->rev) {
-        wrong(r, op, "nothing was compacted", op->rev);
+        fail_check(r, op, "nothing was compacted", op->rev);
     }
 }
 
-static void grant_judge(struct run *r, struct run_op *op, struct slice answer)
+static void check_grant(struct run *r, struct run_op *op, struct slice response)
 {
     struct wire_scan s;
     int64_t ttl = 0;
-    for (wire_scan_init(&s, answer); wire_scan_next(&s);) {
+    for (wire_scan_init(&s, response); wire_scan_next(&s);) {
         ttl = s.field == 3 ? (int64_t)s.number : ttl;
     }
     if (model_lease(r->model, op->lease_id) == NULL || ttl < op->ttl_s) {
-        wrong(r, op, "there is no such lease", 0);
+        fail_check(r, op, "there is no such lease", 0);
         return;
     }
     size_t at =
         r->lease_count < RUN_LEASES_MAX ? r->lease_count++ : prng_below(&r->prng, RUN_LEASES_MAX);
-    r->leases[at] = (struct run_lease){.id = op->lease_id, .ttl_s = ttl, .since_ns = op->asked_ns};
+    r->leases[at] = (struct run_lease){.id = op->lease_id, .ttl_s = ttl, .since_ns = op->sent_ns};
 }
 
-static void keepalive_judge(struct run *r, struct run_op *op, struct slice answer)
+static void check_keepalive(struct run *r, struct run_op *op, struct slice response)
 {
     struct wire_scan s;
     int64_t ttl = 0;
-    for (wire_scan_init(&s, answer); wire_scan_next(&s);) {
+    for (wire_scan_init(&s, response); wire_scan_next(&s);) {
         ttl = s.field == 3 ? (int64_t)s.number : ttl;
     }
     const struct model_lease *l = model_lease(r->model, op->lease_id);
     if (ttl <= 0) {
         if (l != NULL && l->is_alive) {
-            wrong(r, op, "the lease is there, and the answer says that it is not", 0);
+            fail_check(r, op, "the lease is there, and the answer says that it is not", 0);
         }
         return;
     }
-    truth_renewed(r, op->lease_id, op->asked_ns);
+    state_checker_on_renew(r, op->lease_id, op->sent_ns);
 }
 
 /* Of a read: ResponseHeader{3: revision} is field 1 of every answer. */
-static int64_t header_rev(struct slice answer)
+static int64_t header_rev(struct slice response)
 {
     struct wire_scan s, h;
     int64_t rev = 0;
-    for (wire_scan_init(&s, answer); wire_scan_next(&s);) {
+    for (wire_scan_init(&s, response); wire_scan_next(&s);) {
         for (wire_scan_init(&h, s.field == 1 ? s.bytes : SLICE_NULL); wire_scan_next(&h);) {
             rev = h.field == 3 ? (int64_t)h.number : rev;
         }
@@ -556,42 +562,42 @@ static int64_t header_rev(struct slice answer)
     return rev;
 }
 
-void op_judge(struct run *r, struct run_op *op, struct slice answer)
+void op_check_response(struct run *r, struct run_op *op, struct slice response)
 {
     r->stats.ops[op->kind]++;
     switch (op->kind) {
-    case OP_PUT: put_judge(r, op, answer); break;
-    case OP_GET: get_judge(r, op, answer); break;
-    case OP_DELETE: delete_judge(r, op, answer); break;
-    case OP_TXN: txn_judge(r, op, answer); break;
-    case OP_COMPACT: compact_judge(r, op); break;
-    case OP_GRANT: grant_judge(r, op, answer); break;
-    case OP_KEEPALIVE: keepalive_judge(r, op, answer); break;
-    case OP_LOGIN: login_judge(r, op, answer); return;
+    case OP_PUT: check_put(r, op, response); break;
+    case OP_GET: check_get(r, op, response); break;
+    case OP_DELETE: check_delete(r, op, response); break;
+    case OP_TXN: check_txn(r, op, response); break;
+    case OP_COMPACT: check_compact(r, op); break;
+    case OP_GRANT: check_grant(r, op, response); break;
+    case OP_KEEPALIVE: check_keepalive(r, op, response); break;
+    case OP_LOGIN: login_check_response(r, op, response); return;
     case OP_REVOKE:
     case OP_AUTH:
     case OP_COUNT:
     default: break;
     }
-    permit_judge(r, op, op->which == 0 ? header_rev(answer) : 0);
+    auth_op_check_success(r, op, op->which == 0 ? header_rev(response) : 0);
 }
 
 /* Refused for space: it is not done, not later either, and the alarm that says why has been there,
  * as far as the member knew.  Or it would have made a database larger that is nearly full. */
-static void no_space_judge(struct run *r, const struct run_op *op)
+static void check_no_space(struct run *r, const struct run_op *op)
 {
-    raft_index from = asker_place(&op->asker);
-    truth_refused(r, slice_cstr(op->value_tag));
+    raft_index from = auth_client_applied_index(&op->auth);
+    state_checker_on_no_space(r, slice_cstr(op->value_tag));
     if (model_nospace_until(r->model) >= from) {
         return;
     }
     /* Changes may take a part of what is left only, which here is nearly nothing (core/quota.c). */
-    if (r->o.is_unaided && op->kind != OP_PUT && op->kind != OP_TXN) {
+    if (r->o.is_compact_only && op->kind != OP_PUT && op->kind != OP_TXN) {
         run_fail(r,
                  "who deletes or compacts goes on: %s %u of client %u is refused for "
                  "space, and there was no alarm since entry %" PRIu64,
                  op_name(op->kind), op->number, op->client, from);
-    } else if (!r->o.is_unaided) {
+    } else if (!r->o.is_compact_only) {
         run_fail(r,
                  "alarms first: %s %u of client %u is refused for space, and there was no alarm "
                  "since entry %" PRIu64,
@@ -599,18 +605,18 @@ static void no_space_judge(struct run *r, const struct run_op *op)
     }
 }
 
-void op_failed(struct run *r, struct run_op *op, enum grpc_code code, struct slice text)
+void op_check_error(struct run *r, struct run_op *op, enum grpc_code code, struct slice text)
 {
     r->stats.failed++;
     if (slice_equal_cstr(text, err_text(ERR_RPC_NO_SPACE))) {
-        no_space_judge(r, op);
+        check_no_space(r, op);
     }
-    if (refusal_judge(r, op, err_rpc_from_text((const char *)text.data, text.len))) {
+    if (auth_op_check_error(r, op, err_rpc_from_text((const char *)text.data, text.len))) {
         return;
     }
     static const char compacted[] = "etcdserver: mvcc: required revision has been compacted";
     if (op->kind == OP_GET && code == GRPC_OUT_OF_RANGE && slice_equal_cstr(text, compacted) &&
         op->rev > model_compact_rev(r->model)) {
-        wrong(r, op, "the revision was not compacted", op->rev);
+        fail_check(r, op, "the revision was not compacted", op->rev);
     }
 }

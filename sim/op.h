@@ -25,20 +25,20 @@ struct run_op {
     struct buf message;
     bool is_keepalive_stream;
     bool is_serializable;
-    int64_t acked_rev; /* when it was asked */
-    raft_index floor;  /* of its member, then; UINT64_MAX: it was down */
-    uint64_t asked_ns;
+    int64_t acked_rev;         /* when it was asked */
+    raft_index min_read_index; /* of its member, then; UINT64_MAX: it was down */
+    uint64_t sent_ns;
     char key[16], end[16], value_tag[24];
     int64_t rev; /* asked for; or of a compaction */
     int64_t lease_id, ttl_s;
     struct wire_range_req range; /* of a get; its key and end are those above */
     bool is_streamed;            /* its answer comes in several messages */
-    struct run_asker asker;
+    struct run_auth_client auth;
     uint32_t which; /* of its entry (enum wire_internal_field); 0: it has none */
     int user;       /* of a login */
     char password[16];
     struct slice hash; /* that it was last compared with */
-    bool is_password;
+    bool password_matches;
     struct arena arena; /* of the transaction */
     struct wire_txn_req txn;
 };
@@ -49,14 +49,14 @@ void op_draw(struct run *r, struct run_op *op, const struct run_slot *slot, unsi
 void op_deinit(struct run_op *op);
 /* The whole answer of a successful request; a streamed one: its RangeResponses, one behind the
  * other. */
-void op_judge(struct run *r, struct run_op *op, struct slice answer);
+void op_check_response(struct run *r, struct run_op *op, struct slice response);
 /* It failed with this text: was that right? */
-void op_failed(struct run *r, struct run_op *op, enum grpc_code code, struct slice text);
+void op_check_error(struct run *r, struct run_op *op, enum grpc_code code, struct slice text);
 /* failover.c: the same, where nothing has happened that may fail a write.  was_up: the member had
  * accepted the connection. */
 struct grpc_status;
-void failover_judge(struct run *r, const struct run_op *op, const struct grpc_status *status,
-                    bool was_up);
+void failover_check_error(struct run *r, const struct run_op *op, const struct grpc_status *status,
+                          bool was_connected);
 const char *op_name(enum run_op_kind kind);
 
 #endif

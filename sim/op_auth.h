@@ -3,7 +3,7 @@
  * sim/op_auth: requests about users and roles, and what users and roles have to say about any.
  *
  * Thread      One.
- * See         sim/op.h, sim/asker.h.
+ * See         sim/op.h, sim/auth_client.h.
  */
 #ifndef SIM_OP_AUTH_H
 #define SIM_OP_AUTH_H
@@ -12,13 +12,13 @@
 
 void login_draw(struct run *r, struct run_op *op);
 /* Towards a cluster with users, with authentication on; then anything. */
-void auth_draw(struct run *r, struct run_op *op);
+void auth_op_draw(struct run *r, struct run_op *op);
 
 /* The token. */
-void login_judge(struct run *r, struct run_op *op, struct slice answer);
+void login_check_response(struct run *r, struct run_op *op, struct slice response);
 /* rev: that the answer is about, or 0. */
-void permit_judge(struct run *r, struct run_op *op, int64_t rev);
+void auth_op_check_success(struct run *r, struct run_op *op, int64_t rev);
 /* True: it was refused for reasons of users and roles, and that was looked at. */
-bool refusal_judge(struct run *r, struct run_op *op, int err);
+bool auth_op_check_error(struct run *r, struct run_op *op, int err);
 
 #endif

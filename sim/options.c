@@ -53,12 +53,12 @@ static void draw_clients(struct run_options *o, struct prng *p)
     o->value_bytes_max = (unsigned)PICK(p, 16, 100, 1000, 20000);
     o->think_max_ms = PICK(p, 5, 20, 100);
     o->timeout_max_ms = PICK(p, 500, 2000, 8000);
-    static const unsigned most[OP_COUNT] = {
+    static const unsigned max_weights[OP_COUNT] = {
         [OP_PUT] = 10,    [OP_GET] = 10,  [OP_DELETE] = 4, [OP_TXN] = 6,
         [OP_COMPACT] = 2, [OP_GRANT] = 2, [OP_REVOKE] = 1, [OP_KEEPALIVE] = 2,
     };
     for (int i = 0; i <= OP_KEEPALIVE; i++) {
-        o->weights[i] = (unsigned)draw(p, 0, most[i]);
+        o->weights[i] = (unsigned)draw(p, 0, max_weights[i]);
     }
     o->weights[OP_AUTH] = (unsigned)PICK(p, 0, 0, 0, 1, 2);
     o->weights[OP_PUT]++;
@@ -68,7 +68,7 @@ static void draw_clients(struct run_options *o, struct prng *p)
 }
 
 /* Numbers of their own: what else a seed gives stays as it was. */
-static void draw_upkeep(struct run_options *o)
+static void draw_maintenance(struct run_options *o)
 {
     struct prng p;
     prng_init(&p, o->seed ^ UINT64_C(0xc0de));
@@ -80,13 +80,13 @@ static void draw_upkeep(struct run_options *o)
         o->value_bytes_max = o->value_bytes_max > 1000 ? 1000 : o->value_bytes_max;
     }
     o->quota_bytes = prng_chance(&p, 1, 5) ? quota_for(o) : 0;
-    o->saves = prng_chance(&p, 1, 10);
+    o->saves_snapshots = prng_chance(&p, 1, 10);
     o->lease_checkpoint_ms = (uint32_t)PICK(&p, 300, 1000, 1000, 3000);
-    o->ships = prng_chance(&p, 1, 10);
-    o->is_unaided = prng_chance(&p, 1, 2) && o->quota_bytes != 0;
+    o->has_backup = prng_chance(&p, 1, 10);
+    o->is_compact_only = prng_chance(&p, 1, 2) && o->quota_bytes != 0;
     o->greedy = prng_chance(&p, 1, 10) ? 1 : 0;
     if (o->faults != 0 && prng_chance(&p, 1, 4)) {
-        o->faults |= 1u << FAULT_SIGN;
+        o->faults |= 1u << FAULT_FALSE_PEER_DOWN;
     }
     o->write_keys = (uint32_t)PICK(&p, 1, 3, 0, 0);
 }
@@ -98,11 +98,12 @@ void run_options_draw(struct run_options *o, uint64_t seed)
     prng_init(&p, seed ^ UINT64_C(0x51a7));
     o->duration_ms = draw(&p, 15000, 45000);
     o->members = (unsigned)PICK(&p, 1, 2, 3, 3, 3, 3, 3, 4, 5, 5);
-    o->level = (enum level)PICK(&p, LEVEL_3_5, LEVEL_3_6, LEVEL_3_7, LEVEL_3_7);
+    o->compat_version =
+        (enum compat_version)PICK(&p, COMPAT_3_5, COMPAT_3_6, COMPAT_3_7, COMPAT_3_7);
     draw_storage(o, &p);
     draw_net(o, &p);
     draw_clients(o, &p);
-    for (int i = 0; i < FAULT_SIGN; i++) {
+    for (int i = 0; i < FAULT_FALSE_PEER_DOWN; i++) {
         if (prng_chance(&p, 1, 3)) {
             o->faults |= 1u << i;
         }
@@ -113,5 +114,5 @@ void run_options_draw(struct run_options *o, uint64_t seed)
     o->fault_min_ms = PICK(&p, 10, 100, 500);
     o->fault_max_ms = o->fault_min_ms * PICK(&p, 2, 5, 10);
     o->files_max = (unsigned)PICK(&p, 1, 5, 5);
-    draw_upkeep(o);
+    draw_maintenance(o);
 }

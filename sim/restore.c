@@ -2,7 +2,7 @@
  *
  * sim/restore: the worst day: all members have lost their data, and a new cluster is made out of a
  * snapshot, as `snapshot restore` does on each machine, or has come out of the store of the backup
- * (revive.c).  Then it lives a life of its own: users must find what the entries up to there made,
+ * (disaster_recovery.c).  Then it lives a life of its own: users must find what the entries up to there made,
  * and everything else holds as before.
  *
  *   B4 its revisions are above all that any client saw, and all that is named in the store
@@ -21,7 +21,7 @@
 
 enum { BUMP = 1000000, FILE_MODE = 0600 };
 
-static int file_put(struct env_disk *disk, struct slice bytes)
+static int write_snapshot_file(struct env_disk *disk, struct slice bytes)
 {
     struct env_file *f;
     int err = disk->ops->open(disk, FILE_NAME, ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE,
@@ -34,23 +34,23 @@ static int file_put(struct env_disk *disk, struct slice bytes)
 }
 
 /* False: it cannot be read. */
-static bool file_look(struct env_disk *disk, const char *path, struct schema_boot *out)
+static bool read_boot_state(struct env_disk *disk, const char *path, struct schema_boot *out)
 {
     struct bolt_tx *tx;
     *out = (struct schema_boot){0};
-    if (bolt_look_begin(disk, path, NULL, &tx) != 0) {
+    if (bolt_open_readonly(disk, path, NULL, &tx) != 0) {
         return false;
     }
     int err = schema_boot_load(tx, out);
-    bolt_look_end(tx);
+    bolt_close_readonly(tx);
     return err == 0;
 }
 
 /* The newest entry that the snapshot has applied; 0: it cannot be read. */
-static raft_index index_of(struct env_disk *disk)
+static raft_index snapshot_index(struct env_disk *disk)
 {
     struct schema_boot boot;
-    raft_index index = file_look(disk, FILE_NAME, &boot) ? boot.consistent_index : 0;
+    raft_index index = read_boot_state(disk, FILE_NAME, &boot) ? boot.consistent_index : 0;
     schema_boot_deinit(&boot);
     return index;
 }
@@ -68,10 +68,10 @@ static bool is_complete(const struct run *from, raft_index index)
 }
 
 /* What the old cluster had committed up to there is what the new one begins with. */
-static void history_take(struct run *r, const struct run *from, raft_index index)
+static void replay_history(struct run *r, const struct run *from, raft_index index)
 {
     for (raft_index i = 1; i <= index; i++) {
-        bool is_ok = model_apply(r->model, truth_entry(from, i));
+        bool is_ok = model_apply(r->model, state_checker_entry(from, i));
         ensure(is_ok);
     }
     memcpy(r->passwords, from->passwords, sizeof(r->passwords));
@@ -81,15 +81,15 @@ static void history_restart(struct run *r, int64_t bump)
 {
     r->bump = bump;
     model_restart(r->model, r->o.members, bump);
-    truth_restart(r, r->o.members);
+    state_checker_restart(r, r->o.members);
 }
 
-static struct run *next_life(const struct run *from, FILE *out)
+static struct run *next_generation(const struct run *from, FILE *out)
 {
     struct run_options o = from->o;
-    o.life++;
-    o.saves = false;
-    o.revives = false;
+    o.generation++;
+    o.saves_snapshots = false;
+    o.has_disaster = false;
     struct run *r = run_create(&o, out);
     r->trace_hash = from->trace_hash;
     return r;
@@ -98,38 +98,39 @@ static struct run *next_life(const struct run *from, FILE *out)
 /* ---- out of the store ---- */
 
 /* A backup does not know that a lease has ended, only that its keys have. */
-static void leases_take(struct run *r)
+static void load_restored_leases(struct run *r)
 {
     struct schema_boot boot;
-    if (!file_look(sim_disk_env(r->revival.disks[0]), MEMBER_FILE, &boot)) {
+    if (!read_boot_state(sim_disk_env(r->disaster.disks[0]), MEMBER_FILE, &boot)) {
         run_fail(r, "the database of a member that came out of the store can be read");
     }
-    model_leases_end(r->model);
+    model_end_leases(r->model);
     for (size_t i = 0; i < boot.lease_count; i++) {
-        model_lease_revive(r->model, boot.leases[i].id, boot.leases[i].ttl_s);
+        model_restore_lease(r->model, boot.leases[i].id, boot.leases[i].ttl_s);
     }
     schema_boot_deinit(&boot);
 }
 
-static struct run *revived_begin(struct run *from, FILE *out)
+static struct run *begin_from_backup(struct run *from, FILE *out)
 {
-    const struct run_revival *v = &from->revival;
-    struct run *r = next_life(from, out);
+    const struct run_disaster *v = &from->disaster;
+    struct run *r = next_generation(from, out);
     raft_index index = model_index(from->model);
     while (model_rev_at(from->model, index) > v->revision) {
         index--;
     }
     for (unsigned i = 0; i < r->o.members; i++) {
-        r->revival.disks[i] = sim_disk_clone(sim_host_disk(from->slots[i].host));
+        r->disaster.disks[i] = sim_disk_clone(sim_host_disk(from->slots[i].host));
     }
     trace(r, "out of the store, revision %" PRId64 " of index %" PRIu64, v->revision, index);
-    history_take(r, from, index);
+    replay_history(r, from, index);
     int64_t newest = model_record_count(r->model) > 0 ? model_rev(r->model) : 0;
-    history_restart(r, v->fence - newest);
-    leases_take(r);
-    if (v->fence <= from->acked_rev || v->fence <= REVIVE_STRANGER_REV) {
+    history_restart(r, v->bumped_revision - newest);
+    load_restored_leases(r);
+    if (v->bumped_revision <= from->acked_rev ||
+        v->bumped_revision <= DISASTER_EARLIER_TIMELINE_REV) {
         run_fail(r, "B4: new revisions are above all that any client saw: they begin at %" PRId64,
-                 v->fence);
+                 v->bumped_revision);
     }
     r->bucket = sim_bucket_inherit(r->sim, r->o.seed, from->bucket);
     return r;
@@ -139,16 +140,17 @@ static struct run *revived_begin(struct run *from, FILE *out)
 
 struct run *restore_begin(struct run *from, FILE *out)
 {
-    if (from->revival.is_done) {
-        return revived_begin(from, out);
+    if (from->disaster.is_done) {
+        return begin_from_backup(from, out);
     }
-    if (!from->o.saves || from->snapshot.len == 0) {
+    if (!from->o.saves_snapshots || from->snapshot.len == 0) {
         return NULL;
     }
-    struct run *r = next_life(from, out);
+    struct run *r = next_generation(from, out);
     buf_append_slice(&r->snapshot, buf_slice(&from->snapshot));
     struct env_disk *disk = sim_host_env(r->control)->disk;
-    raft_index index = file_put(disk, buf_slice(&r->snapshot)) == 0 ? index_of(disk) : 0;
+    raft_index index =
+        write_snapshot_file(disk, buf_slice(&r->snapshot)) == 0 ? snapshot_index(disk) : 0;
     trace(r, "restore a snapshot of index %" PRIu64, index);
     if (!is_complete(from, index)) {
         run_fail(r,
@@ -156,7 +158,7 @@ struct run *restore_begin(struct run *from, FILE *out)
                  " was applied when it was asked for",
                  index, from->snapshot_applied);
     } else {
-        history_take(r, from, index);
+        replay_history(r, from, index);
         history_restart(r, run_chance(r, 50) ? BUMP : 0);
     }
     return r;
@@ -179,7 +181,7 @@ static void restore_snapshot_of(struct run_slot *s)
         .bump_revision = (uint64_t)r->bump,
         .is_mark_compacted = r->bump > 0,
     };
-    int err = file_put(conf.disk, buf_slice(&r->snapshot));
+    int err = write_snapshot_file(conf.disk, buf_slice(&r->snapshot));
     err = err != 0 ? err : restore_snapshot(&conf, &reason);
     if (err != 0) {
         run_fail(r, "a snapshot can be restored: %s", buf_cstr(&reason));
@@ -193,10 +195,10 @@ static void restore_snapshot_of(struct run_slot *s)
 
 void restore_member(struct run_slot *s)
 {
-    struct sim_disk **made = &s->run->revival.disks[s->at];
-    if (*made != NULL) {
-        sim_host_disk_set(s->host, *made);
-        *made = NULL;
+    struct sim_disk **restored = &s->run->disaster.disks[s->index];
+    if (*restored != NULL) {
+        sim_host_disk_set(s->host, *restored);
+        *restored = NULL;
         s->has_started = true;
     } else if (s->run->snapshot.len > 0) {
         restore_snapshot_of(s);

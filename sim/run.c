@@ -13,7 +13,7 @@ struct run *run_create(const struct run_options *o, FILE *out)
     r->o = *o;
     r->trace = out;
     r->trace_hash = UINT64_C(0xcbf29ce484222325);
-    uint64_t seed = o->seed ^ (uint64_t)o->life << 32;
+    uint64_t seed = o->seed ^ (uint64_t)o->generation << 32;
     prng_init(&r->prng, seed);
     r->sim = sim_create(seed ^ UINT64_C(0x9e3779b97f4a7c15));
     sim_order_set(r->sim, SIM_ORDER_SEED);
@@ -21,7 +21,7 @@ struct run *run_create(const struct run_options *o, FILE *out)
         .latency_min_ns = o->net_min_ns, .latency_max_ns = o->net_max_ns, .split = o->split};
     sim_net_options_set(r->sim, &net);
     r->control = sim_host_add(r->sim, "control");
-    truth_init(r);
+    state_checker_init(r);
     return r;
 }
 
@@ -32,10 +32,10 @@ void run_fail(struct run *r, const char *fmt, ...)
     }
     va_list args;
     va_start(args, fmt);
-    (void)vsnprintf(r->rule, sizeof(r->rule), fmt, args);
+    (void)vsnprintf(r->failure, sizeof(r->failure), fmt, args);
     va_end(args);
     r->is_failed = true;
-    trace(r, "BROKEN %s", r->rule);
+    trace(r, "BROKEN %s", r->failure);
     slots_trace(r);
 }
 
@@ -58,23 +58,23 @@ static bool step(struct run *r, uint64_t end_ns)
     }
     struct run_slot *s = slot_of_host(r, host);
     if (s != NULL && s->member != NULL && !r->is_forked) {
-        truth_look(r, s);
+        state_checker_check(r, s);
     }
-    slots_harvest(r, host);
+    slots_reap(r, host);
     return true;
 }
 
 bool run_until(struct run *r, bool (*pred)(struct run *r), uint64_t ms)
 {
     uint64_t end_ns = sim_now_ns(r->sim) + ms * 1000000;
-    uint64_t look_ns = 0;
+    uint64_t next_check_ns = 0;
     while (!r->is_failed) {
         uint64_t now = sim_now_ns(r->sim);
-        if (now >= look_ns) { /* not at every step: it looks at everything */
+        if (now >= next_check_ns) { /* not at every step: it looks at everything */
             if (pred(r)) {
                 return true;
             }
-            look_ns = now + 5000000;
+            next_check_ns = now + 5000000;
         }
         if (!step(r, end_ns)) {
             return false;
@@ -83,7 +83,7 @@ bool run_until(struct run *r, bool (*pred)(struct run *r), uint64_t ms)
     return false;
 }
 
-static bool nothing(struct run *r)
+static bool always_false(struct run *r)
 {
     (void)r;
     return false;
@@ -91,10 +91,10 @@ static bool nothing(struct run *r)
 
 void run_for(struct run *r, uint64_t ms)
 {
-    (void)run_until(r, nothing, ms);
+    (void)run_until(r, always_false, ms);
 }
 
-static bool never(struct run *r)
+static bool is_step_limit_reached(struct run *r)
 {
     return r->o.steps_max != 0 && r->steps >= r->o.steps_max;
 }
@@ -117,11 +117,11 @@ static bool is_up(struct run *r)
 static bool is_idle(struct run *r)
 {
     for (unsigned i = 0; i < r->o.clients; i++) {
-        if (!client_is_idle(r->clients[i])) {
+        if (!run_client_is_idle(r->clients[i])) {
             return false;
         }
     }
-    return r->changes_open == 0;
+    return r->requests_in_flight == 0;
 }
 
 /* All have applied the same, all of it, and nothing is under way. */
@@ -134,7 +134,7 @@ static bool is_settled(struct run *r)
         }
         const struct core *c = slot_core(s);
         if (core_applied_index(c) != raft_log_last_index(replica_raft(c->replica)) ||
-            core_applied_index(c) != model_index(r->model) || machine_is_frozen(c->machine)) {
+            core_applied_index(c) != model_index(r->model) || state_machine_is_frozen(c->machine)) {
             return false;
         }
     }
@@ -163,7 +163,7 @@ static bool are_leases_gone(struct run *r)
 
 /* ---- phases ---- */
 
-static void begin(struct run *r)
+static void start_cluster(struct run *r)
 {
     for (unsigned i = 0; i < r->o.members; i++) {
         struct run_slot *s = slot_add(r);
@@ -183,10 +183,10 @@ static void begin(struct run *r)
     }
 }
 
-static void clients_begin(struct run *r)
+static void start_clients(struct run *r)
 {
     for (unsigned i = 0; i < r->o.clients; i++) {
-        r->clients[i] = client_start(r, i);
+        r->clients[i] = run_client_start(r, i);
     }
     for (unsigned i = 0; i < r->o.watchers; i++) {
         r->watches[i] = watch_start(r, i);
@@ -194,22 +194,22 @@ static void clients_begin(struct run *r)
     for (unsigned i = 0; i < r->o.greedy; i++) {
         r->greedy[i] = greedy_start(r, i);
     }
-    r->backup = r->o.saves ? backup_start(r) : NULL;
+    r->snapshot_client = r->o.saves_snapshots ? snapshot_client_start(r) : NULL;
 }
 
-static void last_put(struct run_slot *s);
+static void final_put(struct run_slot *s);
 
 /* A write that was on its way to a leader that is none any more, or over a connection that the
  * other side had given up, is lost, as in etcd: once more.  So is one in nobody's name, by a member
  * that had not heard yet of authentication.  Without pre-votes and with clocks of different speed,
  * two members may need more than one request's time until one leads. */
-static bool may_repeat(const struct run_ask *q)
+static bool is_retryable(const struct run_request *q)
 {
     int err = q->req.err;
     bool is_lost = err == ERR_RPC_TIMEOUT_LEADER_FAIL || err == ERR_RPC_TIMEOUT_CONN_LOST ||
                    err == ERR_RPC_TIMEOUT || err == ERR_RPC_CONTEXT_DEADLINE ||
                    err == ERR_RPC_AUTH_OLD_REVISION || err == ERR_RPC_USER_EMPTY;
-    return is_lost && q->slot->member == q->member && q->slot->last_puts < RUN_LAST_PUTS;
+    return is_lost && q->slot->member == q->member && q->slot->final_puts < RUN_FINAL_PUTS;
 }
 
 /* It has heard of its removal, or will. */
@@ -220,13 +220,13 @@ static bool is_leaving(const struct run_slot *s)
 }
 
 /* One after the other: each member must take a write and tell it. */
-static void asked(struct run_ask *q)
+static void on_final_put_done(struct run_request *q)
 {
-    q->run->changes_open--;
+    q->run->requests_in_flight--;
     trace(q->run, "last put of %s: %s", q->slot->name,
           q->req.err == 0 ? "done" : err_name(q->req.err));
-    if (may_repeat(q)) {
-        last_put(q->slot);
+    if (is_retryable(q)) {
+        final_put(q->slot);
     } else if (q->req.err != 0 && !is_leaving(q->slot)) {
         run_fail(q->run, "progress: %s refuses a write when all is healed: %s", q->slot->name,
                  err_text(q->req.err));
@@ -236,30 +236,30 @@ static void asked(struct run_ask *q)
 /* So that every watch may go on. */
 static bool is_auth_off(struct run *r)
 {
-    if (!auth_model_now(model_auth(r->model))->is_enabled) {
-        return r->changes_open == 0;
+    if (!auth_model_current(model_auth(r->model))->is_enabled) {
+        return r->requests_in_flight == 0;
     }
-    ask_leader(r, WIRE_INTERNAL_AUTH_DISABLE, SLICE_NULL);
+    admin_propose(r, WIRE_INTERNAL_AUTH_DISABLE, SLICE_NULL);
     return false;
 }
 
-static void last_put(struct run_slot *s)
+static void final_put(struct run_slot *s)
 {
-    struct run_ask *q = ask_new(s, CORE_PROPOSE, asked);
+    struct run_request *q = admin_request_new(s, CORE_PROPOSE, on_final_put_done);
     struct wire_put_req put = {.key = slice_cstr("k000"), .value = slice_cstr("last")};
     wire_put_req_encode(&q->body, &put);
     q->as.proposal.which = WIRE_INTERNAL_PUT;
-    s->last_puts++;
-    s->run->changes_open++;
-    ask_start(q);
+    s->final_puts++;
+    s->run->requests_in_flight++;
+    admin_request_submit(q);
 }
 
-static void last_puts(struct run *r)
+static void final_puts(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
         struct run_slot *s = &r->slots[i];
         if (s->is_used && s->member != NULL && !core_is_learner(slot_core(s))) {
-            last_put(s);
+            final_put(s);
         }
     }
 }
@@ -275,41 +275,40 @@ static void heal(struct run *r)
 {
     trace(r, "heal");
     faults_end(r);
-    expect(r, rot_is_repaired, RUN_HEAL_MS, "a corrupt database is repaired or replaced");
+    expect(r, corruption_is_repaired, RUN_HEAL_MS, "a corrupt database is repaired or replaced");
     expect(r, is_up, RUN_HEAL_MS, "all members are up when the faults have ended");
-    expect(r, level_is_settled, RUN_HEAL_MS, "a downgrade comes to its end");
+    expect(r, compat_version_is_settled, RUN_HEAL_MS, "a downgrade comes to its end");
     r->is_quiet = true;
     expect(r, is_idle, RUN_HEAL_MS, "all requests end");
-    expect(r, quota_has_room, RUN_HEAL_MS, "room is made, and alarms are disarmed");
+    expect(r, quota_has_free_space, RUN_HEAL_MS, "room is made, and alarms are disarmed");
     if (!r->is_failed) {
-        last_puts(r);
+        final_puts(r);
     }
     expect(r, is_idle, RUN_HEAL_MS, "every member takes a write");
     expect(r, are_leases_gone, RUN_HEAL_MS, "every lease expires");
     expect(r, is_auth_off, RUN_HEAL_MS, "root can switch authentication off");
     expect(r, are_watches_complete, RUN_SETTLE_MS, "every watch gets every event");
-    expect(r, pages_are_compacted, RUN_HEAL_MS, "every compaction comes to its end");
-    expect(r, pages_are_few, RUN_HEAL_MS, "each database's file follows its contents");
+    expect(r, db_checker_compactions_are_done, RUN_HEAL_MS, "every compaction comes to its end");
+    expect(r, db_checker_files_are_small, RUN_HEAL_MS, "each database's file follows its contents");
     expect(r, is_settled, RUN_SETTLE_MS, "all members come to the same index");
     if (!r->is_failed) {
-        (void)truth_compare(r);
+        (void)state_checker_compare(r);
     }
-    ship_judge(r);
+    backup_checker_run(r);
 }
 
-static bool nobody_leaves(struct run *r)
+static bool no_member_is_stopping(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
         const struct run_slot *s = &r->slots[i];
-        if (s->is_used && s->member != NULL &&
-            assembly_stage(s->member->assembly) >= ASSEMBLY_LEAVING) {
+        if (s->is_used && s->member != NULL && node_stage(s->member->node) >= NODE_DRAINING) {
             return false;
         }
     }
     return true;
 }
 
-static void end(struct run *r)
+static void stop_cluster(struct run *r)
 {
     trace(r, "end");
     r->is_quiet = true;
@@ -317,10 +316,10 @@ static void end(struct run *r)
         watch_stop(r->watches[i]);
     }
     struct env_exec *x = sim_host_env(r->control)->exec;
-    x->ops->timer_stop(x, &r->keeper_timer);
+    x->ops->timer_stop(x, &r->supervisor_timer);
     if (slot_leader(r) != NULL) { /* alone: the others can take it */
         slot_stop(slot_leader(r));
-        expect(r, nobody_leaves, RUN_STOP_MS, "a leader stops in order");
+        expect(r, no_member_is_stopping, RUN_STOP_MS, "a leader stops in order");
     }
     for (unsigned i = 0; i < r->slot_count; i++) {
         if (r->slots[i].is_used) {
@@ -330,44 +329,44 @@ static void end(struct run *r)
     expect(r, slots_all_ended, RUN_STOP_MS, "all members stop in order");
     for (unsigned i = 0; i < r->slot_count && !r->is_failed; i++) {
         if (r->slots[i].is_used && r->slots[i].has_started) {
-            truth_files(r, &r->slots[i]);
+            state_checker_check_files(r, &r->slots[i]);
         }
     }
 }
 
 bool run_execute(struct run *r)
 {
-    if (r->o.ships) {
-        ship_open(r);
+    if (r->o.has_backup) {
+        backup_checker_open(r);
     }
     if (!r->is_failed) { /* restored from something else than a snapshot */
-        begin(r);
+        start_cluster(r);
     }
     if (!r->is_failed) {
-        clients_begin(r);
+        start_clients(r);
         faults_start(r);
-        if (r->o.rolls_back) {
-            past_copy(r);
+        if (r->o.rolls_back_disks) {
+            disk_rollback_copy(r);
         }
-        (void)run_until(r, never, r->o.duration_ms);
+        (void)run_until(r, is_step_limit_reached, r->o.duration_ms);
     }
     if (!r->is_failed) {
-        recover_try(r);
+        quorum_loss_check(r);
     }
     if (!r->is_failed) {
         heal(r);
     }
-    if (!r->is_failed && r->o.rolls_back) {
-        past_of_one(r);
+    if (!r->is_failed && r->o.rolls_back_disks) {
+        disk_rollback_one(r);
     }
-    if (!r->is_failed && r->o.revives) {
-        revive_day(r);
+    if (!r->is_failed && r->o.has_disaster) {
+        disaster_recovery_run(r);
     }
     if (!r->is_failed) {
-        end(r);
+        stop_cluster(r);
     }
-    if (!r->is_failed && r->o.rolls_back) {
-        past_of_most(r);
+    if (!r->is_failed && r->o.rolls_back_disks) {
+        disk_rollback_majority(r);
     }
     return !r->is_failed;
 }
@@ -375,7 +374,7 @@ bool run_execute(struct run *r)
 void run_destroy(struct run *r)
 {
     for (unsigned i = 0; i < r->o.clients; i++) {
-        client_free(r->clients[i]);
+        run_client_free(r->clients[i]);
     }
     for (unsigned i = 0; i < r->o.watchers; i++) {
         watch_free(r->watches[i]);
@@ -383,18 +382,18 @@ void run_destroy(struct run *r)
     for (unsigned i = 0; i < r->o.greedy && r->greedy[i] != NULL; i++) {
         greedy_free(r->greedy[i]);
     }
-    backup_free(r->backup);
+    snapshot_client_free(r->snapshot_client);
     buf_deinit(&r->snapshot);
     for (unsigned i = 0; i < r->slot_count; i++) {
         if (r->slots[i].is_used) {
             membership_deinit(&r->slots[i].existing);
             mem_free(r->slots[i].terms);
-            past_free(&r->slots[i]);
+            disk_rollback_free(&r->slots[i]);
         }
     }
     sim_advance_ms(r->sim, 1000); /* channels end */
-    ship_close(r);
-    truth_deinit(r);
+    backup_checker_close(r);
+    state_checker_deinit(r);
     mem_free(r->retired);
     sim_destroy(r->sim);
     mem_free(r);

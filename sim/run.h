@@ -41,17 +41,17 @@ enum {
     RUN_TOKENS_MAX = 12,
     RUN_UNDO_MAX = 64,
     RUN_VOTES_MAX = 4096,
-    ROT_NAME_BYTES = 48,
+    RUN_FILE_NAME_BYTES = 48,
     SLOT_SCRUB_MS = 3000, /* all of a database is read in that time */
     RUN_HASH_STEPS = 1000,
     RUN_CHECK_STEPS = 4000, /* between two walks of all invariants of a member */
     RUN_START_MS = 120000,
-    RUN_LAST_PUTS = 3,    /* a member's, at most */
+    RUN_FINAL_PUTS = 3,   /* a member's, at most */
     RUN_HEAL_MS = 180000, /* behind the last fault there must be progress */
     RUN_SETTLE_MS = 120000,
     RUN_STOP_MS = 120000,
-    RUN_CALM_MS = 3000, /* behind a fault, until connections are whole again */
-    RUN_SIGNS_MAX = 32,
+    RUN_RECONNECT_MS = 3000, /* behind a fault, until connections are whole again */
+    RUN_PEER_DOWN_MAX = 32,
 };
 
 /* What may go wrong; bits of run_options.faults. */
@@ -67,17 +67,17 @@ enum run_fault {
     FAULT_RESET,     /* connections between two members */
     FAULT_MESSAGES,  /* raft messages are lost, doubled, reordered for a while */
     FAULT_SLOW_DISK,
-    FAULT_HANG,    /* the log lane stands still */
-    FAULT_ERROR,   /* a read, write or sync fails */
-    FAULT_FULL,    /* no space left for a while */
-    FAULT_DRIFT,   /* the monotonic clock */
-    FAULT_JUMP,    /* the wall clock */
-    FAULT_MEMBERS, /* add, promote, remove */
+    FAULT_DISK_STALL,  /* the log lane stands still */
+    FAULT_DISK_ERROR,  /* a read, write or sync fails */
+    FAULT_DISK_FULL,   /* no space left for a while */
+    FAULT_CLOCK_DRIFT, /* the monotonic clock */
+    FAULT_CLOCK_JUMP,  /* the wall clock */
+    FAULT_MEMBERSHIP,  /* add, promote, remove */
     FAULT_TRANSFER,
     FAULT_DEFRAG,
-    FAULT_LEVEL, /* the level of all is raised */
-    FAULT_ROT,   /* a bit of a stopped member's files turns */
-    FAULT_SIGN,  /* members are told that the leader's process has ended, and it lives */
+    FAULT_COMPAT_VERSION,  /* the level of all is raised */
+    FAULT_CORRUPTION,      /* a bit of a stopped member's files turns */
+    FAULT_FALSE_PEER_DOWN, /* members are told that the leader's process has ended, and it lives */
     FAULT_COUNT,
 };
 
@@ -97,14 +97,14 @@ enum run_op_kind {
 
 struct run_options {
     uint64_t seed;
-    unsigned life;      /* 1: restored from a snapshot of 0 */
-    uint64_t steps_max; /* of the phase with faults; 0: duration_ms decides */
+    unsigned generation; /* 1: restored from a snapshot of 0 */
+    uint64_t steps_max;  /* of the phase with faults; 0: duration_ms decides */
     uint64_t duration_ms;
     unsigned members;
     unsigned clients;
     unsigned watchers; /* clients that watch besides */
     unsigned greedy;   /* clients that take much and end nothing; members have small bounds then */
-    enum level level;
+    enum compat_version compat_version;
     uint32_t heartbeat_ms;
     uint32_t election_ms;
     uint64_t snapshot_count;
@@ -119,7 +119,8 @@ struct run_options {
     uint32_t range_refill_items;
     uint32_t write_keys;
     int64_t quota_bytes; /* 0: the default, which nobody comes to */
-    bool is_unaided;     /* nobody defragments or disarms; small quotas have zones (core/quota.c) */
+    bool
+        is_compact_only; /* nobody defragments or disarms; small quotas have zones (core/quota.c) */
     uint32_t compaction_batch;
     uint64_t corrupt_check_ms;      /* 0: off */
     uint64_t compact_hash_check_ms; /* 0: off */
@@ -133,20 +134,23 @@ struct run_options {
     uint64_t timeout_max_ms; /* of a client's request */
     unsigned weights[OP_COUNT];
     uint32_t faults;                     /* bits 1 << enum run_fault */
-    const char *fail_in;                 /* pattern of files that have errors; NULL: all */
+    const char *error_file_pattern;      /* pattern of files that have errors; NULL: all */
     uint64_t fault_min_ms, fault_max_ms; /* between two */
     uint64_t net_min_ns, net_max_ns;
-    bool split;          /* deliveries are cut at random places */
-    bool cuts_leaders;   /* faults_coup */
-    bool fells_leaders;  /* some are killed as soon as they are elected */
-    bool loses_files;    /* rot is that of a whole database, each time */
-    bool rots_lagging;   /* rot is that of leaves, while members are paused; txns compare values */
-    bool is_gentle;      /* one fault at a time, to a whole cluster (failover.c) */
-    bool has_lone_signs; /* one follower alone is told of FAULT_SIGN */
-    bool ships;          /* members back up into a store, which is judged at the end */
-    bool rolls_back; /* in the end members come back with older copies of their disks (past.c) */
-    bool saves;      /* snapshots are saved, and at the end a cluster is restored from one */
-    bool revives; /* ships, and at the end all disks are lost: machines come back by themselves */
+    bool split;             /* deliveries are cut at random places */
+    bool isolates_leaders;  /* faults_isolate_leader */
+    bool kills_new_leaders; /* some are killed as soon as they are elected */
+    bool destroys_db;       /* rot is that of a whole database, each time */
+    bool
+        corrupts_while_lagging; /* rot is that of leaves, while members are paused; txns compare values */
+    bool is_single_fault;       /* one fault at a time, to a whole cluster (failover.c) */
+    bool notifies_one_follower; /* one follower alone is told of FAULT_FALSE_PEER_DOWN */
+    bool has_backup;            /* members back up into a store, which is judged at the end */
+    bool
+        rolls_back_disks; /* in the end members come back with older copies of their disks (disk_rollback.c) */
+    bool saves_snapshots; /* snapshots are saved, and at the end a cluster is restored from one */
+    bool
+        has_disaster; /* ships, and at the end all disks are lost: machines come back by themselves */
     uint64_t disk_min_ns, disk_max_ns;
 };
 
@@ -155,64 +159,64 @@ struct run;
 /* A place for a member. */
 struct run_slot {
     struct run *run;
-    unsigned at;
+    unsigned index;
     char name[8];
     char peer_url[32];
     char client_url[32];
     struct sim_host *host;
-    struct sim_member *member; /* NULL: not running */
-    enum level level;          /* of its new directory */
-    unsigned last_puts;        /* tried when all was healed */
+    struct sim_member *member;          /* NULL: not running */
+    enum compat_version compat_version; /* of its new directory */
+    unsigned final_puts;                /* tried when all was healed */
     bool is_used;
-    bool is_joiner;              /* its next start joins */
-    bool is_asked;               /* to be added, and the answer was lost */
-    raft_index asked_index;      /* of who was asked, then */
-    bool is_removed;             /* told so: its disk goes when it has ended */
-    bool has_started;            /* it has a directory */
-    bool is_falling;             /* it is killed when the step is over */
-    bool has_failed;             /* it stops because it cannot go on */
-    bool is_power_doubtful;      /* faults of the disk are pending */
-    char rotten[ROT_NAME_BYTES]; /* the file that has a turned bit; "": none has */
-    uint64_t lost_ms;            /* env_mono_ms when its disk lost leaves; 0: it did not */
-    uint64_t mend_by_ms;         /* by then it has them back */
-    struct sim_disk *spare;      /* as it was, until something has run on it; NULL: none */
-    bool is_damaged;             /* it cannot be started with that */
-    struct run_repair *repair;   /* under way; NULL: none */
+    bool is_joiner;                         /* its next start joins */
+    bool is_add_unconfirmed;                /* to be added, and the answer was lost */
+    raft_index add_applied_index;           /* of who was asked, then */
+    bool is_removed;                        /* told so: its disk goes when it has ended */
+    bool has_started;                       /* it has a directory */
+    bool must_kill;                         /* it is killed when the step is over */
+    bool has_failed;                        /* it stops because it cannot go on */
+    bool has_disk_fault;                    /* faults of the disk are pending */
+    char corrupt_file[RUN_FILE_NAME_BYTES]; /* the file that has a turned bit; "": none has */
+    uint64_t corrupted_ms;       /* env_mono_ms when its disk lost leaves; 0: it did not */
+    uint64_t repair_deadline_ms; /* by then it has them back */
+    struct sim_disk *clean_disk; /* as it was, until something has run on it; NULL: none */
+    bool is_unstartable;         /* it cannot be started with that */
+    struct run_resync *resync;   /* under way; NULL: none */
     uint64_t start_ns;           /* when it is started again; 0: not planned */
     uint64_t id;
-    uint64_t heir;              /* stops.c: who can take its leadership; 0: nobody */
-    raft_index stopped_at;      /* applied when it had stopped in order; 0: it had not */
+    uint64_t transferee;        /* shutdown_checker.c: who can take its leadership; 0: nobody */
+    raft_index applied_at_stop; /* applied when it had stopped in order; 0: it had not */
     struct membership existing; /* of a joiner */
     uint64_t cluster_id;        /* the same */
     char initial[RUN_SLOTS_MAX * 48];
 
-    /* What was seen of it (truth.c). */
-    raft_index seen; /* committed entries that were compared */
-    raft_index last; /* of its log */
+    /* What was seen of it (state_checker.c). */
+    raft_index checked_index; /* committed entries that were compared */
+    raft_index last_index;    /* of its log */
     raft_term last_term;
     raft_term *terms; /* of its log, by index */
     size_t term_count;
     raft_index applied;
-    unsigned lives;                     /* how often it was started */
-    raft_index known;                   /* committed, as its own log said at the start */
-    raft_index floor;                   /* no client sees a state before it */
-    raft_index last_floor;              /* when its life before this one ended */
-    uint64_t began_ns;                  /* its newest start */
-    struct sim_disk *past;              /* an older copy of its disk; NULL: none */
-    bool is_past;                       /* it runs on such a copy, or beside those who do */
-    uint32_t epoch;                     /* snapshots that it has put in place */
-    raft_index began;                   /* of its start, or its newest such snapshot */
+    unsigned start_count;               /* how often it was started */
+    raft_index commit_at_start;         /* committed, as its own log said at the start */
+    raft_index min_read_index;          /* no client sees a state before it */
+    raft_index prev_min_read_index;     /* when its life before this one ended */
+    uint64_t started_ns;                /* its newest start */
+    struct sim_disk *old_disk;          /* an older copy of its disk; NULL: none */
+    bool is_rolled_back;                /* it runs on such a copy, or beside those who do */
+    uint32_t db_generation;             /* snapshots that it has put in place */
+    raft_index base_index;              /* of its start, or its newest such snapshot */
     const struct auth_state *auth_seen; /* compared with what it has */
-    raft_term promised_term;            /* newest one in which it has voted or stored */
-    struct raft_entry_id promised;      /* newest entry that it has said to have stored */
+    raft_term acked_term;               /* newest one in which it has voted or stored */
+    struct raft_entry_id acked_entry;   /* newest entry that it has said to have stored */
     uint64_t next_check;
 
-    /* pages.c */
+    /* db_checker.c */
     struct {
         struct backend_view *view; /* NULL: none is held */
         uint32_t hash;             /* of its contents, when it was pinned */
-        unsigned looks;
-        struct bolt_index named[2]; /* index files that its states have named */
+        unsigned check_count;
+        struct bolt_index_ref index_files[2]; /* index files that its states have named */
     } pages;
 };
 
@@ -225,16 +229,16 @@ struct run_vote {
 /* A login's: any client may show it, to any member. */
 struct run_token {
     char text[48];
-    struct auth_token of;
+    struct auth_token info;
 };
 
 /* Who asks whom, and what of the log may decide the answer. */
-struct run_asker {
+struct run_auth_client {
     struct run_token token;
     const struct run_slot *slot;
-    unsigned lives;
-    raft_index applied; /* by that member, when it was asked */
-    raft_index from;    /* committed then */
+    unsigned start_count;
+    raft_index applied;      /* by that member, when it was asked */
+    raft_index commit_index; /* committed then */
 };
 
 struct run_lease {
@@ -247,7 +251,13 @@ struct run_lease {
 };
 
 /* What comes next. */
-enum run_quota_stage { QUOTA_WATCHED, QUOTA_COMPACT, QUOTA_DEFRAG, QUOTA_DISARM, QUOTA_FROZEN };
+enum run_quota_stage {
+    QUOTA_MONITORING,
+    QUOTA_COMPACT,
+    QUOTA_DEFRAG,
+    QUOTA_DISARM,
+    QUOTA_MANUAL_ALARM
+};
 
 struct run_undo {
     uint64_t at_ns;
@@ -256,15 +266,15 @@ struct run_undo {
 };
 
 /* To be given: the process of this member has ended. */
-struct run_sign {
+struct run_peer_down {
     uint64_t at_ns;
     unsigned slot;
     uint64_t id;
 };
 
 struct backup_fetch;
-struct run_ask;
-struct run_backup;
+struct run_request;
+struct run_snapshot_client;
 struct run_client;
 struct run_greedy;
 struct run_watch;
@@ -286,50 +296,50 @@ struct run {
     struct run_client *clients[RUN_CLIENTS_MAX];
     struct run_greedy *greedy[RUN_GREEDY_MAX];
     struct run_watch *watches[RUN_CLIENTS_MAX];
-    struct sim_bucket *bucket;   /* NULL: there is no store */
-    struct run_slot *cut_off;    /* does not reach it; NULL: all do */
-    struct run_backup *backup;   /* NULL: nobody saves snapshots */
+    struct sim_bucket *bucket;                   /* NULL: there is no store */
+    struct run_slot *failed_uploader;            /* does not reach it; NULL: all do */
+    struct run_snapshot_client *snapshot_client; /* NULL: nobody saves snapshots */
     struct buf snapshot;         /* the last one saved, or what this run was restored from */
     raft_index snapshot_applied; /* it must have at least that */
     int64_t bump;                /* --bump-revision of the restore */
-    struct run_revival {         /* what came out of the store (revive.c) */
+    struct run_disaster {        /* what came out of the store (disaster_recovery.c) */
         bool is_done;
         int64_t revision;                      /* the old cluster's, that it goes on from */
-        int64_t fence;                         /* its own are above */
+        int64_t bumped_revision;               /* its own are above */
         struct sim_disk *disks[RUN_SLOTS_MAX]; /* of the new run, until it begins */
-    } revival;
+    } disaster;
     bool is_quiet; /* clients begin nothing new */
 
     struct env_timer fault_timer;
-    struct env_timer keeper_timer;
-    struct run_ask *change; /* of the members, under way; NULL: none */
-    uint64_t change_end_ns; /* its client goes then */
-    uint64_t next_coup_ns;  /* not before */
-    bool has_faults;        /* the nemesis is at work */
+    struct env_timer supervisor_timer;
+    struct run_request *change; /* of the members, under way; NULL: none */
+    uint64_t change_end_ns;     /* its client goes then */
+    uint64_t next_isolation_ns; /* not before */
+    bool has_faults;            /* the nemesis is at work */
     struct run_undo undo[RUN_UNDO_MAX];
     size_t undo_count;
-    uint64_t undone_ns;                /* the last one */
-    unsigned loss, doubling, disorder; /* of raft messages, in 1000 */
-    unsigned changes_open;             /* membership changes under way */
-    struct run_failover {              /* failover.c */
-        struct run_sign signs[RUN_SIGNS_MAX];
-        size_t sign_count;
-        raft_term term;      /* of the leader of whom a lone sign was given; 0: none yet */
-        uint64_t whole_ns;   /* since when the cluster is whole; 0: it is not */
-        uint64_t died_ns;    /* when the leader was killed; 0: there is another one */
-        raft_term died_term; /* that it led */
+    uint64_t undone_ns;                                           /* the last one */
+    unsigned loss_permille, duplicate_permille, reorder_permille; /* of raft messages, in 1000 */
+    unsigned requests_in_flight;                                  /* membership changes under way */
+    struct run_failover {                                         /* failover.c */
+        struct run_peer_down peer_downs[RUN_PEER_DOWN_MAX];
+        size_t peer_down_count;
+        raft_term term;            /* of the leader of whom a lone sign was given; 0: none yet */
+        uint64_t healthy_since_ns; /* since when the cluster is whole; 0: it is not */
+        uint64_t died_ns;          /* when the leader was killed; 0: there is another one */
+        raft_term died_term;       /* that it led */
     } failover;
     enum run_quota_stage quota_stage;
-    unsigned quota_open; /* requests under way */
+    unsigned quota_in_flight; /* requests under way */
     uint64_t quota_next_ns;
-    uint64_t frozen_id;       /* the member whose NOSPACE was set by hand */
-    bool has_frozen;          /* once a run */
-    bool is_frozen;           /* it must be there */
-    bool may_freeze;          /* it was asked for, and the answer was lost */
+    uint64_t manual_alarm_id;       /* the member whose NOSPACE was set by hand */
+    bool has_set_manual_alarm;      /* once a run */
+    bool is_manual_alarm_on;        /* it must be there */
+    bool is_manual_alarm_uncertain; /* it was asked for, and the answer was lost */
     bool is_forked;           /* most have gone back: what the model knows is one history of two */
     struct run_slot *witness; /* then: who still has it */
 
-    /* truth.c */
+    /* state_checker.c */
     struct model *model;
     struct map log; /* (term, index) -> struct seen_entry */
     struct seen_entry **seen;
@@ -348,7 +358,7 @@ struct run {
     size_t token_count;
     unsigned passwords[AUTH_MODEL_USERS]; /* numbers: the last ones that were asked for */
     struct map puts;                      /* tags of values that the log has */
-    struct map refused;                   /* tags of writes that were refused for space */
+    struct map rejected;                  /* tags of writes that were refused for space */
     int64_t acked_rev;                    /* some client has seen it */
 
     /* trace.c */
@@ -359,19 +369,19 @@ struct run {
     struct run_stats {
         uint64_t ops[OP_COUNT];
         uint64_t failed;
-        uint64_t refused; /* for reasons of users and roles */
+        uint64_t rejected; /* for reasons of users and roles */
         uint64_t events;
         uint64_t faults[FAULT_COUNT];
         uint64_t starts;
         uint64_t snapshots;
         uint64_t checks;
-        uint64_t hand_overs; /* at stops, judged */
-        uint64_t successors; /* of killed leaders, in time */
+        uint64_t leader_transfers; /* at stops, judged */
+        uint64_t fast_failovers;   /* of killed leaders, in time */
     } stats;
 
-    bool has_rotted; /* a database: images of that time may have it, too */
+    bool had_db_corruption; /* a database: images of that time may have it, too */
     bool is_failed;
-    char rule[512];
+    char failure[512];
 };
 
 struct run *run_create(const struct run_options *o, FILE *trace);
@@ -410,7 +420,7 @@ void slot_crash(struct run_slot *s, bool is_power, uint64_t down_ms);
 /* Empty, ready for another member. */
 void slot_clear(struct run_slot *s);
 /* Looks at who has ended on the host of the last step. */
-void slots_harvest(struct run *r, struct sim_host *host);
+void slots_reap(struct run *r, struct sim_host *host);
 struct run_slot *slot_of_host(struct run *r, const struct sim_host *host);
 struct run_slot *slot_of_id(struct run *r, uint64_t id);
 /* The slot whose member leads in the highest term, or NULL. */
@@ -428,85 +438,85 @@ bool slots_all_ended(struct run *r);
 /* What each of them is at: for whoever reads a failure. */
 void slots_trace(struct run *r);
 
-/* stops.c */
-void stop_begins(struct run_slot *s);  /* before it is told to */
-void stop_look(struct run_slot *s);    /* after each of its steps */
-void stop_ends(struct run_slot *s);    /* before it is destroyed */
-void stop_is_over(struct run_slot *s); /* it has been opened again */
+/* shutdown_checker.c */
+void shutdown_begin(struct run_slot *s);          /* before it is told to */
+void shutdown_check_transfer(struct run_slot *s); /* after each of its steps */
+void shutdown_end(struct run_slot *s);            /* before it is destroyed */
+void shutdown_check_restart(struct run_slot *s);  /* it has been opened again */
 
-/* pages.c */
-void pages_look(struct run_slot *s);    /* it serves */
-void pages_release(struct run_slot *s); /* before it ends, however it does */
-bool pages_are_few(struct run *r);
-bool pages_are_compacted(struct run *r);
+/* db_checker.c */
+void db_checker_check(struct run_slot *s);   /* it serves */
+void db_checker_release(struct run_slot *s); /* before it ends, however it does */
+bool db_checker_files_are_small(struct run *r);
+bool db_checker_compactions_are_done(struct run *r);
 /* At each start: the file's length, and the index files that it names. */
-void pages_spare_look(struct run *r, const struct run_slot *s, const char *path);
+void db_checker_check_metas(struct run *r, const struct run_slot *s, const char *path);
 
-/* truth.c */
-void truth_init(struct run *r);
-void truth_deinit(struct run *r);
-void truth_look(struct run *r, struct run_slot *s);
-void truth_begin(struct run *r, struct run_slot *s); /* it has started */
+/* state_checker.c */
+void state_checker_init(struct run *r);
+void state_checker_deinit(struct run *r);
+void state_checker_check(struct run *r, struct run_slot *s);
+void state_checker_on_start(struct run *r, struct run_slot *s); /* it has started */
 /* Its disk is an older one: what it had promised is gone with the newer. */
-void truth_forget(struct run *r, struct run_slot *s);
-void truth_sent(struct run *r, struct run_slot *s, const struct raft_message *m);
+void state_checker_forget_acks(struct run *r, struct run_slot *s);
+void state_checker_on_send(struct run *r, struct run_slot *s, const struct raft_message *m);
 /* The write with this value was refused for space. */
-void truth_refused(struct run *r, struct slice value);
+void state_checker_on_no_space(struct run *r, struct slice value);
 /* A client was told so; it had asked then. */
-void truth_renewed(struct run *r, int64_t id, uint64_t asked_ns);
+void state_checker_on_renew(struct run *r, int64_t id, uint64_t sent_ns);
 /* Everything of a member against the model and each other; all have applied the same. */
-bool truth_compare(struct run *r);
+bool state_checker_compare(struct run *r);
 /* Files of a member that is not running: the database checks clean, the log can be read. */
-void truth_files(struct run *r, struct run_slot *s);
-void truth_hash(struct run *r, uint64_t *h);
+void state_checker_check_files(struct run *r, struct run_slot *s);
+void state_checker_hash(struct run *r, uint64_t *h);
 /* As it was committed. */
-const struct raft_entry *truth_entry(const struct run *r, raft_index index);
+const struct raft_entry *state_checker_entry(const struct run *r, raft_index index);
 /* A restored cluster: so many entries are there that nobody sees. */
-void truth_restart(struct run *r, raft_index index);
+void state_checker_restart(struct run *r, raft_index index);
 
-/* truth_auth.c: users and roles of a member, at what it has applied. */
-void truth_auth_look(struct run *r, struct run_slot *s);
+/* state_checker_auth.c: users and roles of a member, at what it has applied. */
+void state_checker_check_auth(struct run *r, struct run_slot *s);
 
 /* client.c */
-struct run_client *client_start(struct run *r, unsigned number);
-bool client_is_idle(const struct run_client *c);
-void client_free(struct run_client *c);
+struct run_client *run_client_start(struct run *r, unsigned number);
+bool run_client_is_idle(const struct run_client *c);
+void run_client_free(struct run_client *c);
 
-/* greedy.c */
+/* greedy_client.c */
 struct run_greedy *greedy_start(struct run *r, unsigned number);
 void greedy_free(struct run_greedy *g);
 
-/* watch.c */
+/* watch_client.c */
 struct run_watch *watch_start(struct run *r, unsigned number);
 /* All events up to rev were delivered. */
 bool watch_is_complete(const struct run_watch *w, int64_t rev);
 void watch_stop(struct run_watch *w);
 void watch_free(struct run_watch *w);
 
-/* ship.c */
-void ship_open(struct run *r);
+/* backup_checker.c */
+void backup_checker_open(struct run *r);
 /* All is healed: what is in the store is right. */
-void ship_judge(struct run *r);
-void ship_close(struct run *r);
-/* Reads the store from beside the cluster, which goes on meanwhile; is_honest: nothing goes wrong. */
-void ship_fetch_open(struct run *r, bool is_honest, struct backup_fetch *out);
-void ship_fetch_close(struct backup_fetch *f);
+void backup_checker_run(struct run *r);
+void backup_checker_close(struct run *r);
+/* Reads the store from beside the cluster, which goes on meanwhile; is_reliable: nothing goes wrong. */
+void backup_checker_fetch_open(struct run *r, bool is_reliable, struct backup_fetch *out);
+void backup_checker_fetch_close(struct backup_fetch *f);
 
-/* ship_try.c */
+/* backup_faults.c */
 /* All that is written is in the store, and was told there a moment ago, within so many ms. */
-void ship_expect_young(struct run *r, uint64_t ms, const char *when);
+void backup_expect_up_to_date(struct run *r, uint64_t ms, const char *when);
 /* One thing after another goes wrong with the store, and nothing else. */
-void ship_try(struct run *r);
+void backup_faults_run(struct run *r);
 
-/* backup.c */
-struct run_backup *backup_start(struct run *r);
-void backup_free(struct run_backup *b);
+/* snapshot_client.c */
+struct run_snapshot_client *snapshot_client_start(struct run *r);
+void snapshot_client_free(struct run_snapshot_client *b);
 
-/* revive.c */
+/* disaster_recovery.c */
 /* All members lose their disks, and come back out of the store: then revival.is_done. */
-void revive_day(struct run *r);
+void disaster_recovery_run(struct run *r);
 /* Of a life in which nobody of this run has taken part. */
-#define REVIVE_STRANGER_REV INT64_C(2500000000)
+#define DISASTER_EARLIER_TIMELINE_REV INT64_C(2500000000)
 
 /* restore.c */
 /* A run of a new cluster, restored from what the old one has saved or shipped; NULL: nothing was.
@@ -515,77 +525,78 @@ struct run *restore_begin(struct run *from, FILE *trace);
 /* Its data directory, if this is such a run. */
 void restore_member(struct run_slot *s);
 
-/* recover.c */
+/* quorum_loss.c */
 /* If everything ended now, and most disks were left: what would be got out of them? */
-void recover_try(struct run *r);
+void quorum_loss_check(struct run *r);
 
 /* faults.c */
 void faults_start(struct run *r);
 void faults_end(struct run *r);
 /* A term has got its leader, or a follower has stored an old entry for it. */
-void faults_coup(struct run *r, const struct run_slot *leader, raft_term term, bool is_elected);
+void faults_isolate_leader(struct run *r, const struct run_slot *leader, raft_term term,
+                           bool is_elected);
 size_t faults_messages(struct run *r, struct run_slot *s, const struct raft_message *in,
                        size_t count, struct raft_message *out, size_t max);
 const char *fault_name(enum run_fault f);
 /* Once, now (scenarios). */
-void fault_now(struct run *r, enum run_fault f);
+void fault_inject(struct run *r, enum run_fault f);
 /* Pauses the process for a few seconds. */
 void fault_pause(struct run *r, struct run_slot *s);
 
 /* failover.c */
 /* Some members are told that the leader's process has ended. */
-void failover_sign(struct run *r);
-void failover_killed(const struct run_slot *s); /* it is about to be */
-void failover_keep(struct run *r);
+void failover_inject_peer_down(struct run *r);
+void failover_on_kill(const struct run_slot *s); /* it is about to be */
+void failover_tick(struct run *r);
 /* The next fault may come. */
-bool failover_may(const struct run *r);
+bool failover_allows_fault(const struct run *r);
 
 /* Gone for good: removed, and another one is added in its place. */
 void member_replace(struct run *r, struct run_slot *s);
 
-/* level.c: one up or down. */
-void level_change(struct run *r);
+/* compat_version.c: one up or down. */
+void compat_version_change(struct run *r);
 /* All run, and no downgrade is under way; else members are started again for it. */
-bool level_is_settled(struct run *r);
+bool compat_version_is_settled(struct run *r);
 
-/* quota.c */
+/* quota_admin.c */
 int64_t quota_for(const struct run_options *o);
 /* Called every now and then: the next step, if it is time. */
-void quota_keep(struct run *r);
+void quota_admin_tick(struct run *r);
 /* No alarm, and no member is near its quota. */
-bool quota_has_room(struct run *r);
+bool quota_has_free_space(struct run *r);
 
-/* past.c */
+/* disk_rollback.c */
 /* Faults for a while; then copies are taken, and there are no more faults. */
-void past_copy(struct run *r);
+void disk_rollback_copy(struct run *r);
 /* One of them comes back with its copy, all others as they were. */
-void past_of_one(struct run *r);
+void disk_rollback_one(struct run *r);
 /* All have stopped; most come back with their copies. */
-void past_of_most(struct run *r);
+void disk_rollback_majority(struct run *r);
 /* It gives up for that; false: it has no reason. */
-bool past_told(struct run_slot *s, const char *text);
-void past_free(struct run_slot *s);
+bool disk_rollback_on_fatal(struct run_slot *s, const char *text);
+void disk_rollback_free(struct run_slot *s);
 
-/* rot.c */
+/* corruption.c */
 /* Ends it, and turns a bit; nothing when the others could not do without it. */
-void rot_now(struct run *r, struct run_slot *s);
-bool rot_is_there(struct run *r);
+void corruption_inject(struct run *r, struct run_slot *s);
+bool corruption_exists(struct run *r);
 /* Returns true when no member has a corrupt database any more. */
-bool rot_is_repaired(struct run *r);
+bool corruption_is_repaired(struct run *r);
 /* It refuses to start or gives up with this text; false: its files are good. */
-bool rot_told(struct run_slot *s, const char *text);
-void rot_ran(struct run_slot *s);
-void rot_keep(struct run *r);
+bool corruption_on_fatal(struct run_slot *s, const char *text);
+void corruption_drop_clean_disk(struct run_slot *s);
+void corruption_tick(struct run *r);
 
-/* ---- repair.c ---- */
+/* ---- db_resync.c ---- */
 
 /* s is down, and damaged until look has seen the end. */
-void repair_begin(struct run *r, struct run_slot *s);
-void repair_look(struct run *r, struct run_slot *s);
+void resync_begin(struct run *r, struct run_slot *s);
+void resync_poll(struct run *r, struct run_slot *s);
 
-/* ask.c: requests by the core's own face */
+/* admin_request.c: requests by the core's own face */
 /* on_done once; q is gone then. */
-struct run_ask {
+struct run_request {
     union {
         struct core_request req;
         union core_any_request as;
@@ -593,19 +604,19 @@ struct run_ask {
     struct run *run;
     struct run_slot *slot;
     struct sim_member *member; /* who was asked */
-    struct strs urls;
+    struct strv urls;
     struct buf body;
     struct buf response;
-    void (*on_done)(struct run_ask *q);
+    void (*on_done)(struct run_request *q);
     unsigned number;
 };
-struct run_ask *ask_new(struct run_slot *s, enum core_kind kind,
-                        void (*on_done)(struct run_ask *q));
-void ask_start(struct run_ask *q);
-/* A proposal to whoever leads, unless another request is open; ask_is_answered when it is over,
+struct run_request *admin_request_new(struct run_slot *s, enum core_kind kind,
+                                      void (*on_done)(struct run_request *q));
+void admin_request_submit(struct run_request *q);
+/* A proposal to whoever leads, unless another request is open; admin_is_idle when it is over,
  * whatever came of it. */
-void ask_leader(struct run *r, uint32_t which, struct slice body);
-void ask_put(struct run *r, const char *value);
-bool ask_is_answered(struct run *r);
+void admin_propose(struct run *r, uint32_t which, struct slice body);
+void admin_put(struct run *r, const char *value);
+bool admin_is_idle(struct run *r);
 
 #endif

@@ -53,7 +53,7 @@ static void watching_txns(struct run_options *o)
 }
 
 /* About one change between the end of a stream and the next one. */
-static void watching_quietly(struct run_options *o)
+static void watching_low_rate(struct run_options *o)
 {
     watching(o);
     o->clients = 1;
@@ -94,7 +94,7 @@ static void snapshots(struct run_options *o)
 static void databases_lost(struct run_options *o)
 {
     snapshots(o);
-    o->loses_files = true;
+    o->destroys_db = true;
 }
 
 /* The log of who asks is often ahead of what he gets. */
@@ -102,7 +102,7 @@ static void databases_lost_early(struct run_options *o)
 {
     busy(o);
     o->batch_interval_ms = 5;
-    o->loses_files = true;
+    o->destroys_db = true;
 }
 
 /* Hashes of compactions, and snapshots for others, read what is replaced. */
@@ -116,7 +116,7 @@ static void snapshots_read(struct run_options *o)
     weights(o, (const unsigned[OP_COUNT]){[OP_PUT] = 8, [OP_COMPACT] = 4, [OP_GET] = 2});
 }
 
-static void txns_of_the_past(struct run_options *o)
+static void txns_at_old_revisions(struct run_options *o)
 {
     busy(o);
     weights(o, (const unsigned[OP_COUNT]){[OP_TXN] = 10, [OP_COMPACT] = 3, [OP_PUT] = 3});
@@ -156,7 +156,7 @@ static void small_segments(struct run_options *o)
 /* ---- architecture.md, Storage ---- */
 
 /* Saved at once behind a start, with the log purged to the last file. */
-static void snapshots_of_few(struct run_options *o)
+static void snapshots_minimal_wal(struct run_options *o)
 {
     snapshots(o);
     o->wal_segment_bytes = 16384;
@@ -179,7 +179,7 @@ static void segments_reused(struct run_options *o)
 static void snapshots_that_fail(struct run_options *o)
 {
     snapshots(o);
-    o->fail_in = "*.snap";
+    o->error_file_pattern = "*.snap";
     o->think_max_ms = 10;
     o->heartbeat_ms = 10;
     o->election_ms = 500;
@@ -189,20 +189,20 @@ static void snapshots_that_fail(struct run_options *o)
 
 /* Who is cut off goes on with what its clients ask, one after the other; the others leave it
  * behind. */
-static void snapshots_over_tails(struct run_options *o)
+static void snapshots_over_uncommitted(struct run_options *o)
 {
     snapshots(o);
     o->think_max_ms = 1;
     o->timeout_max_ms = 110;
-    o->cuts_leaders = true;
+    o->isolates_leaders = true;
 }
 
 /* Live values lie on uncached pages, and members are at different revisions and compactions. */
 static void corrupt_and_lagging(struct run_options *o)
 {
     busy(o);
-    o->rots_lagging = true;
-    o->saves = o->ships = false;
+    o->corrupts_while_lagging = true;
+    o->saves_snapshots = o->has_backup = false;
     o->quota_bytes = 0;
     o->page_cache_bytes = 1 << 16;
     o->keys = 120;
@@ -214,7 +214,7 @@ static void corrupt_and_lagging(struct run_options *o)
         o, (const unsigned[OP_COUNT]){[OP_PUT] = 20, [OP_TXN] = 8, [OP_GET] = 6, [OP_COMPACT] = 1});
 }
 
-static void late_log(struct run_options *o)
+static void lagging_wal(struct run_options *o)
 {
     writes(o);
     o->batch_interval_ms = 5;
@@ -222,7 +222,7 @@ static void late_log(struct run_options *o)
     o->weights[OP_KEEPALIVE] = 6;
 }
 
-static void cold_pages(struct run_options *o)
+static void uncached_pages(struct run_options *o)
 {
     busy(o);
     o->page_cache_bytes = 1 << 18;
@@ -233,9 +233,9 @@ static void cold_pages(struct run_options *o)
             (const unsigned[OP_COUNT]){[OP_PUT] = 10, [OP_TXN] = 6, [OP_DELETE] = 3, [OP_GET] = 3});
 }
 
-static void cold_reads(struct run_options *o)
+static void uncached_reads(struct run_options *o)
 {
-    cold_pages(o);
+    uncached_pages(o);
     o->disk_min_ns = 500000;
     o->disk_max_ns = 20000000;
     o->timeout_max_ms = 300;
@@ -281,7 +281,7 @@ static void late_renewals(struct run_options *o)
     weights(o, (const unsigned[OP_COUNT]){[OP_PUT] = 2, [OP_GRANT] = 3, [OP_KEEPALIVE] = 4});
 }
 
-static void growing(struct run_options *o)
+static void membership_changes(struct run_options *o)
 {
     busy(o);
     o->fault_min_ms = 50;
@@ -321,7 +321,7 @@ static void auth_changes(struct run_options *o)
 static void figure_8(struct run_options *o)
 {
     votes(o);
-    o->cuts_leaders = true;
+    o->isolates_leaders = true;
     o->message_bytes_max = 1;
     o->log_bytes_max = 0; /* one by one out of the WAL it would take for ever */
     o->heartbeat_ms = 20;
@@ -332,19 +332,19 @@ static void figure_8(struct run_options *o)
 }
 
 /* Some elections are won before the winner's own disk has done anything. */
-static void votes_for_the_falling(struct run_options *o)
+static void votes_with_killed_leaders(struct run_options *o)
 {
     votes(o);
-    o->fells_leaders = true;
+    o->kills_new_leaders = true;
     o->disk_min_ns = 1000000;
     o->disk_max_ns = 100000000;
 }
 
-static void little_room(struct run_options *o)
+static void small_quota(struct run_options *o)
 {
     busy(o);
     o->keys = 10;
-    o->is_unaided = false;
+    o->is_compact_only = false;
     o->quota_bytes = quota_for(o);
     o->snapshot_count = o->snapshot_count > 100 ? 100 : o->snapshot_count;
     o->snapshot_catchup = 5;
@@ -352,15 +352,15 @@ static void little_room(struct run_options *o)
                    [OP_PUT] = 10, [OP_TXN] = 2, [OP_DELETE] = 1, [OP_GRANT] = 1, [OP_GET] = 2});
 }
 
-static void little_room_unaided(struct run_options *o)
+static void small_quota_compact_only(struct run_options *o)
 {
-    little_room(o);
-    o->is_unaided = true;
+    small_quota(o);
+    o->is_compact_only = true;
     o->duration_ms = 60000;
 }
 
 /* Answers that do not fit into a window, over slow links: compactions come while they are sent. */
-static void reading_many(struct run_options *o)
+static void large_ranges(struct run_options *o)
 {
     compacting(o);
     o->clients = RUN_CLIENTS_MAX;
@@ -376,7 +376,7 @@ static void reading_many(struct run_options *o)
 }
 
 /* Deletions take several steps, between which others read, watch, and die. */
-static void deleting_many(struct run_options *o)
+static void large_deletes(struct run_options *o)
 {
     busy(o);
     o->keys = 40;
@@ -388,17 +388,17 @@ static void deleting_many(struct run_options *o)
                    [OP_PUT] = 10, [OP_DELETE] = 6, [OP_TXN] = 4, [OP_GET] = 8, [OP_COMPACT] = 1});
 }
 
-static void saved(struct run_options *o)
+static void snapshot_restore(struct run_options *o)
 {
     busy(o);
-    o->saves = true;
+    o->saves_snapshots = true;
     o->duration_ms /= 2; /* there is another half */
 }
 
 /* A restored file has few commits behind it for long. */
-static void saved_quietly(struct run_options *o)
+static void snapshot_restore_low_rate(struct run_options *o)
 {
-    saved(o);
+    snapshot_restore(o);
     o->think_max_ms = 1000;
     o->batch_interval_ms = 5000;
     o->batch_ops = 10000;
@@ -407,8 +407,8 @@ static void saved_quietly(struct run_options *o)
 static void backed_up(struct run_options *o)
 {
     compacting(o);
-    o->ships = true;
-    o->saves = false;
+    o->has_backup = true;
+    o->saves_snapshots = false;
     o->quota_bytes = 0;
     o->compaction_batch = 100;
     o->think_max_ms = 200;
@@ -426,18 +426,18 @@ static void backed_up_changes(struct run_options *o)
     o->snapshot_catchup = 1;
 }
 
-static void revived(struct run_options *o)
+static void disaster_recovery(struct run_options *o)
 {
     backed_up(o);
-    o->revives = true;
+    o->has_disaster = true;
     o->duration_ms /= 2;
     o->weights[OP_AUTH] = 1;
 }
 
-static void saved_with_auth(struct run_options *o)
+static void snapshot_restore_with_auth(struct run_options *o)
 {
     auth(o);
-    o->saves = true;
+    o->saves_snapshots = true;
     o->duration_ms /= 2;
 }
 
@@ -449,7 +449,7 @@ static void greedy(struct run_options *o)
     o->think_max_ms = 20;
 }
 
-static void compared(struct run_options *o)
+static void hash_checks(struct run_options *o)
 {
     compacting(o);
     o->corrupt_check_ms = 300;
@@ -461,16 +461,16 @@ static void rolled_back(struct run_options *o)
 {
     writes(o);
     o->think_max_ms = 20;
-    o->rolls_back = true;
-    o->saves = false;
+    o->rolls_back_disks = true;
+    o->saves_snapshots = false;
     o->quota_bytes = 0;
 }
 
-static void gentle(struct run_options *o)
+static void single_fault(struct run_options *o)
 {
     writes(o);
-    o->is_gentle = true;
-    o->saves = o->ships = false;
+    o->is_single_fault = true;
+    o->saves_snapshots = o->has_backup = false;
     o->quota_bytes = 0;
     o->think_max_ms = 20;
     o->disk_min_ns = 100000;
@@ -480,28 +480,28 @@ static void gentle(struct run_options *o)
     o->timeout_max_ms = 8000;
 }
 
-static void seeming(struct run_options *o)
+static void false_peer_down(struct run_options *o)
 {
     leases(o);
     o->fault_max_ms = 1000;
 }
 
-static void seeming_to_one(struct run_options *o)
+static void false_peer_down_one_follower(struct run_options *o)
 {
-    gentle(o);
-    o->has_lone_signs = true;
+    single_fault(o);
+    o->notifies_one_follower = true;
 }
 
-static void level_3_5(struct run_options *o)
+static void start_at_3_5(struct run_options *o)
 {
     busy(o);
-    o->level = LEVEL_3_5;
+    o->compat_version = COMPAT_3_5;
 }
 
-static void levels_by_snapshot(struct run_options *o)
+static void version_in_snapshot(struct run_options *o)
 {
     snapshots(o);
-    o->level = LEVEL_3_7;
+    o->compat_version = COMPAT_3_7;
 }
 
 static const struct scenario scenarios[] = {
@@ -516,14 +516,14 @@ static const struct scenario scenarios[] = {
     {"crash-in-compaction", "etcd 17780, storage-formats 8 C1-C4", CRASHES, 3, compacting},
     {"compaction-on-delete", "etcd 18089, 19179", BIT(FAULT_KILL), 3, compacting_watched},
     {"two-snapshots", "etcd 18055", CUTS | BIT(FAULT_RESET), 3, snapshots},
-    {"txn-reads-compacted", "etcd 18667", CRASHES, 3, txns_of_the_past},
+    {"txn-reads-compacted", "etcd 18667", CRASHES, 3, txns_at_old_revisions},
     {"watch-future", "etcd 20221", CUTS | BIT(FAULT_PAUSE), 5, watching},
     {"auth-of-the-lagging", "etcd 14571: users and roles after a snapshot",
      CUTS | CRASHES | BIT(FAULT_PAUSE), 3, auth},
     {"token-after-snapshot", "our bug 4: a snapshot has no logouts", CUTS, 3, auth_changes},
     {"watch-resumed", "client-api 2.2: a watch from the newest revision on", BIT(FAULT_KILL), 3,
-     watching_quietly},
-    {"page-of-another", "etcd 20271", CRASHES | BIT(FAULT_DEFRAG), 1, cold_pages},
+     watching_low_rate},
+    {"page-of-another", "etcd 20271", CRASHES | BIT(FAULT_DEFRAG), 1, uncached_pages},
     {"stale-read-after-pause", "etcd 20418", BIT(FAULT_PAUSE), 3, reads},
     {"reads-at-starts", "our bug 18: a member that had just started showed what it had before",
      BIT(FAULT_KILL) | BIT(FAULT_STOP) | BIT(FAULT_POWER), 0, reads_at_starts},
@@ -532,105 +532,109 @@ static const struct scenario scenarios[] = {
     {"crash-in-commit", "storage-formats 8 B1-B6, R1, R2", BIT(FAULT_POWER), 3, small_batches},
     {"crash-in-cut", "storage-formats 8 R3-R5, W1-W7", BIT(FAULT_POWER), 3, small_segments},
     {"segments-reused", "wal/purge P1, P2",
-     BIT(FAULT_POWER) | BIT(FAULT_KILL) | BIT(FAULT_ERROR) | BIT(FAULT_FULL), 3, segments_reused},
+     BIT(FAULT_POWER) | BIT(FAULT_KILL) | BIT(FAULT_DISK_ERROR) | BIT(FAULT_DISK_FULL), 3,
+     segments_reused},
     {"crash-in-save", "storage-formats 8 S1-S6", BIT(FAULT_POWER), 3, snapshots},
     {"crash-in-install", "storage-formats 8 F1-F7", BIT(FAULT_POWER) | CUTS, 3, snapshots},
-    {"bits-turn", "storage-formats 1-4: damage is shown, or harmless", BIT(FAULT_ROT), 3,
+    {"bits-turn", "storage-formats 1-4: damage is shown, or harmless", BIT(FAULT_CORRUPTION), 3,
      small_segments},
-    {"bits-turn-and-crashes", "the same", BIT(FAULT_ROT) | CRASHES, 3, snapshots},
+    {"bits-turn-and-crashes", "the same", BIT(FAULT_CORRUPTION) | CRASHES, 3, snapshots},
     {"corrupt-and-lagging", "integrity/page_repair.h: only the recorded checksum decides a repair",
-     BIT(FAULT_ROT) | BIT(FAULT_PAUSE), 3, corrupt_and_lagging},
+     BIT(FAULT_CORRUPTION) | BIT(FAULT_PAUSE), 3, corrupt_and_lagging},
     {"corrupt-and-lagging-five", "the same, with slow links and restarts",
-     BIT(FAULT_ROT) | BIT(FAULT_SLOW_LINK) | BIT(FAULT_KILL), 5, corrupt_and_lagging},
-    {"database-lost", "driver/repair.h: another member's takes its place", BIT(FAULT_ROT) | CRASHES,
-     3, databases_lost},
+     BIT(FAULT_CORRUPTION) | BIT(FAULT_SLOW_LINK) | BIT(FAULT_KILL), 5, corrupt_and_lagging},
+    {"database-lost", "driver/db_replace.h: another member's takes its place",
+     BIT(FAULT_CORRUPTION) | CRASHES, 3, databases_lost},
     {"database-lost-cut-off", "the same; nothing that was acknowledged is forgotten",
-     BIT(FAULT_ROT) | BIT(FAULT_SLOW_LINK) | CUTS, 5, databases_lost_early},
+     BIT(FAULT_CORRUPTION) | BIT(FAULT_SLOW_LINK) | CUTS, 5, databases_lost_early},
     {"log-behind-commit", "architecture.md, Storage: a batch waits for the own log; our bug 1",
-     BIT(FAULT_HANG) | BIT(FAULT_SLOW_DISK) | CRASHES, 3, late_log},
+     BIT(FAULT_DISK_STALL) | BIT(FAULT_SLOW_DISK) | CRASHES, 3, lagging_wal},
     {"cold-pages", "architecture.md, Storage: apply stalls, raft goes on", BIT(FAULT_SLOW_DISK), 3,
-     cold_pages},
+     uncached_pages},
     {"compaction-pinned", "architecture.md, Storage: physical deletion behind the oldest pin",
      BIT(FAULT_SLOW_LINK) | BIT(FAULT_DEFRAG), 3, compacting_watched},
-    {"reads-of-many", "the same, for reads", BIT(FAULT_SLOW_DISK), 3, reading_many},
-    {"deletes-of-many", "deletions are carried out in steps", BIT(FAULT_KILL), 3, deleting_many},
+    {"reads-of-many", "the same, for reads", BIT(FAULT_SLOW_DISK), 3, large_ranges},
+    {"deletes-of-many", "deletions are carried out in steps", BIT(FAULT_KILL), 3, large_deletes},
     {"install-over-tail", "storage-formats 8 F1-F7: what a snapshot replaces stays replaced",
-     BIT(FAULT_ISOLATE) | BIT(FAULT_POWER), 3, snapshots_over_tails},
+     BIT(FAULT_ISOLATE) | BIT(FAULT_POWER), 3, snapshots_over_uncommitted},
     {"snapshot-after-commit", "architecture.md, Storage: fix metadata, then send",
-     BIT(FAULT_MEMBERS) | BIT(FAULT_KILL), 3, snapshots},
-    {"disk-full", "architecture.md, When things go wrong", BIT(FAULT_FULL), 3, small_segments},
+     BIT(FAULT_MEMBERSHIP) | BIT(FAULT_KILL), 3, snapshots},
+    {"disk-full", "architecture.md, When things go wrong", BIT(FAULT_DISK_FULL), 3, small_segments},
     {"quota", "client-api 2.5: NOSPACE, compaction, defragmentation, disarmed", CRASHES | CUTS, 3,
-     little_room},
+     small_quota},
     {"quota-unaided", "operations.md, Space: the same with compactions only", CRASHES | CUTS, 3,
-     little_room_unaided},
+     small_quota_compact_only},
     {"greedy-clients", "architecture.md, One client and the others",
      BIT(FAULT_KILL) | BIT(FAULT_TRANSFER) | BIT(FAULT_SLOW_LINK), 3, greedy},
     {"members-compare-hashes", "peer-protocol 6.9: a healthy cluster has no CORRUPT alarm",
-     CRASHES | CUTS | BIT(FAULT_PAUSE), 3, compared},
+     CRASHES | CUTS | BIT(FAULT_PAUSE), 3, hash_checks},
     {"restored", "the worst day: a new cluster out of a snapshot",
-     CRASHES | CUTS | BIT(FAULT_DEFRAG), 3, saved},
+     CRASHES | CUTS | BIT(FAULT_DEFRAG), 3, snapshot_restore},
     {"restored-with-users", "the same, with authentication", CRASHES | BIT(FAULT_TRANSFER), 3,
-     saved_with_auth},
+     snapshot_restore_with_auth},
     {"restored-bits-turn", "storage-formats 1: no meta page shows the old cluster; our bug 17",
-     BIT(FAULT_ROT) | BIT(FAULT_POWER), 3, saved_quietly},
+     BIT(FAULT_CORRUPTION) | BIT(FAULT_POWER), 3, snapshot_restore_low_rate},
     {"backed-up", "docs/backup-format.md: every point comes back as it was, whoever led",
      CRASHES | CUTS | BIT(FAULT_PAUSE) | BIT(FAULT_DEFRAG) | BIT(FAULT_TRANSFER), 3, backed_up},
     {"backed-up-changes", "the same: nothing that changes a cluster is of interest to a backup",
-     BIT(FAULT_MEMBERS) | BIT(FAULT_LEVEL) | BIT(FAULT_TRANSFER) | BIT(FAULT_DEFRAG) |
+     BIT(FAULT_MEMBERSHIP) | BIT(FAULT_COMPAT_VERSION) | BIT(FAULT_TRANSFER) | BIT(FAULT_DEFRAG) |
          BIT(FAULT_KILL),
      3, backed_up_changes},
     {"revived",
      "operations.md, Everything is lost: machines come back by themselves, and only then",
-     CRASHES | BIT(FAULT_TRANSFER), 3, revived},
+     CRASHES | BIT(FAULT_TRANSFER), 3, disaster_recovery},
     {"disks-from-the-past",
      "architecture.md, When things go wrong: an older copy of a disk is put back", CRASHES, 3,
      rolled_back},
     {"disk-errors", "architecture.md, When things go wrong: a failed sync is never retried",
-     BIT(FAULT_ERROR), 3, writes},
+     BIT(FAULT_DISK_ERROR), 3, writes},
     {"disk-hangs", "architecture.md, When things go wrong: leadership is handed over",
-     BIT(FAULT_HANG), 3, writes},
+     BIT(FAULT_DISK_STALL), 3, writes},
     {"leaders-leave", "client-api 4.6: who stops hands over, and leaves nothing undone",
      BIT(FAULT_STOP), 3, busy},
     {"leave-unnoticed", "architecture.md, Among others: a stop in order fails no write",
-     BIT(FAULT_STOP) | BIT(FAULT_TRANSFER), 3, gentle},
+     BIT(FAULT_STOP) | BIT(FAULT_TRANSFER), 3, single_fault},
     {"leaders-die", "the same: a process that dies is replaced before the time-out",
-     BIT(FAULT_KILL), 3, gentle},
+     BIT(FAULT_KILL), 3, single_fault},
     {"leaders-seem-dead", "the same: connections end, and the leader lives",
-     BIT(FAULT_SIGN) | BIT(FAULT_KILL) | BIT(FAULT_ONE_WAY) | BIT(FAULT_TRANSFER), 3, seeming},
-    {"leaders-seem-dead-to-one", "the same: one member alone deposes nobody", BIT(FAULT_SIGN), 3,
-     seeming_to_one},
+     BIT(FAULT_FALSE_PEER_DOWN) | BIT(FAULT_KILL) | BIT(FAULT_ONE_WAY) | BIT(FAULT_TRANSFER), 3,
+     false_peer_down},
+    {"leaders-seem-dead-to-one", "the same: one member alone deposes nobody",
+     BIT(FAULT_FALSE_PEER_DOWN), 3, false_peer_down_one_follower},
     {"stop-while-sending", "our bug 3: a snapshot is read while its member stops",
-     BIT(FAULT_STOP) | BIT(FAULT_POWER) | BIT(FAULT_MEMBERS), 3, snapshots},
+     BIT(FAULT_STOP) | BIT(FAULT_POWER) | BIT(FAULT_MEMBERSHIP), 3, snapshots},
     {"install-while-read", "our bug 5: the database is replaced while a job reads its newest state",
      CRASHES, 3, snapshots_read},
     {"stop-while-reading",
      "our bug 6: a job reads for a client that has gone while its member stops",
-     BIT(FAULT_STOP) | BIT(FAULT_KILL), 3, cold_reads},
+     BIT(FAULT_STOP) | BIT(FAULT_KILL), 3, uncached_reads},
     {"install-fails", "our bug 8: what could not be written was acknowledged",
-     BIT(FAULT_ERROR) | BIT(FAULT_KILL) | BIT(FAULT_PAUSE), 3, snapshots_that_fail},
+     BIT(FAULT_DISK_ERROR) | BIT(FAULT_KILL) | BIT(FAULT_PAUSE), 3, snapshots_that_fail},
     {"snapshot-before-commit", "our bug 9: a snapshot that no hard state committed",
-     BIT(FAULT_FULL) | BIT(FAULT_POWER) | BIT(FAULT_ERROR), 3, snapshots_of_few},
-    {"members-come-and-go", "peer-protocol 6; our bug 2", BIT(FAULT_MEMBERS) | BIT(FAULT_STOP), 3,
-     growing},
-    {"members-and-crashes", "peer-protocol 6", BIT(FAULT_MEMBERS) | CRASHES, 3, growing},
+     BIT(FAULT_DISK_FULL) | BIT(FAULT_POWER) | BIT(FAULT_DISK_ERROR), 3, snapshots_minimal_wal},
+    {"members-come-and-go", "peer-protocol 6; our bug 2", BIT(FAULT_MEMBERSHIP) | BIT(FAULT_STOP),
+     3, membership_changes},
+    {"members-and-crashes", "peer-protocol 6", BIT(FAULT_MEMBERSHIP) | CRASHES, 3,
+     membership_changes},
     {"leases-of-leaders", "client-api 2.3", BIT(FAULT_TRANSFER) | BIT(FAULT_PAUSE) | CRASHES, 3,
      leases},
     {"leases-cut-off", "client-api 2.3; our bug 21: a leader that was replaced knew no new lease",
      CUTS, 5, leases},
-    {"leases-checkpointed", "client-api 2.3", BIT(FAULT_TRANSFER) | BIT(FAULT_DRIFT), 3,
+    {"leases-checkpointed", "client-api 2.3", BIT(FAULT_TRANSFER) | BIT(FAULT_CLOCK_DRIFT), 3,
      checkpoints},
     {"renewed-under-checkpoint", "client-api 2.3; our bug 16",
      BIT(FAULT_TRANSFER) | BIT(FAULT_KILL), 3, checkpoints_late},
-    {"leases-run-out", "client-api 2.3: renewals that come too late", BIT(FAULT_JUMP), 3,
+    {"leases-run-out", "client-api 2.3: renewals that come too late", BIT(FAULT_CLOCK_JUMP), 3,
      late_renewals},
-    {"level-rises", "storage-formats 2.6", BIT(FAULT_LEVEL) | BIT(FAULT_KILL), 3, level_3_5},
+    {"level-rises", "storage-formats 2.6", BIT(FAULT_COMPAT_VERSION) | BIT(FAULT_KILL), 3,
+     start_at_3_5},
     {"level-in-snapshot",
      "peer-protocol 6.5; our bug 18: the cluster's version comes with a snapshot",
-     BIT(FAULT_LEVEL) | BIT(FAULT_KILL) | CUTS, 3, levels_by_snapshot},
+     BIT(FAULT_COMPAT_VERSION) | BIT(FAULT_KILL) | CUTS, 3, version_in_snapshot},
     {"votes", "raft: elections in quick succession",
      CRASHES | BIT(FAULT_ISOLATE) | BIT(FAULT_MESSAGES) | BIT(FAULT_SLOW_LINK), 5, votes},
     {"led-twice", "our bug 11: a leader that had forgotten its term",
-     BIT(FAULT_KILL) | BIT(FAULT_TRANSFER), 3, votes_for_the_falling},
+     BIT(FAULT_KILL) | BIT(FAULT_TRANSFER), 3, votes_with_killed_leaders},
     {"leaders-cut-off", "raft, figure 8: entries of old terms", BIT(FAULT_ISOLATE), 5, figure_8},
     {"messages-in-disorder", "raft", BIT(FAULT_MESSAGES) | BIT(FAULT_KILL), 5, busy},
 };

@@ -15,7 +15,7 @@ enum { SCENARIO_SEEDS = 3 };
 
 struct scenario {
     const char *name;
-    const char *about; /* where it comes from */
+    const char *description; /* where it comes from */
     uint32_t faults;
     unsigned members; /* 0: drawn */
     void (*tune)(struct run_options *o);

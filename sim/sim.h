@@ -88,7 +88,7 @@ void sim_host_crash(struct sim_host *h);
  * its disk refuses everything, and when the code has ended in order the caller removes it.  The
  * host that is returned takes its name, its links and a clone of its disk (sim_disk_crash it after
  * a power cut), and is off until sim_host_power. */
-struct sim_host *sim_host_replace(struct sim_host *h, bool is_silent);
+struct sim_host *sim_host_replace(struct sim_host *h, bool is_power_loss);
 /* Nothing of it is used any more: it goes as soon as its sockets have said their last word. */
 void sim_host_remove(struct sim_host *h);
 void sim_host_power(struct sim_host *h, bool is_on);
@@ -98,11 +98,12 @@ void sim_host_pause(struct sim_host *h, bool is_paused);
 void sim_host_drift_set(struct sim_host *h, int64_t ppm);
 const char *sim_host_name(const struct sim_host *h);
 /* How long a job of this lane takes; 0, 0: no time. */
-void sim_lane_time_set(struct env *env, enum env_lane lane, uint64_t min_ns, uint64_t max_ns);
+void sim_worker_latency_set(struct env *env, enum env_thread worker, uint64_t min_ns,
+                            uint64_t max_ns);
 /* Jobs of this lane wait until it is released. */
-void sim_lane_hold(struct env *env, enum env_lane lane, bool is_held);
+void sim_worker_hold(struct env *env, enum env_thread worker, bool is_held);
 /* Jobs that wait to be run. */
-size_t sim_lane_jobs(const struct env *env, enum env_lane lane);
+size_t sim_worker_jobs(const struct env *env, enum env_thread worker);
 /* Moves this host's wall clock against the world's. */
 void sim_wall_offset_set(struct env *env, int64_t ns);
 

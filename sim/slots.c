@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 #include "base/array.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
 #include "core/internal.h"
 #include "sim/disk.h"
@@ -14,7 +14,7 @@
 /* So that an image has several pieces, and not hundreds. */
 enum { PIECE_SMALL_BYTES = 32768, PIECE_BYTES = 1 << 20 };
 /* Beside greedy clients: bounds are met all the time. */
-enum { CONNECTIONS_FEW = 24, WATCH_LOOKS_FEW = 20 };
+enum { CONNECTIONS_FEW = 24, WATCH_SCANS_FEW = 20 };
 /* Small: pages move within a run. */
 enum { SPACE_MEMORY_MS = 2400, SPACE_SPARE_BYTES = 16 << 10 };
 
@@ -25,8 +25,8 @@ static void on_ready(void *arg)
     bool is_alone = !slot_core(s)->versions.is_published;
     trace(s->run, "%s ready%s", s->name, is_alone ? ", alone" : "");
     /* It cannot know more, when it has looked for the others. */
-    if (is_alone && sim_now_ns(r->sim) - s->began_ns >= r->o.election_ms * UINT64_C(1000000)) {
-        s->floor = s->known;
+    if (is_alone && sim_now_ns(r->sim) - s->started_ns >= r->o.election_ms * UINT64_C(1000000)) {
+        s->min_read_index = s->commit_at_start;
     }
 }
 
@@ -35,7 +35,7 @@ static void on_fatal(void *arg, int err, const char *text)
     struct run_slot *s = arg;
     trace(s->run, "%s fatal %s: %s", s->name, err_name(err), text);
     s->has_failed = true;
-    if (!s->is_power_doubtful && !past_told(s, text) && !rot_told(s, text)) {
+    if (!s->has_disk_fault && !disk_rollback_on_fatal(s, text) && !corruption_on_fatal(s, text)) {
         run_fail(s->run, "%s gave up though its disk was good: %s", s->name, text);
     }
 }
@@ -52,7 +52,7 @@ static size_t on_send(void *arg, const struct raft_message *messages, size_t cou
 {
     struct run_slot *s = arg;
     for (size_t i = 0; i < count && !s->run->is_forked; i++) {
-        truth_sent(s->run, s, &messages[i]);
+        state_checker_on_send(s->run, s, &messages[i]);
     }
     return faults_messages(s->run, s, messages, count, out, max);
 }
@@ -71,7 +71,8 @@ struct run_slot *slot_add(struct run *r)
         return NULL;
     }
     unsigned at = (unsigned)(s - r->slots);
-    *s = (struct run_slot){.run = r, .at = at, .is_used = true, .level = r->o.level};
+    *s = (struct run_slot){
+        .run = r, .index = at, .is_used = true, .compat_version = r->o.compat_version};
     membership_init(&s->existing);
     (void)snprintf(s->name, sizeof(s->name), "m%u", at + 1);
     (void)snprintf(s->peer_url, sizeof(s->peer_url), "http://m%u:%d", at + 1, SIM_PEER_PORT);
@@ -85,14 +86,14 @@ struct run_slot *slot_add(struct run *r)
 
 void slot_clear(struct run_slot *s)
 {
-    ensure(s->member == NULL && s->repair == NULL);
+    ensure(s->member == NULL && s->resync == NULL);
     sim_host_remove(s->host);
     membership_deinit(&s->existing);
     mem_free(s->terms);
-    rot_ran(s);
-    past_free(s);
-    s->rotten[0] = 0;
-    s->lost_ms = 0;
+    corruption_drop_clean_disk(s);
+    disk_rollback_free(s);
+    s->corrupt_file[0] = 0;
+    s->corrupted_ms = 0;
     s->is_used = false;
     s->terms = NULL;
 }
@@ -168,7 +169,7 @@ struct driver_config slot_driver_config(const struct run_slot *s)
         .existing = s->is_joiner ? &s->existing : NULL,
         .existing_cluster_id = s->cluster_id,
         .is_join = s->is_joiner,
-        .new_level = s->level,
+        .new_compat_version = s->compat_version,
         .heartbeat_ms = o->heartbeat_ms,
         .election_ms = o->election_ms,
         .request_bytes_max = LIMIT_REQUEST_BYTES_DEFAULT,
@@ -182,18 +183,18 @@ struct driver_config slot_driver_config(const struct run_slot *s)
         .batch_ops = o->batch_ops,
         .space_memory_ms = SPACE_MEMORY_MS,
         .scrub_ms = SLOT_SCRUB_MS,
-        .find_step_bytes = 32768, /* pages are freed between two steps */
+        .freelist_scan_bytes = 32768, /* pages are freed between two steps */
         .space_spare_bytes = SPACE_SPARE_BYTES,
         .index_bytes_min = 4096, /* small as they are, they have index files */
         .compaction_batch = o->compaction_batch,
         .compaction_sleep_ms = 10,
-        .upkeep_bytes = 1, /* the least: it must be enough */
-        .hashes_compactions = o->compact_hash_check_ms > 0,
+        .background_io_bytes = 1, /* the least: it must be enough */
+        .compact_hash_check = o->compact_hash_check_ms > 0,
         .page_cache_bytes = o->page_cache_bytes,
         .range_refill_items = o->range_refill_items,
         .write_keys = o->write_keys,
         .quota_bytes = o->quota_bytes,
-        .quota_floor_bytes = o->is_unaided,
+        .quota_floor_bytes = o->is_compact_only,
         .wal_segment_bytes = o->wal_segment_bytes,
         .log_bytes_max = o->log_bytes_max,
         .message_bytes_max = o->message_bytes_max,
@@ -204,13 +205,13 @@ struct driver_config slot_driver_config(const struct run_slot *s)
     };
 }
 
-static void lanes_set(struct run_slot *s)
+static void set_worker_latencies(struct run_slot *s)
 {
     const struct run_options *o = &s->run->o;
     struct env *env = sim_host_env(s->host);
-    sim_lane_time_set(env, ENV_LANE_LOG, o->disk_min_ns, o->disk_max_ns);
-    sim_lane_time_set(env, ENV_LANE_BACKEND, o->disk_min_ns * 2, o->disk_max_ns * 4);
-    sim_lane_time_set(env, ENV_LANE_WORK, o->disk_min_ns / 2, o->disk_max_ns);
+    sim_worker_latency_set(env, ENV_THREAD_WAL, o->disk_min_ns, o->disk_max_ns);
+    sim_worker_latency_set(env, ENV_THREAD_BACKEND, o->disk_min_ns * 2, o->disk_max_ns * 4);
+    sim_worker_latency_set(env, ENV_THREAD_WORKER, o->disk_min_ns / 2, o->disk_max_ns);
 }
 
 void slot_start(struct run_slot *s)
@@ -221,11 +222,12 @@ void slot_start(struct run_slot *s)
     s->start_ns = 0;
     s->has_failed = false;
     sim_host_power(s->host, true);
-    unsigned before = lane_enter(LANE_ALL); /* a program before its loop: one thread does it all */
+    unsigned before =
+        thread_role_set(THREAD_ALL); /* a program before its loop: one thread does it all */
     if (s->has_started) {
-        truth_files(r, s);
+        state_checker_check_files(r, s);
     }
-    lanes_set(s);
+    set_worker_latencies(s);
     struct sim_member_config c = {
         .host = s->host,
         .driver = slot_driver_config(s),
@@ -234,35 +236,35 @@ void slot_start(struct run_slot *s)
         .bucket = r->bucket,
         .backup_piece_bytes = r->o.value_bytes_max > 1000 ? PIECE_BYTES : PIECE_SMALL_BYTES,
         .connections_max = r->o.greedy > 0 ? CONNECTIONS_FEW : 0,
-        .watch_looks_max = r->o.greedy > 0 ? WATCH_LOOKS_FEW : 0,
+        .watch_scans_max = r->o.greedy > 0 ? WATCH_SCANS_FEW : 0,
         .events = &events,
         .arg = s,
     };
     int err = sim_member_create(&c, &s->member, text);
-    (void)lane_enter(before);
+    (void)thread_role_set(before);
     if (err != 0) {
         s->member = NULL;
-        if (!rot_told(s, text)) {
+        if (!corruption_on_fatal(s, text)) {
             run_fail(r, "%s cannot start on what is on its disk: %s", s->name, text);
         }
         return;
     }
-    rot_ran(s);
+    corruption_drop_clean_disk(s);
     r->stats.starts++;
-    s->lives++;
+    s->start_count++;
     s->has_started = true;
     s->id = core_member_id(slot_core(s));
     struct core_status st;
     core_status(slot_core(s), &st);
-    s->known = st.committed;
-    s->began_ns = sim_now_ns(r->sim);
-    s->last_floor = s->floor;
-    s->floor = model_index(r->model);
+    s->commit_at_start = st.committed;
+    s->started_ns = sim_now_ns(r->sim);
+    s->prev_min_read_index = s->min_read_index;
+    s->min_read_index = model_index(r->model);
     trace(r, "%s starts, id %" PRIx64 " term %" PRIu64 " applied %" PRIu64 " last %" PRIu64,
           s->name, s->id, st.raft.hard.term, st.applied, st.raft.last_index);
     if (!r->is_forked) {
-        truth_begin(r, s);
-        stop_is_over(s);
+        state_checker_on_start(r, s);
+        shutdown_check_restart(s);
     }
 }
 
@@ -272,17 +274,17 @@ void slot_stop(struct run_slot *s)
 {
     if (s->member != NULL) {
         trace(s->run, "%s stops", s->name);
-        stop_begins(s);
-        pages_release(s);
-        assembly_stop(s->member->assembly);
+        shutdown_begin(s);
+        db_checker_release(s);
+        node_stop(s->member->node);
     }
 }
 
 static void retire(struct run *r, struct sim_member *m)
 {
-    ARRAY_ROOM(r->retired, r->retired_count, r->retired_cap, 8);
+    ARRAY_RESERVE(r->retired, r->retired_count, r->retired_cap, 8);
     r->retired[r->retired_count++].member = m;
-    sim_member_forget(m);
+    sim_member_retire(m);
 }
 
 void slot_crash(struct run_slot *s, bool is_power, uint64_t down_ms)
@@ -297,12 +299,12 @@ void slot_crash(struct run_slot *s, bool is_power, uint64_t down_ms)
     s->host = sim_host_replace(old, is_power);
     if (is_power) {
         sim_disk_crash(sim_host_disk(s->host), policy, prng_next(&r->prng));
-        s->is_power_doubtful = false;
+        s->has_disk_fault = false;
     }
     sim_disk_capacity_set(sim_host_disk(s->host), UINT64_MAX);
-    pages_release(s);
+    db_checker_release(s);
     s->member = NULL;
-    s->is_falling = false;
+    s->must_kill = false;
     s->start_ns = sim_now_ns(r->sim) + down_ms * 1000000;
     if (m != NULL) {
         retire(r, m);
@@ -311,12 +313,12 @@ void slot_crash(struct run_slot *s, bool is_power, uint64_t down_ms)
     }
 }
 
-static void slot_ended(struct run_slot *s)
+static void on_member_exit(struct run_slot *s)
 {
     struct run *r = s->run;
     trace(r, "%s has ended", s->name);
-    stop_ends(s);
-    pages_release(s);
+    shutdown_end(s);
+    db_checker_release(s);
     sim_member_destroy(s->member);
     s->member = NULL;
     if (s->is_removed) {
@@ -337,7 +339,7 @@ static void slot_ended(struct run_slot *s)
     }
 }
 
-static void retired_end(struct run *r, size_t i)
+static void retired_destroy(struct run *r, size_t i)
 {
     struct sim_host *host = r->retired[i].member->host;
     sim_member_destroy(r->retired[i].member);
@@ -345,12 +347,12 @@ static void retired_end(struct run *r, size_t i)
     r->retired[i] = r->retired[--r->retired_count];
 }
 
-void slots_harvest(struct run *r, struct sim_host *host)
+void slots_reap(struct run *r, struct sim_host *host)
 {
     for (size_t i = 0; i < r->retired_count; i++) {
         struct sim_member *m = r->retired[i].member;
-        if (m->host == host && assembly_stage(m->assembly) == ASSEMBLY_ENDED) {
-            retired_end(r, i);
+        if (m->host == host && node_stage(m->node) == NODE_ENDED) {
+            retired_destroy(r, i);
             return;
         }
     }
@@ -358,20 +360,20 @@ void slots_harvest(struct run *r, struct sim_host *host)
     if (s == NULL || s->member == NULL) {
         return;
     }
-    stop_look(s);
+    shutdown_check_transfer(s);
     if (sim_disk_is_cut(sim_host_disk(host))) {
         slot_crash(s, true, run_draw(r, 1, 5000));
-    } else if (s->is_falling) {
+    } else if (s->must_kill) {
         slot_crash(s, false, run_draw(r, 1, 60));
-    } else if (assembly_stage(s->member->assembly) == ASSEMBLY_ENDED) {
-        slot_ended(s);
+    } else if (node_stage(s->member->node) == NODE_ENDED) {
+        on_member_exit(s);
     }
 }
 
 bool slots_all_ended(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
-        if (r->slots[i].is_used && (r->slots[i].member != NULL || r->slots[i].repair != NULL)) {
+        if (r->slots[i].is_used && (r->slots[i].member != NULL || r->slots[i].resync != NULL)) {
             return false;
         }
     }

@@ -42,7 +42,7 @@ void trace_step(struct run *r)
     r->trace_hash = mix(mix(r->trace_hash, &now, sizeof(now)), name, strlen(name));
     if (++r->steps % RUN_HASH_STEPS == 0) {
         uint64_t state = UINT64_C(0xcbf29ce484222325);
-        truth_hash(r, &state);
+        state_checker_hash(r, &state);
         trace(r, "state %016" PRIx64 " events %016" PRIx64, state, r->trace_hash);
     }
 }

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "sim/impl.h"
+#include "sim/internal.h"
 
 /* Not 0, so that nobody takes a time for "unset"; wall time begins with 2026. */
 static const uint64_t mono_begin_ns = UINT64_C(1000000000);
@@ -124,7 +124,7 @@ bool sim_step(struct sim *s)
         s->next_host = host_after(s, h);
         s->last_host = h;
         if (!h->is_paused && sim_exec_step(h)) {
-            if (h->is_leaving && sim_exec_is_idle(h)) {
+            if (h->is_removed && sim_exec_is_idle(h)) {
                 host_remove_now(h);
             }
             return true;
@@ -200,7 +200,7 @@ void sim_advance_ms(struct sim *s, uint64_t ms)
 
 /* ---- hosts ---- */
 
-static unsigned number_free(const struct sim *s)
+static unsigned unused_host_number(const struct sim *s)
 {
     uint64_t taken = 0;
     LIST_FOREACH (&s->hosts, node) {
@@ -215,7 +215,7 @@ struct sim_host *sim_host_add(struct sim *s, const char *name)
 {
     struct sim_host *h = mem_zalloc(sizeof(*h));
     h->sim = s;
-    h->number = number_free(s);
+    h->number = unused_host_number(s);
     h->drift_ns = h->drift_mono_ns = s->now_ns;
     h->name = mem_strdup(name);
     h->clock.ops = &clock_ops;
@@ -280,7 +280,7 @@ void sim_wall_offset_set(struct env *env, int64_t ns)
 
 /* ---- a host that dies ---- */
 
-struct sim_host *sim_host_replace(struct sim_host *h, bool is_silent)
+struct sim_host *sim_host_replace(struct sim_host *h, bool is_power_loss)
 {
     struct sim *s = h->sim;
     struct sim_host *next = sim_host_add(s, h->name);
@@ -293,16 +293,16 @@ struct sim_host *sim_host_replace(struct sim_host *h, bool is_silent)
     }
     sim_host_disk_set(next, sim_disk_clone(h->disk));
     next->wall_offset_ns = h->wall_offset_ns;
-    next->is_off = is_silent; /* else its kernel says that nobody listens */
+    next->is_off = is_power_loss; /* else its kernel says that nobody listens */
     sim_disk_power_cut_after(h->disk, sim_disk_op_count(h->disk));
     h->name[0] = '~';
     h->is_paused = false;
     h->is_retired = true;
-    for (int lane = 0; lane < ENV_LANE_COUNT; lane++) {
-        h->exec.is_held[lane] = false;
-        h->exec.job_min_ns[lane] = h->exec.job_max_ns[lane] = 0;
+    for (int worker = 0; worker < ENV_THREAD_COUNT; worker++) {
+        h->exec.is_held[worker] = false;
+        h->exec.job_min_ns[worker] = h->exec.job_max_ns[worker] = 0;
     }
-    sim_net_retire(h, next, is_silent);
+    sim_net_retire(h, next, is_power_loss);
     return next;
 }
 
@@ -318,10 +318,10 @@ static void host_remove_now(struct sim_host *h)
 void sim_host_remove(struct sim_host *h)
 {
     h->name[0] = '~';
-    h->is_leaving = true;
+    h->is_removed = true;
     h->is_retired = true;
     h->is_paused = false;
-    sim_net_forget(h);
+    sim_net_detach_host(h);
     if (sim_exec_is_idle(h)) {
         host_remove_now(h);
     }

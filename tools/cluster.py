@@ -70,7 +70,7 @@ def wait_healthy(ctl, base, processes, ended):
     return 'not healthy in time:\n' + r.stdout + r.stderr
 
 
-def tell(bins, base):
+def print_instructions(bins, base):
     c = base / 'certs'
     print('three members are up; in another shell:\n')
     print(f'  export PATH={bins}:$PATH ETCDCTL_API=3')
@@ -128,7 +128,7 @@ def main():
         wrong = wait_healthy(bins / 'cairnctl', base, processes, ended)
         if wrong is not None:
             sys.exit(wrong)
-        tell(bins, base)
+        print_instructions(bins, base)
         while not ended and all(p.poll() is None for p in processes):
             time.sleep(0.2)
     finally:

@@ -33,7 +33,7 @@ PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([a-z0-9_]+)/')
 
 
-def foreign_parts(root):
+def check_part_ownership(root):
     """A part of a folder's main struct belongs to the file that is named beside it in internal.h.
 
     The main struct is called like the folder, and pointers to it by its first letter.
@@ -51,7 +51,7 @@ def foreign_parts(root):
 
 def main():
     root = pathlib.Path(__file__).resolve().parent.parent
-    bad = foreign_parts(root)
+    bad = check_part_ownership(root)
     for path in sorted((root / 'src').rglob('*.[ch]')):
         folder = path.relative_to(root / 'src').parts[1]
         for number, line in enumerate(path.read_text().splitlines(), 1):

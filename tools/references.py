@@ -39,7 +39,7 @@ def unwrapped(text):
     return re.sub(r'\n[ \t]*(?:\*|#|//)?[ \t]*(?=\S)', ' ', text)
 
 
-def is_there(path, made):
+def path_exists(path, made):
     """A file, a folder, a file named without its ending, or one that the build makes."""
     full = ROOT / path
     return full.exists() or any(full.parent.glob(full.name + '.*')) or \
@@ -74,7 +74,7 @@ def main():
                 bad.append(f'{name}: {m[1]} has no "{m[2]}"')
         for m in PATH.finditer(text):
             count += 1
-            if not NOT_PATHS.match(m[1]) and not is_there(m[1], made):
+            if not NOT_PATHS.match(m[1]) and not path_exists(m[1], made):
                 bad.append(f'{name}: there is no {m[1]}')
     print('\n'.join(sorted(set(bad))) or f'references: {count}, all there')
     return 1 if bad else 0

@@ -24,20 +24,20 @@ SETS = {'test': ['unit', 'seeds', 'first'],
         'rest': ['crash', 'sim', 'e2e', 'asan', 'fuzz', 'interop', 'deb']}
 PARTS = [part for parts in SETS.values() for part in parts]
 # What a change breaks first, from a client's side; the other scripts are `e2e`.
-FIRST = ['first_user_test.py', 'member_test.py', 'watch_test.py', 'lease_test.py', 'flags_test.py',
+FIRST = ['kubernetes_runbook_test.py', 'single_member_test.py', 'watch_test.py', 'lease_test.py', 'flags_test.py',
          'console_test.py']
 # Hang limits, generous: nothing here measures speed.
 HANG_S = {'unit': 900, 'sim': 1800, 'e2e': 900, 'asan': 1200, 'fuzz': 900, 'interop': 900, 'deb': 1500, 'dist': 1500}
-E2E_AT_A_TIME = 4
-TSAN_SLOWER = 10  # than a plain build, as limits go
+E2E_PARALLELISM = 4
+TSAN_SLOWDOWN = 10  # than a plain build, as limits go
 # Of each part on one machine.  Others need half of that or twice: who gives an end (TESTS_END, seconds since 1970: .ci/run) has
 # parts skipped that would not be through by then.
 # dist, static programs and the image, each built twice, is for whoever publishes them: by name alone.
-USUAL_S = {'unit': 60, 'seeds': 51, 'first': 80, 'crash': 212, 'sim': 354, 'e2e': 552, 'asan': 756, 'fuzz': 339, 'interop': 95,
+TYPICAL_S = {'unit': 60, 'seeds': 51, 'first': 80, 'crash': 212, 'sim': 354, 'e2e': 552, 'asan': 756, 'fuzz': 339, 'interop': 95,
            'deb': 175, 'dist': 600}
 
 
-class Count:
+class Results:
     def __init__(self):
         self.passed = self.failed = self.skipped = 0
         self.notes = []
@@ -91,7 +91,7 @@ def meson_part(count, build, suites):
     if log.exists():
         log.unlink()
     cmd = ['meson', 'test', '-C', build, '--no-rebuild', '--num-processes', str(os.cpu_count() or 2)]
-    slower = TSAN_SLOWER if 'tsan' in build else 1
+    slower = TSAN_SLOWDOWN if 'tsan' in build else 1
     cmd += ['--timeout-multiplier', str(slower)]
     for s in suites:
         cmd += ['--suite', s]
@@ -115,7 +115,7 @@ def e2e_part(count, build, is_first):
     def one(script):
         return run([sys.executable, str(script), '--build', build], HANG_S['e2e'])
 
-    with concurrent.futures.ThreadPoolExecutor(E2E_AT_A_TIME) as pool:
+    with concurrent.futures.ThreadPoolExecutor(E2E_PARALLELISM) as pool:
         for script, (code, text) in zip(scripts, pool.map(one, scripts)):
             if code == 77:
                 count.skip(f'{script.name}: {text.strip().splitlines()[-1]}')
@@ -168,19 +168,19 @@ def package_part(count, build, kind):
     count_one(count, script.name, code == 0, text)
 
 
-class Clock:
+class TimeBudget:
     def __init__(self):
         self.end = float(os.environ.get('TESTS_END', 'inf'))
         self.took = self.usual = 0
 
     def add(self, part, secs):
         self.took += secs
-        self.usual += USUAL_S[part]
+        self.usual += TYPICAL_S[part]
 
     def allows(self, part):
         """By how fast this machine was until now."""
         slower = self.took / self.usual if self.usual else 1
-        return time.time() + USUAL_S[part] * slower <= self.end
+        return time.time() + TYPICAL_S[part] * slower <= self.end
 
 
 def run_part(count, part, build):
@@ -204,11 +204,11 @@ def main():
     ap.add_argument('--set', choices=SETS)
     ap.add_argument('--only')
     args = ap.parse_args()
-    count, clock = Count(), Clock()
+    count, clock = Results(), TimeBudget()
     parts = args.only.split(',') if args.only else SETS[args.set] if args.set else PARTS
     for part in parts:
-        if part not in USUAL_S:
-            sys.exit(f'there is no part {part}: {" ".join(USUAL_S)}')
+        if part not in TYPICAL_S:
+            sys.exit(f'there is no part {part}: {" ".join(TYPICAL_S)}')
     for part in parts:
         start, before = time.monotonic(), (count.passed, count.failed, count.skipped)
         if clock.allows(part):

@@ -14,7 +14,7 @@ import pathlib
 import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-FOLDERS = ['raft', 'core', 'driver', 'apply', 'mvcc', 'backend', 'wal', 'bolt', 'lease', 'peer', 'auth']
+MODULES = ['raft', 'core', 'driver', 'apply', 'mvcc', 'backend', 'wal', 'bolt', 'lease', 'peer', 'auth']
 
 
 def simulate(build, seeds):
@@ -27,7 +27,7 @@ def simulate(build, seeds):
         return all(r.returncode == 0 for r in done)
 
 
-def look(build, folder):
+def gcov_reports(build, folder):
     """gcov's words for each source file of the folder."""
     notes = sorted(build.glob(f'src/*/{folder}/*.p/*.gcda'))
     for note in notes:
@@ -52,7 +52,7 @@ def count(path, f, sums, missed):
             missed[str(path.relative_to(ROOT))].append(fn['name'])
 
 
-def share(sums, what):
+def percentage(sums, what):
     return f"{100 * sums[what + ' hit'] / max(sums[what], 1):5.1f}% of {sums[what]:5d} {what}"
 
 
@@ -69,13 +69,13 @@ def main():
             old.unlink()
         is_green = simulate(build, args.seeds)
     lines, missed, total = [], collections.defaultdict(list), collections.Counter()
-    for folder in FOLDERS:
+    for folder in MODULES:
         sums = collections.Counter()
-        for path, f in look(build, folder):
+        for path, f in gcov_reports(build, folder):
             count(path, f, sums, missed)
         total.update(sums)
-        lines.append(f"{folder:8} {share(sums, 'lines')}, {share(sums, 'branches')}")
-    lines.append(f"{'all':8} {share(total, 'lines')}, {share(total, 'branches')}")
+        lines.append(f"{folder:8} {percentage(sums, 'lines')}, {percentage(sums, 'branches')}")
+    lines.append(f"{'all':8} {percentage(total, 'lines')}, {percentage(total, 'branches')}")
     lines += ['', 'never called:'] + [f"{path}: {', '.join(names)}" for path, names in sorted(missed.items())]
     (build / 'sim-coverage.txt').write_text('\n'.join(lines) + '\n')
     print('\n'.join(lines))

@@ -15,13 +15,13 @@ import threading
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-SEEDS_APART = 10_000_000  # of two processes
-SEEDS_A_TIME = 20
+SEED_STRIDE = 10_000_000  # of two processes
+SEEDS_PER_BATCH = 20
 SEED_MAX_S = 900  # then it hangs
-TOLD_EVERY_S = 300
+PROGRESS_INTERVAL_S = 300
 
 
-class Sum:
+class Totals:
     def __init__(self):
         self.lock = threading.Lock()
         self.passed = self.failed = self.simulated_s = 0
@@ -46,7 +46,7 @@ class Sum:
         return f'{self.simulated_s / 3600:.1f} hours simulated{speed}; {self.passed} passed, {self.failed} failed'
 
 
-def seeds_run(exe, first, count, total, scenario=''):
+def run_batch(exe, first, count, total, scenario=''):
     """A run that ends in its middle is taken apart, seed by seed."""
     try:
         r = subprocess.run([exe, '--from', str(first), '--count', str(count),
@@ -62,7 +62,7 @@ def seeds_run(exe, first, count, total, scenario=''):
                 print(broken, flush=True)
     elif count > 1:
         for seed in range(first, first + count):
-            seeds_run(exe, seed, 1, total, scenario)
+            run_batch(exe, seed, 1, total, scenario)
     else:
         said = re.findall(r'^cairn: .*', text, re.M)
         total.fail(f'seed {first} {scenario} died ({code}): {said[0] if said else "it said nothing"}')
@@ -72,8 +72,8 @@ def worker(exe, first, end, total, scenarios):
     for scenario in itertools.cycle(scenarios):
         if time.monotonic() >= end:
             return
-        seeds_run(exe, first, SEEDS_A_TIME, total, scenario)
-        first += SEEDS_A_TIME
+        run_batch(exe, first, SEEDS_PER_BATCH, total, scenario)
+        first += SEEDS_PER_BATCH
 
 
 def main():
@@ -86,8 +86,8 @@ def main():
     args = ap.parse_args()
     exe = str(ROOT / args.build / 'sim' / 'simulator')
     end = time.monotonic() + args.hours * 3600
-    total = Sum()
-    threads = [threading.Thread(target=worker, args=(exe, args.first + i * SEEDS_APART, end, total,
+    total = Totals()
+    threads = [threading.Thread(target=worker, args=(exe, args.first + i * SEED_STRIDE, end, total,
                                                       args.scenario.split(',')))
                for i in range(args.jobs)]
     for t in threads:
@@ -95,7 +95,7 @@ def main():
     told = time.monotonic()
     while any(t.is_alive() for t in threads):
         time.sleep(1)
-        if time.monotonic() - told > TOLD_EVERY_S:
+        if time.monotonic() - told > PROGRESS_INTERVAL_S:
             told = time.monotonic()
             print(f'{(end - told) / 60:.0f} minutes to go; {total}', flush=True)
     print(f'{total}\n{total.passed} passed, {total.failed} failed')

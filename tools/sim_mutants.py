@@ -30,16 +30,16 @@ SINGLE_BIT_CORRECTION = '''
 static struct bolt_frame *correct_bit(struct bolt_tx *tx, struct page_ref ref)
 {
     struct bolt_frame *f;
-    struct why why;
-    if (read_raw(tx, WAIT_GENTLY, ref, &why, &f) != 0) {
+    struct bolt_error bolt_error;
+    if (read_raw(tx, READ_BACKGROUND, ref, &bolt_error, &f) != 0) {
         return NULL;
     }
-    uint32_t difference = page_sum(f->data, f->len) ^ ref.sum, effect = 1;
+    uint32_t difference = page_checksum(f->data, f->len) ^ ref.checksum, effect = 1;
     for (size_t bit = f->len * 8; bit-- > 0;) {
         effect = effect >> 1 ^ (effect & 1 ? 0x82f63b78u : 0);
         f->data[bit / 8] ^= (uint8_t)((effect == difference) << bit % 8);
     }
-    if (check_run(f, ref.sum, &why) == 0) {
+    if (verify_extent(f, ref.checksum, &bolt_error) == 0) {
         return f;
     }
     frame_unpin(f);
@@ -55,117 +55,127 @@ MUTANTS = [
     ('sealed-past-durable', 'what is committed is applied and put into the file before the own log has it',
      'log-behind-commit',
      [('src/consensus/replica/replica.c', '.check_quorum = true,', '.check_quorum = true, .apply_unstable = true,'),
-      ('src/member/core/core.c', 'machine_commit_maybe(c->machine, replica_durable(c->replica),',
-       'machine_commit_maybe(c->machine, UINT64_MAX,'),
+      ('src/member/core/core.c', 'state_machine_commit_maybe(c->machine, replica_durable_index(c->replica),',
+       'state_machine_commit_maybe(c->machine, UINT64_MAX,'),
       ('src/store/backend/batch.c', 'ensure(m->index <= durable_index);', '')]),
     ('meta-before-pages', 'bolt writes the meta page before the pages it names are durable', 'crash-in-commit',
      [('src/store/bolt/commit.c', 'err = sync_data(tx);\n    }\n#ifndef', 'err = 0;\n    }\n#ifndef')]),
     ('vote-twice', 'a vote is not stored: after a restart the member votes again', 'votes',
      [('src/consensus/wal/wal.c', '{hs->term, hs->vote, hs->commit}', '{hs->term, 0, hs->commit}')]),
     ('term-unsynced', 'term and vote do not wait for a sync', 'votes',
-     [('src/consensus/replica/append.c', 'a->must_sync = u->must_sync;',
-       'a->must_sync = u->must_sync && (u->entry_count > 0 || u->snapshot != NULL);')]),
+     [('src/consensus/replica/append.c', 'a->must_sync = ready->must_sync;',
+       'a->must_sync = ready->must_sync && (ready->entry_count > 0 || ready->snapshot != NULL);')]),
     ('old-term-by-counting', 'a leader commits entries of an old term by counting (Raft 5.4.2)', 'leaders-cut-off',
      [('src/consensus/raft/leader.c', 'struct raft_entry_id id = {r->term, index};',
        'struct raft_entry_id id = {raft_log_term_or_zero(&r->log, index), index};')]),
     ('vote-for-short-log', 'a vote does not look at the log (Raft 5.4.1)', 'votes',
-     [('src/consensus/raft/election.c', '(repeats || is_free || is_future) && raft_log_is_up_to_date(&r->log, last)',
-       '(repeats || is_free || is_future) && (last.index > 0 || raft_log_is_up_to_date(&r->log, last))')]),
+     [('src/consensus/raft/election.c', '(is_repeat || is_vote_available || is_future_pre_vote) &&\n'
+                                        '           raft_log_is_up_to_date(&r->log, last)',
+       '(is_repeat || is_vote_available || is_future_pre_vote) && (last.index > 0 || raft_log_is_up_to_date(&r->log, last))')]),
     ('quorum-of-half', 'half of the members commit', 'watch-back-in-time',
      [('src/consensus/raft/quorum.c', 'return sorted[n - (n / 2 + 1)];', 'return sorted[n - (n > 1 ? n / 2 : 1)];')]),
     ('append-anywhere', 'a follower does not compare the entry before', 'leaders-cut-off',
      [('src/consensus/raft/follower.c', 'if (!raft_log_matches(l, (struct raft_entry_id){m->log_term, m->index})) {',
        'if (m->index > raft_log_last(l)) {')]),
     ('stale-read-index', 'a leader answers reads without asking its quorum', 'stale-read-after-pause',
-     [('src/consensus/raft/reads.c', 'bool is_alone = raft_tracker_is_singleton(&r->tracker) &&',
-       'bool is_alone = r->role == RAFT_LEADER ||')]),
+     [('src/consensus/raft/read_index.c', 'bool is_only_voter = raft_tracker_is_singleton(&r->tracker) &&',
+       'bool is_only_voter = r->role == RAFT_LEADER ||')]),
     ('read-before-applied', 'a linearizable read does not wait for its index', 'log-behind-commit',
      [('src/member/core/read.c', 'r->wait = index;', 'r->wait = index > 0 ? 0 : index;')]),
     ('early-read', 'a new leader serves reads before it has committed', 'crash-under-load',
-     [('src/consensus/raft/reads.c',
-       'if (raft_log_term_or_zero(&r->log, r->log.committed) != r->term) {\n        raft_readonly_add_early',
-       'if (r->term == 0) {\n        raft_readonly_add_early')]),
+     [('src/consensus/raft/read_index.c',
+       'if (raft_log_term_or_zero(&r->log, r->log.committed) != r->term) {\n'
+       '        raft_readonly_defer',
+       'if (r->term == 0) {\n        raft_readonly_defer')]),
     ('lost-behind-watcher', 'a watcher that falls behind loses what it was to get', 'watch-starved',
-     [('src/store/mvcc/watch.c', 'watch_fall_behind(h, w, first->rev.main);',
-       'watch_fall_behind(h, w, last->rev.main + 1);')]),
+     [('src/store/mvcc/watch.c', 'watch_mark_unsynced(ws, w, first->rev.main);',
+       'watch_mark_unsynced(ws, w, last->rev.main + 1);')]),
     ('lost-at-compaction', 'a watcher that needs what is compacted is not told, it goes on', 'compaction-on-delete',
-     [('src/store/mvcc/watch_history.c', 'if (w->next_rev < h->store->compact_rev) {\n            compacted(h, w);',
-       'if (w->next_rev < h->store->compact_rev) {\n            w->next_rev = h->rev + 1;')]),
+     [('src/store/mvcc/watch_history.c', 'if (w->next_rev < ws->store->compact_rev) {\n            cancel_compacted(ws, w);',
+       'if (w->next_rev < ws->store->compact_rev) {\n            w->next_rev = ws->rev + 1;')]),
     ('chunk-cut', '* a watcher passes over the last revision of a chunk', 'watch-back-in-time',
-     [('src/store/mvcc/watch_history.c', 'h->chunk.to = tail <= h->chunk.to ? tail - 1 : h->chunk.to;',
-       'h->chunk.to = tail <= h->chunk.to ? tail : h->chunk.to;')]),
+     [('src/store/mvcc/watch_history.c', 'ws->chunk.to = buffered_from <= ws->chunk.to ? buffered_from - 1 : ws->chunk.to;',
+       'ws->chunk.to = buffered_from <= ws->chunk.to ? buffered_from : ws->chunk.to;')]),
     ('progress-overtakes', 'progress is told while watchers are behind', 'watch-starved',
-     [('src/member/service/watch.c', 'return watcher_is_synced(wc->all->hub, &cw->w) && cw->start_rev',
+     [('src/member/service/watch.c', 'return watcher_is_synced(wc->watches->hub, &cw->w) &&\n           cw->start_rev',
        'return cw->start_rev')]),
     ('watch-future-told', 'progress is told to watchers whose start is still to come', 'watch-future',
      [('src/member/service/watch.c',
-       'return watcher_is_synced(wc->all->hub, &cw->w) && cw->start_rev <= watch_hub_rev(wc->all->hub);',
-       'return cw->w.is_live;')]),
+       'return watcher_is_synced(wc->watches->hub, &cw->w) &&\n'
+       '           cw->start_rev <= watchable_rev(wc->watches->hub);',
+       'return cw->w.is_synced;')]),
     ('page-of-a-reader', 'freed pages are used again while a view reads them', 'cold-pages',
-     [('src/store/bolt/freelist.c', 'if (reaches(&fl->waited[i], run)) {',
-       'if (reaches(&fl->waited[i], run) && fl->free.limit == 0) {')]),
+     [('src/store/bolt/freelist.c', 'if (reaches(&fl->readers[i], extent)) {',
+       'if (reaches(&fl->readers[i], extent) && fl->free.limit == 0) {')]),
     ('page-freed-meanwhile', "a reader's copy of the free pages also names what was freed after it had begun", 'cold-pages',
-     [('src/store/bolt/freelist.c', 'if (l->runs[i].txid <= w->txid) {', 'if (l->runs[i].txid > 0) {')]),
+     [('src/store/bolt/freelist.c', 'if (l->extents[i].txid <= reader->txid) {', 'if (l->extents[i].txid > 0) {')]),
     ('page-lost', 'the page of a leaf that joined another is in no list any more', 'crash-in-compaction',
-     [('src/store/bolt/rebalance.c', 'return tx_free_run(tx, id, n->page_count);',
-       'return n->is_leaf ? 0 : tx_free_run(tx, id, n->page_count);')]),
+     [('src/store/bolt/rebalance.c', 'return tx_free_extent(tx, id, n->page_count);',
+       'return n->is_leaf ? 0 : tx_free_extent(tx, id, n->page_count);')]),
     ('trim-of-a-reader', 'pages that wait for readers are taken off the end of the file, and used again', 'cold-pages',
      [('src/store/bolt/freelist.c', '    ensure(limit >= FIRST_PAGE);\n    return limit;',
-       '    while (bits_get(&fl->pending_bits, limit - 1)) {\n        pending_clear(fl, (struct page_run){limit - 1, 1, 0});\n'
-       '        limit--;\n    }\n    free_runs_limit_set(&fl->free, limit);\n    return limit;')]),
+       '    while (bitmap_get(&fl->pending_bits, limit - 1)) {\n'
+       '        pending_clear(fl, (struct page_extent){limit - 1, 1, 0});\n'
+       '        limit--;\n'
+       '    }\n'
+       '    free_extents_limit_set(&fl->free, limit);\n'
+       '    return limit;')]),
     ('snapshot-ahead', 'a raft snapshot names an index that the file does not hold yet', 'crash-in-save',
-     [('src/consensus/replica/snapshot.c', 'in_file >= r->snapshots.save->meta.index) {',
-       'in_file + r->snapshots.save->meta.index > 0) {')]),
+     [('src/consensus/replica/snapshot.c', 'db_index >= r->snapshots.save->meta.index) {',
+       'db_index + r->snapshots.save->meta.index > 0) {')]),
     ('apply-twice', 'after a restart the last entry of the file is applied again', 'crash-in-commit',
      [('src/member/driver/boot.c', '        .applied = schema_of(b)->consistent_index,\n        .snapshot',
        '        .applied = schema_of(b)->consistent_index - (schema_of(b)->consistent_index > b->snap.index),\n'
        '        .snapshot')]),
     ('lease-expires-early', '* a lease of a new leader starts with half of its time', 'leases-of-leaders',
-     [('src/store/lease/lessor.c', 'l->is_primary ? now_ms + extend_ms + (uint64_t)run_s(lease) * MS_PER_S : NEVER',
-       'l->is_primary ? now_ms + (uint64_t)run_s(lease) * MS_PER_S / (extend_ms > 0 ? 3 : 1) : NEVER')]),
+     [('src/store/lease/lessor.c', 'l->is_primary ? now_ms + extend_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S\n'
+                                   '                             : NEVER',
+       'l->is_primary ? now_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S / (extend_ms > 0 ? 3 : 1) : NEVER')]),
     ('lease-not-renewed', '* a renewal is answered, and forgotten', 'leases-of-leaders',
-     [('src/store/lease/lessor.c', 'lease->checkpoint = 0;\n        lease_start(l, lease, now_ms, 0);',
+     [('src/store/lease/lessor.c', 'lease->last_checkpoint_seq = 0;\n        lease_start(l, lease, now_ms, 0);',
        'expiry_schedule(l, lease, lease->expiry_ms);')]),
     ('unknown-lease-unasked', 'our bug 21: a leader says that a lease is not there, and has not asked its quorum',
      'leases-cut-off',
-     [('src/member/core/lease.c', 'is_sure && lessor_has(machine_lessor(c->machine), w->lease_id)', 'is_sure')]),
+     [('src/member/core/lease.c', 'is_confirmed && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)', 'is_confirmed')]),
     ('renewed-under-checkpoint', 'our bug 16: a renewal does not wait for a checkpoint that is on its way',
      'renewed-under-checkpoint',
-     [('src/store/lease/lessor.c', ' || lease->checkpoint > cleared)', ' || cleared > lease->checkpoint)')]),
+     [('src/store/lease/lessor.c', ' || lease->last_checkpoint_seq > cleared_seq)', ' || cleared_seq > lease->last_checkpoint_seq)')]),
     ('lease-never-expires', '* leases of a follower that becomes leader never end', 'leases-of-leaders',
-     [('src/store/lease/lessor.c', 'if (lease->expiry_ms == NEVER) { /* else', 'if (lease->expiry_ms != NEVER) { /* else')]),
+     [('src/store/lease/lessor.c', 'if (lease->expiry_ms == NEVER) {', 'if (lease->expiry_ms != NEVER) { /* else')]),
     ('catch-up-own-disk', 'our bug 1: what the own disk is late with does not count as committed', 'log-behind-commit',
      [('src/member/core/read.c', 'r->wait = st.hard.commit;',
-       'r->wait = st.hard.commit < replica_durable(c->replica) ? st.hard.commit : replica_durable(c->replica);')]),
+       'r->wait = st.hard.commit < replica_durable_index(c->replica) ? st.hard.commit : replica_durable_index(c->replica);')]),
     ('stop-waits-for-ever', 'our bug 2: a joiner without an entry cannot stop', 'members-come-and-go',
-     [('src/store/backend/backend.c', 'return b->sealed_index > b->taken_index;\n    }\n    const',
-       'return b->tail.ops.end > b->taken_ops || b->sealed_index > b->taken_index;\n    }\n    const')]),
+     [('src/store/backend/backend.c', 'return b->sealed_index > b->batched_index;\n    }\n    const',
+       'return b->write_buffer.ops.end > b->batched_ops || b->sealed_index > b->batched_index;\n'
+       '    }\n'
+       '    const')]),
     ('stop-forgets-readers', 'our bug 6: a member that stops does not wait for what it reads for its clients',
      'stop-while-reading',
-     [('src/member/service/call.c', 'if (on_ended != NULL && s->jobs == 0 && s->open_calls == 0) {', 'if (on_ended != NULL) {')]),
+     [('src/member/service/call.c', 'if (on_ended != NULL && s->jobs_in_flight == 0 && s->open_calls == 0) {', 'if (on_ended != NULL) {')]),
     ('office-kept', 'a stopping leader hands nothing over', 'leaders-leave',
-     [('src/consensus/replica/leadership.c', 'if (!replica_leads(r) || r->is_ending || to == 0) {', 'if (to != UINT64_MAX) {')]),
+     [('src/consensus/replica/leadership.c', 'if (!replica_is_leader(r) || r->is_stopping || to == 0) {', 'if (to != UINT64_MAX) {')]),
     ('stop-before-file', 'a stop does not wait until the file has what was applied', 'leaders-leave',
-     [('src/member/core/core.c', '(c->fatal != 0 || machine_is_saved(c->machine));', 'machine_epoch(c->machine) < UINT32_MAX;')]),
+     [('src/member/core/core.c', '(c->fatal != 0 || state_machine_is_saved(c->machine));', 'state_machine_generation(c->machine) < UINT32_MAX;')]),
     ('removed-before-index', '* a compaction does not wait for the index file that it needs', 'crash-in-compaction',
-     [('src/member/state_machine/index.c', 'return is_writing || naming_commits(m) == 0 || needs_none(m) || needs_file(m);',
+     [('src/member/state_machine/index.c', 'return is_writing || reference_commits(m) == 0 || must_clear_reference(m) || needs_file(m);',
        'return is_writing && m->index.count > UINT64_MAX / 2;'),
-      ('src/store/backend/backend.c', 'n->now.rev == 0 || rev.main <= n->now.rev', 'n->now.rev >= 0')]),
+      ('src/store/backend/backend.c', 'n->current.rev == 0 || rev.main <= n->current.rev', 'n->current.rev >= 0')]),
     ('index-named-early', '* an index file is named before the database has what is in it', 'crash-in-compaction',
-     [('src/store/backend/batch.c', 'index->rev == 0 ? 0 : b->tail.records.end', '0')]),
+     [('src/store/backend/batch.c', 'index->rev == 0 ? 0 : b->write_buffer.records.end', '0')]),
     ('index-named-over-garbage', '* an index file is named while records that are not in it wait for their removal',
-     'crash-in-compaction', [('src/store/backend/batch.c', 'index->rev == 0 ? 0 : b->tail.ops.end', '0')]),
+     'crash-in-compaction', [('src/store/backend/batch.c', 'index->rev == 0 ? 0 : b->write_buffer.ops.end', '0')]),
     ('index-of-older-meta', 'the index file is that which the older meta page names', 'crash-in-compaction',
-     [('src/store/bolt/meta.c', 'words_decode(pages[i], &m->words)', 'words_decode(pages[1 - i], &m->words)')]),
+     [('src/store/bolt/meta.c', 'meta_ext_decode(pages[i], &m->ext)', 'meta_ext_decode(pages[1 - i], &m->ext)')]),
     ('later-record-skipped', 'a start leaves out the first revision behind the index file', 'crash-in-compaction',
-     [('src/store/mvcc/file.c', 'records_read(r, tx, r->loaded.rev + 1)', 'records_read(r, tx, r->loaded.rev + 2)')]),
+     [('src/store/mvcc/db_read.c', 'records_read(r, tx, r->loaded.rev + 1)', 'records_read(r, tx, r->loaded.rev + 2)')]),
     ('index-deleted-early', 'an index file goes when one meta page names the next one', 'crash-in-compaction',
-     [('src/member/state_machine/index.c', 'COMMITS_BEFORE_SWEEP = 2', 'COMMITS_BEFORE_SWEEP = 1')]),
+     [('src/member/state_machine/index.c', 'COMMITS_BEFORE_CLEANUP = 2', 'COMMITS_BEFORE_CLEANUP = 1')]),
     ('free-unproven', '* pages behind a start are free though not all that are used have been reached', 'crash-in-compaction',
-     [('src/store/bolt/scrub.c', 'if (err == ERR_END && s->finds_free) {', 'if (s->finds_free) {'),
-      ('src/store/bolt/freelist.c', 'bits_count_without(&fl->unknown, reached) != fl->unknown_free', 'fl->free.limit == 0')]),
+     [('src/store/bolt/scrub.c', 'if (err == ERR_END && s->rebuilds_freelist) {', 'if (s->rebuilds_freelist) {'),
+      ('src/store/bolt/freelist.c', 'bitmap_count_without(&fl->unknown, reached) != fl->unknown_free', 'fl->free.limit == 0')]),
     ('free-unknown-freed', 'a page that was freed behind a start is still taken for unknown', 'crash-in-compaction',
-     [('src/store/bolt/freelist.c', 'if (bits_get(&fl->unknown, i)) {', 'if (fl->free.limit == 0) {')]),
+     [('src/store/bolt/freelist.c', 'if (bitmap_get(&fl->unknown, i)) {', 'if (fl->free.limit == 0) {')]),
     ('compaction-too-far', '* a compaction drops a revision too many', 'crash-in-compaction',
      [('src/store/mvcc/compact.c', 'keyview_drop_count(&pos.view, c->target);', 'keyview_drop_count(&pos.view, c->target + 1);')]),
     ('segment-name-unsynced', 'the name of a new WAL segment is not made durable', 'crash-in-cut',
@@ -180,15 +190,15 @@ MUTANTS = [
        'if (now_ms >= lease->expiry_ms && lease->ttl_s == 0) {\n        return ERR_AGAIN;')]),
     ('lease-renewed-by-old-leader', '* a leader that stood still renews leases without asking its quorum',
      'leases-of-leaders',
-     [('src/member/core/lease.c', '(is_active && c->now_ms >= c->leases.doubt_ms)',
-       '(is_active || c->now_ms >= c->leases.doubt_ms)')]),
+     [('src/member/core/lease.c', '(is_active && c->now_ms >= c->leases.confirm_until_ms)',
+       '(is_active || c->now_ms >= c->leases.confirm_until_ms)')]),
     ('lease-keeps-key', '* a key that is put without a lease stays with its old one, and goes with it',
      'leases-of-leaders',
-     [('src/store/mvcc/write.c', 'if (from != 0 && from != s->revoking) {',
-       'if (from != 0 && to != 0 && from != s->revoking) {')]),
+     [('src/store/mvcc/write.c', 'if (from != 0 && from != s->revoking_lease) {',
+       'if (from != 0 && to != 0 && from != s->revoking_lease) {')]),
     ('read-joins-round', '* a read joins a ReadIndex round that was asked before it came', 'reads-share-rounds',
-     [('src/member/core/read.c', 'if (!all->is_round_open && !all->is_round_refused) {',
-       'if (list_is_empty(&all->in_round) && !all->is_round_refused) {')]),
+     [('src/member/core/read.c', 'if (!all->is_round_open && !all->is_round_dropped) {',
+       'if (list_is_empty(&all->in_round) && !all->is_round_dropped) {')]),
     ('compaction-forgotten', '* after a crash within a compaction its revision is not refused any more',
      'crash-in-compaction',
      [('src/store/mvcc/compact.c', '        s->compact_rev = scheduled;\n        start(', '        start(')]),
@@ -200,12 +210,12 @@ MUTANTS = [
      [('src/consensus/raft/raft.c', 'if (m.type == RAFT_MSG_APP_RESP || m.type == RAFT_MSG_VOTE_RESP ||',
        'if ((m.type == RAFT_MSG_APP_RESP && m.to == r->config.id) || m.type == RAFT_MSG_VOTE_RESP ||')]),
     ('install-skips-watchers', '* watchers miss what came with a snapshot of the leader', 'crash-in-install',
-     [('src/store/mvcc/watch.c', '    watch_all_behind(h, h->rev + 1);\n',
-       '    if (h->store == NULL) {\n        watch_all_behind(h, h->rev + 1);\n    }\n')]),
+     [('src/store/mvcc/watch.c', '    watch_demote_all(ws, ws->rev + 1);\n',
+       '    if (ws->store == NULL) {\n        watch_demote_all(ws, ws->rev + 1);\n    }\n')]),
     ('late-twice', 'watchers that fell behind together are told again what they had', 'greedy-clients',
-     [('src/store/mvcc/watch.c', 'watch_all_behind(h, events[from].rev.main);', 'watch_all_behind(h, events[from].rev.main - 1);')]),
+     [('src/store/mvcc/watch.c', 'watch_demote_all(ws, events[from].rev.main);', 'watch_demote_all(ws, events[from].rev.main - 1);')]),
     ('watch-starts-late', '* a watch that starts at the revision handed out last misses it', 'watch-resumed',
-     [('src/store/mvcc/watch.c', 'if (w->next_rev > h->rev) {', 'if (w->next_rev >= h->rev) {')]),
+     [('src/store/mvcc/watch.c', 'if (w->next_rev > ws->rev) {', 'if (w->next_rev >= ws->rev) {')]),
     ('failed-install-acked', 'our bug 8: a snapshot that could not be written is acknowledged by the next job',
      'install-fails', [('src/member/driver/jobs.c', 'if (d->is_failed || l->has_failed) {', 'if (d->is_failed) {')]),
     ('snapshot-uncommitted', 'our bug 9: a snapshot is recorded that no hard state in the log commits',
@@ -216,11 +226,11 @@ MUTANTS = [
      [('src/consensus/raft/progress.c', 'pr->next = max_index(snapshot_index, pr->match) + 1;',
        'pr->next = max_index(snapshot_index, 0) + 1;')]),
     ('term-led-twice', 'our bug 11: votes are asked for before the own term is durable', 'led-twice',
-     [('src/consensus/raft/raft.c', 'm.type == RAFT_MSG_VOTE && !r->config.asks_unsynced',
-       'm.type == RAFT_MSG_VOTE && r->config.asks_unsynced')]),
+     [('src/consensus/raft/raft.c', 'm.type == RAFT_MSG_VOTE && !r->config.unsafe_early_vote_requests',
+       'm.type == RAFT_MSG_VOTE && r->config.unsafe_early_vote_requests')]),
     ('version-starts-again', '* behind a compaction the versions of a key that was deleted later count from 1',
      'compaction-on-delete',
-     [('src/store/mvcc/keyrec.c', 'needs_base = base.create_rev != revs[n].main || base.version != 1;',
+     [('src/store/mvcc/keyhistory.c', 'needs_base = base.create_rev != revs[n].main || base.version != 1;',
        'needs_base = base.create_rev < 0;')]),
     ('stale-tail-kept', '* behind an installed snapshot the replaced end of the log comes back at a restart',
      'install-over-tail',
@@ -229,119 +239,118 @@ MUTANTS = [
      'members-compare-hashes',
      [('src/store/mvcc/hash.c', '(rev.main <= h->compact_rev && !revset_has(&h->keep, rev.main, rev.sub))',
        '(rev.main <= h->compact_rev && !h->is_keep_empty && !revset_has(&h->keep, rev.main, rev.sub))'),
-      ('src/store/mvcc/hash.c', 'h->compact_rev > 0 && !h->has_live', 'false')]),
+      ('src/store/mvcc/hash.c', 'h->compact_rev > 0 && !h->has_live_key', 'false')]),
     ('hash-of-tombstones', 'our bug 15: members compare a hash that HashKV does not give before the compaction',
      'members-compare-hashes',
-     [('src/store/mvcc/hash.c', 'h->compact_rev > 0 && !h->has_live', 'false')]),
+     [('src/store/mvcc/hash.c', 'h->compact_rev > 0 && !h->has_live_key', 'false')]),
     ('served-before-caught-up', 'our bug 18: clients are let in before the log is applied', 'reads-at-starts',
-     [('src/member/core/cluster.c', '(c->cluster.is_published || is_alone(c))',
-       '(machine_applied(c->machine) > 0 || is_alone(c))')]),
+     [('src/member/core/cluster.c', '(c->cluster.is_published || is_leaderless(c))',
+       '(state_machine_applied(c->machine) > 0 || is_leaderless(c))')]),
     ('refused-and-done', 'our bug 19: a write over the quota is applied, and its client told that it was refused', 'quota',
      [('src/member/apply/apply.c', 'out->err = err;', 'out->err = out->is_over_quota ? ERR_RPC_NO_SPACE : err;')]),
     ('upkeep-starves', 'a compaction that goes on asking for its share of the disk gets no more', 'crash-in-compaction',
-     [('src/common/base/pace.c', 'uint64_t left = p->uses[i].left + part;',
-       'uint64_t left = p->uses[i].left + (i == PACE_COMPACTION ? 0 : part);')]),
+     [('src/common/base/rate_limiter.c', 'uint64_t budget = p->users[i].budget + part;',
+       'uint64_t budget = p->users[i].budget + (i == RATE_LIMITER_COMPACTION ? 0 : part);')]),
     ('refused-before-alarm', 'our bug 19: no space is told before the alarm is in the list', 'quota',
      [('src/member/core/quota.c', '    if (has_nospace(c) || !core_is_over_quota(c, core_proposal_of(r)->quota_cost)) {',
        '    core_raise_nospace(c);\n    if (c != NULL) {')]),
     ('alarm-forgotten', 'a restart forgets that the quota was reached', 'quota',
-     [('src/member/state_machine/state_machine.c', 'apply_alarm_load(m->state, s->alarms[i]);', '')]),
+     [('src/member/state_machine/state_machine.c', 'apply_alarm_load(m->applier, s->alarms[i]);', '')]),
     ('alarm-of-others', 'a member that has room takes back the alarm of one that has none', 'quota-unaided',
      [('src/member/core/quota.c', 'return id == c->member_id ||', 'return id != 0 ||')]),
     ('alarm-by-hand-taken', 'an alarm that a person has set goes when there is room', 'quota-unaided',
-     [('src/member/core/quota.c', 'out->is_by_quota && is_mine', 'is_mine')]),
+     [('src/member/core/quota.c', 'out->is_by_quota && is_responsible_for', 'is_responsible_for')]),
     ('tail-counted-twice', 'what is in the file counts once more for the quota', 'quota-unaided',
-     [('src/store/backend/tail.c', 't->dropped = m.byte_end > t->dropped ? m.byte_end : t->dropped;',
+     [('src/store/backend/write_buffer.c', 't->dropped = m.byte_end > t->dropped ? m.byte_end : t->dropped;',
        't->dropped = 0;')]),
     ('backup-over-hole', 'the log of a backup goes on where a compaction has removed deletions: dead keys live again',
      'backed-up',
-     [('src/member/backup/ship.c', 'if (mvcc_history_rev(s->mvcc) > s->rev) {', 'if (false) {')]),
+     [('src/member/backup/uploader.c', 'if (mvcc_history_rev(s->mvcc) > s->rev) {', 'if (false) {')]),
     ('backup-ahead', 'a backup says that it has a revision whose changes are not in the file yet', 'backed-up',
-     [('src/member/backup/ship.c', ': first - 1;', ': first;')]),
+     [('src/member/backup/uploader.c', ': first - 1;', ': first;')]),
     ('backup-cuts-revisions', 'an object of the log ends in the middle of a revision', 'backed-up',
-     [('src/member/backup/log.c', 'if (rev.main > h->to && backup_pack_bytes(k->pack) >= BACKUP_LOG_BYTES) {',
+     [('src/member/backup/change_log.c', 'if (rev.main > h->to && backup_packer_bytes(k->pack) >= BACKUP_SEGMENT_BYTES) {',
        'if (rev.sub > 0 && k->m->records > 2) {')]),
     ('backup-stuck', 'who does not reach the store goes on shipping, though others do', 'backed-up',
-     [('src/member/backup/turn.c', '(w->is_failing ? 8U : 0)', '0U')]),
+     [('src/member/backup/uploader_election.c', '(w->is_failing ? 8U : 0)', '0U')]),
     ('backup-holds-compaction', 'a compaction waits for a store that is down', 'backed-up',
-     [('src/member/backup/ship.c', 'if (s->has_pin && now - s->pin_ms > SHIP_PIN_MS) {', 'if (s->pin_ms == UINT64_MAX) {')]),
+     [('src/member/backup/uploader.c', 'if (s->has_pin && now - s->pin_ms > UPLOADER_PIN_MS) {', 'if (s->pin_ms == UINT64_MAX) {')]),
     ('backup-inexact', 'guarantee 1: `latest` returns the point before a gap', 'backup_model',
      [('src/member/backup/chain.c', 'return obstacle != NULL || out->revision < p->revision ? ERR_NOT_FOUND : 0;',
        'out->revision = p->revision;\n    return 0;')]),
     ('backup-unproven-head', 'guarantee 2: an equal cluster ID is enough to continue a timeline', 'backup_model',
-     [('src/member/backup/ship_find.c', 'return is_continuable(s) && !f->comparison.is_refuted &&',
+     [('src/member/backup/uploader_search.c', 'return is_continuable(s) && !f->comparison.is_refuted &&',
        'if (is_continuable(s) && f->has_head && head <= mvcc_rev(s->mvcc)) {\n        return true;\n    }\n'
        '    return is_continuable(s) && !f->comparison.is_refuted &&')]),
     ('backup-trusts-names', 'guarantee 2: an object is accepted under any name', 'backup_seal',
      [('src/member/backup/seal.c', 'if (!slice_equal_cstr(sealed_name, name)) {', 'if (false) {')]),
     ('backup-any-mark', 'guarantee 3: a mark from long before the requested time is used', 'backup_model',
-     [('src/member/backup/marks.c', 'return time_s - before->time_s <= BACKUP_TIME_PRECISION_S;', 'return time_s >= before->time_s;')]),
+     [('src/member/backup/time_marks.c', 'return time_s - before->time_s <= BACKUP_TIME_PRECISION_S;', 'return time_s >= before->time_s;')]),
     ('backup-unauthenticated', 'guarantee 4: the HMAC is not checked', 'backup_model',
      [('src/member/backup/seal.c', 'if (t->allows_unauthenticated || tag_is', 'if (true || tag_is')]),
     ('backup-deletes-unverified', 'guarantee 5: retention trusts the names of base backups', 'backup_care',
-     [('src/member/backup/sweep.c', 'unverified_find(s, deletes_anything(s));', 'unverified_find(s, deletes_anything(s)) * 0 + l->image_count;')]),
+     [('src/member/backup/prune.c', 'unverified_find(s, deletes_anything(s));', 'unverified_find(s, deletes_anything(s)) * 0 + l->base_count;')]),
     ('backup-always-green', 'guarantee 6: the status omits what the audit found', 'backup_model',
-     [('src/member/node/backup_status.c', 'add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->audit.damage);', '')]),
+     [('src/member/node/backup_status.c', 'add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->presence_check.corruption);', '')]),
     ('backup-kept-by-own-clock', "what may go of a backup, and what time a point has, says a member's own clock",
-     'backed-up', [('src/member/backup/ship_marks.c', 's->store_ms != 0 ?', 's->store_ms < 0 ?')]),
+     'backed-up', [('src/member/backup/uploader_marks.c', 's->repo_clock_ms != 0 ?', 's->repo_clock_ms < 0 ?')]),
     ('backup-images-mix', 'two members send pieces of different files under one name', 'backed-up',
-     [('src/member/backup/ship_image.c', '.random = (uint32_t)random};', '.random = (uint32_t)(random & 0)};')]),
+     [('src/member/backup/uploader_base.c', '.random = (uint32_t)random};', '.random = (uint32_t)(random & 0)};')]),
     ('revived-within-reach', "revisions of a restored cluster are above the point's, not above those of earlier restores",
-     'revived', [('src/member/backup/heir.c', 'int64_t used = reserved;', 'int64_t used = reserved & 0;')]),
+     'revived', [('src/member/backup/restored_cluster.c', 'int64_t used = reserved;', 'int64_t used = reserved & 0;')]),
     ('revived-unreserved', 'a restore does not reserve its revisions and IDs in the repository', 'revived',
-     [('src/member/auto_restore/auto_restore.c', 'if (r.fence == 0) {', 'if (r.fence >= 0) {')]),
+     [('src/member/auto_restore/auto_restore.c', 'if (r.start_revision == 0) {', 'if (r.start_revision >= 0) {')]),
     ('revived-empty', 'a restore from an empty mount point starts an empty cluster', 'revived',
-     [('src/member/backup/rollcall.c', '} else if (s->setting == ROLLCALL_RESTORE) {', '} else if (s->setting == ROLLCALL_NONE) {')]),
+     [('src/member/backup/restore_barrier.c', '} else if (s->mode == RESTORE_MODE_RESTORE) {', '} else if (s->mode == RESTORE_MODE_NONE) {')]),
     ('revived-without-the-silent', 'machines do not wait for one that does not answer', 'revived',
-     [('src/member/backup/rollcall.c', 'if (!r->others[i].is_left_out && !is_agreed(r, &r->others[i])) {',
-       'if (r->others[i].state != ROLLCALL_SILENT && !r->others[i].is_left_out &&\n'
-       '            !is_agreed(r, &r->others[i])) {')]),
+     [('src/member/backup/restore_barrier.c', 'if (!r->peers[i].is_excluded && !is_agreed(r, &r->peers[i])) {',
+       'if (r->peers[i].state != BARRIER_PEER_UNREACHABLE && !r->peers[i].is_excluded &&\n'
+       '            !is_agreed(r, &r->peers[i])) {')]),
     ('revived-beside-a-living', 'machines do not look whether the old cluster still ships', 'revived',
-     [('src/member/backup/rollcall.c', 'if (r->quiet_ms < r->quiet_min_ms) {', 'if (r->quiet_ms > r->quiet_min_ms) {')]),
+     [('src/member/backup/restore_barrier.c', 'if (r->quiet_ms < r->quiet_min_ms) {', 'if (r->quiet_ms > r->quiet_min_ms) {')]),
     ('restore-unsynced', 'a restored directory is not durable when the tool says so', 'restored',
-     [('src/member/restore/place.c', 'err = env_sync_parent(p->disk, p->db_path);', 'err = 0;')]),
+     [('src/member/restore/target_dir.c', 'err = env_sync_parent(p->disk, p->db_path);', 'err = 0;')]),
     ('repair-unlogged', "another member's database is put in place, and the log does not hear of it", 'database-lost',
-     [('src/member/driver/repair.c', 'return err != 0 ? err : wal_append_snapshot(l->wal, &m->snapshot->meta);', 'return err;')]),
+     [('src/member/driver/db_replace.c', 'return err != 0 ? err : wal_append_snapshot(l->wal, &m->snapshot->meta);', 'return err;')]),
     ('repair-forgets-vote', 'a repair writes another vote over the one that was given', 'database-lost',
-     [('src/member/driver/repair.c', 'm->term == was->term && was->vote == 0', 'm->term == was->term')]),
+     [('src/member/driver/db_replace.c', 'm->term == old->term && old->vote == 0', 'm->term == old->term')]),
     ('restored-once', "our bug 17: a meta page of a restored file still shows the old cluster's", 'restored-bits-turn',
      [('src/member/restore/restore.c', 'bolt_tx_commit_twice(tx)', 'bolt_tx_commit(tx)')]),
     ('restore-keeps-members', 'a restored member still has the old cluster in its database', 'restored',
      [('src/member/restore/restore.c', 'int err = 0;\n    for (size_t i = 0; err == 0 && i < r->members.count; i++) {',
        'int err = 0;\n    for (size_t i = 1; err == 0 && i < r->members.count; i++) {')]),
     ('tail-thrown-away', 'what a survivor cannot say to be committed is not recovered', 'votes',
-     [('src/member/driver/salvage.c', 'if (st.applied >= r->last) {', 'if (st.applied >= r->committed) {')]),
+     [('src/member/driver/wal_replay.c', 'if (st.applied >= r->last) {', 'if (st.applied >= r->boot_commit) {')]),
     ('two-truths', 'a follower does not compare what it has committed with what the leader shows',
      'disks-from-the-past',
-     [('src/consensus/raft/follower.c', 'if (compare_committed(r, m) != 0) {',
-       'if (m->from == 0 && compare_committed(r, m) != 0) {')]),
+     [('src/consensus/raft/follower.c', 'if (check_committed_prefix(r, m) != 0) {',
+       'if (m->from == 0 && check_committed_prefix(r, m) != 0) {')]),
     ('gone-by-transfer', 'who sees the leader\'s connections end asks for votes that nobody may refuse for the leader\'s sake',
      'leaders-seem-dead-to-one',
-     [('src/consensus/raft/gone.c', 'raft_campaign_maybe(r, RAFT_CAMPAIGN_PRE_ELECTION);',
-       'raft_campaign_maybe(r, RAFT_CAMPAIGN_TRANSFER);')]),
+     [('src/consensus/raft/fast_election.c', 'raft_maybe_campaign(r, RAFT_CAMPAIGN_PRE_ELECTION);',
+       'raft_maybe_campaign(r, RAFT_CAMPAIGN_TRANSFER);')]),
     ('gone-forgets-vote', 'who forgets the leader forgets its vote', 'leaders-seem-dead',
-     [('src/consensus/raft/gone.c', '        r->leader = 0;\n', '        r->leader = r->vote = 0;\n')]),
+     [('src/consensus/raft/fast_election.c', '        r->leader = 0;\n', '        r->leader = r->vote = 0;\n')]),
     ('gone-unheard', 'nobody is elected before the time-out', 'leaders-die',
-     [('src/consensus/raft/gone.c', 'r->gone_ticks = 1 + GONE_STEP_TICKS * rank(r, member);',
-       'r->gone_ticks = 100 + GONE_STEP_TICKS * rank(r, member);')]),
+     [('src/consensus/raft/fast_election.c', 'r->fast_election_ticks = 1 + STAGGER_TICKS * campaign_rank(r, member);',
+       'r->fast_election_ticks = 100 + STAGGER_TICKS * campaign_rank(r, member);')]),
     ('sent-again', 'what was sent to a leader is proposed again', 'leaders-die',
      [('src/consensus/raft/propose.c', '    raft_send(r, &forward);\n    return 0;',
        '    raft_send(r, &forward);\n    return m->from == r->config.id ? raft_drop(r, RAFT_DROP_NO_LEADER) : 0;')]),
     ('stop-unfinished', 'a stop does not finish what was accepted', 'leave-unnoticed',
-     [('src/member/core/stop.c', '(c->now_ms < c->stop.stay_ms || has_work)', '(c->now_ms < c->stop.stay_ms && !has_work)')]),
+     [('src/member/core/stop.c', '(c->now_ms < c->stop.linger_until_ms || has_work)', '(c->now_ms < c->stop.linger_until_ms && !has_work)')]),
     ('read-under-compaction', 'a compaction removes what a read under way still needs', 'reads-of-many',
-     [('src/store/mvcc/compact.c', 's->holds > 0 || is_pinned_below(s, c->target) ?', 's->holds > 0 ?')]),
+     [('src/store/mvcc/compact.c', 's->unattached_hashes > 0 || is_pinned_below(s, c->target) ?', 's->unattached_hashes > 0 ?')]),
     ('half-sealed', 'half of a deletion goes into the file', 'deletes-of-many',
-     [('src/store/backend/backend.c', 'b->has_part ? b->part : tail_end(t)', 'tail_end(t)')]),
+     [('src/store/backend/backend.c', 'b->in_multistep ? b->multistep_start : current_mark(t)', 'current_mark(t)')]),
     ('repair-by-agreement', 'records that fail the page checksum are accepted when two peers agree', 'corrupt-and-lagging',
-     [('src/store/bolt/lost.c', 'if (page_sum(f->data, len) != l->sum) {',
-       'static uint32_t before; uint32_t sum = page_sum(f->data, len); bool agree = sum == before; before = sum;'
-       'if (sum != l->sum && !agree) {'),
-      ('src/store/bolt/tx.c', 'if (db->counted == NULL) {', 'if (db->counted == NULL || db->damage.found > 0) {')]),
+     [('src/store/bolt/missing_pages.c', 'if (page_checksum(f->data, len) != missing->checksum) {',
+       'static uint32_t before; uint32_t sum = page_checksum(f->data, len); bool agree = sum == before; before = sum;if (sum != missing->checksum && !agree) {'),
+      ('src/store/bolt/tx.c', 'if (db->record_bucket == NULL) {', 'if (db->record_bucket == NULL || db->corrupt_pages.found > 0) {')]),
     ('single-bit-correction', 'a bit is flipped back when that makes the page match its checksum', 'corrupt-and-lagging',
      [('src/store/bolt/pager.c', 'static int recover(', SINGLE_BIT_CORRECTION + 'static int recover('),
-      ('src/store/bolt/pager.c', '(void)report_read(tx, ref.id, err, why);',
-       'f = f != NULL ? f : correct_bit(tx, ref); (void)report_read(tx, ref.id, err, why);')]),
+      ('src/store/bolt/pager.c', '(void)report_read(tx, ref.id, err, detail);',
+       'f = f != NULL ? f : correct_bit(tx, ref); (void)report_read(tx, ref.id, err, detail);')]),
 ]
 
 
@@ -381,7 +390,7 @@ def build(tree, jobs, target='sim/simulator'):
     return None if code == 0 else text[-2000:]
 
 
-def broken_rule(exe, plan):
+def violation_of(exe, plan):
     """What the simulator says was broken in this run, or None.  A mutant may run, eat or print without end."""
     limits = [f'--cpu={CPU_MAX_S}', f'--as={MEMORY_MAX}', f'--fsize={OUTPUT_MAX}']
     with tempfile.TemporaryFile() as out:
@@ -396,7 +405,7 @@ def broken_rule(exe, plan):
     return m.group(1) if m else f'it died ({code})'
 
 
-def hunt(tree, scenario, seeds, jobs):
+def find_failing_run(tree, scenario, seeds, jobs):
     """(number, arguments, rule) of the first run that fails, or None."""
     exe = str(tree / 'build' / 'sim' / 'simulator')
     plans = [['--scenario', scenario, '--seed', str(s)] for s in range(1, 1 + seeds // 2)]
@@ -404,19 +413,19 @@ def hunt(tree, scenario, seeds, jobs):
     with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
         for at in range(0, len(plans), jobs):
             some = plans[at:at + jobs]
-            for n, rule in enumerate(pool.map(lambda plan: broken_rule(exe, plan), some)):
+            for n, rule in enumerate(pool.map(lambda plan: violation_of(exe, plan), some)):
                 if rule is not None:
                     return at + n + 1, some[n], rule
     return None
 
 
-def undo(before):
+def revert(before):
     for path, text in before.items():
         path.write_text(text)
         os.utime(path)
 
 
-def judge_by_unit_test(tree, name, edits, jobs):
+def check_by_unit_test(tree, name, edits, jobs):
     """For mutants of the backup, whose model is a unit test: it must pass without the mutation and fail with it."""
     target = f'test/unit/backup/{name}_test'
     command = [str(tree / 'build' / target)]
@@ -426,25 +435,25 @@ def judge_by_unit_test(tree, name, edits, jobs):
     before = edit(tree, edits)
     error = build(tree, jobs, target)
     code, text = run(command, tree) if error is None else (0, '')
-    undo(before)
+    revert(before)
     rule = re.search(r'ERROR: (?:BROKEN )?([^;\n]*)', text)
     return code != 0, error or (f'{name}: {rule.group(1) if rule else "fails"}' if code != 0 else f'NOT FOUND by {name}')
 
 
-def judge(tree, mutant, args):
+def check_mutant(tree, mutant, args):
     """(was it found, what to say)."""
     _, _, scenario, edits = mutant
     if scenario.startswith('backup_'):
-        return judge_by_unit_test(tree, scenario, edits, args.jobs)
+        return check_by_unit_test(tree, scenario, edits, args.jobs)
     before = edit(tree, edits)
     error = build(tree, args.jobs)
-    hit = hunt(tree, scenario, args.seeds, args.jobs) if error is None else None
-    undo(before)
+    hit = find_failing_run(tree, scenario, args.seeds, args.jobs) if error is None else None
+    revert(before)
     if hit is None:
         return False, error or f'NOT FOUND in {args.seeds} runs'
     number, plan, rule = hit
     said = f'run {number} ({" ".join(plan)}): {rule}'
-    if broken_rule(str(tree / 'simulator'), plan) is not None:
+    if violation_of(str(tree / 'simulator'), plan) is not None:
         return False, f'{said}; BUT WITHOUT THE MUTATION IT FAILS TOO'
     return True, said
 
@@ -478,7 +487,7 @@ def main():
         if only and mutant[0] not in only:
             continue
         start = time.monotonic()
-        is_found, said = judge(tree, mutant, args)
+        is_found, said = check_mutant(tree, mutant, args)
         found += is_found
         missed += not is_found
         print(f'{mutant[0]:28} {said} ({time.monotonic() - start:.0f} s)', flush=True)

@@ -46,7 +46,7 @@ SMALL_KEYS = 10_000
 LARGE_KEYS = 1_000_000
 TRIM_PUTS = 25_000  # push the bulk load out of the raft log that both keep in memory
 QUOTA = 64 << 30
-SLOWER = 0.03  # than an older Cairn: from here on it is told
+REGRESSION_THRESHOLD = 0.03  # than an older Cairn: from here on it is told
 
 
 # ---- rows ----
@@ -137,7 +137,7 @@ def peak_reset(pid):
         pathlib.Path(f'/proc/{pid}/clear_refs').write_text('5')
 
 
-SHORT_THREADS = ('cairn', 'cairn-log')  # work for microseconds at a time
+LOW_LATENCY_THREADS = ('cairn', 'cairn-log')  # work for microseconds at a time
 
 
 def set_priority(pid, is_rt):
@@ -147,7 +147,7 @@ def set_priority(pid, is_rt):
     try:
         for task in os.listdir(f'/proc/{pid}/task'):
             name = pathlib.Path(f'/proc/{pid}/task/{task}/comm').read_text().strip()
-            is_short = is_rt and name in SHORT_THREADS
+            is_short = is_rt and name in LOW_LATENCY_THREADS
             os.sched_setscheduler(int(task), policy, os.sched_param(prio + is_short))
     except PermissionError:
         return False
@@ -425,8 +425,8 @@ class Bench:
 
 def verdict(row, e, c, beside):
     if beside != 'etcd':
-        is_slower = c['rate'] < e['rate'] * (1 - SLOWER)
-        return f'  [not {SLOWER * 100:.0f} % slower: {"MISSED" if is_slower else "met"}]'
+        is_slower = c['rate'] < e['rate'] * (1 - REGRESSION_THRESHOLD)
+        return f'  [not {REGRESSION_THRESHOLD * 100:.0f} % slower: {"MISSED" if is_slower else "met"}]'
     checks = []
     if row.rate:
         checks.append((c['rate'] / e['rate'] >= row.rate, f'rate >= {row.rate}x'))
@@ -463,7 +463,7 @@ def program(path):
     return path
 
 
-def above_zero(kind):
+def positive(kind):
     def number(text):
         if not kind(text) > 0:
             raise ValueError
@@ -479,17 +479,17 @@ def options():
     ap.add_argument('--beside', type=program, help="what is measured in etcd's place: the Cairn of an older commit")
     ap.add_argument('--quick', action='store_true', help='only the loads that have a target, and the start; with --only: those rows, smaller')
     ap.add_argument('--only', default='', help='the row of this name, or all whose names hold one of these pieces, comma-separated')
-    ap.add_argument('--pairs', type=above_zero(int), default=3, help='runs of each server in a row (%(default)s)')
-    ap.add_argument('--secs', type=above_zero(float), default=1.5, help='of each run (%(default)s)')
+    ap.add_argument('--pairs', type=positive(int), default=3, help='runs of each server in a row (%(default)s)')
+    ap.add_argument('--secs', type=positive(float), default=1.5, help='of each run (%(default)s)')
     ap.add_argument('--rt', choices=('never', 'single', 'always'), default='single', help='real-time priority (%(default)s)')
-    ap.add_argument('--mib', type=above_zero(int), default=512, help="of the store beside whose upkeep puts are measured (%(default)s)")
+    ap.add_argument('--mib', type=positive(int), default=512, help="of the store beside whose upkeep puts are measured (%(default)s)")
     ap.add_argument('--slow-disk', action='store_true', help="puts beside upkeep: Cairn alone, on a modelled disk (TMPDIR=/dev/shm)")
     ap.add_argument('--table', help='write the results to this file, as Markdown')
     ap.add_argument('--list', action='store_true', help='print the names of the rows')
     args = ap.parse_args()
     if args.table and not os.access(pathlib.Path(args.table).parent, os.W_OK):
         ap.error(f'--table: {args.table} cannot be written')
-    for piece in pieces_of(args):
+    for piece in patterns_of(args):
         if not any(piece in name for name in all_names()):
             ap.error(f"--only: no row has '{piece}' in its name; --list prints them")
     return args
@@ -500,14 +500,14 @@ def all_names():
     return [r.name for r in ROWS] + [name for kind in others for name in kind.names()]
 
 
-def pieces_of(args):
+def patterns_of(args):
     """A name that has a comma is one piece, when it is all that was asked for."""
     is_name = any(args.only.strip() in name for name in all_names())
     return [p.strip() for p in ([args.only] if is_name else args.only.split(',')) if p.strip()]
 
 
 def chosen_names(args, names):
-    pieces, whole = pieces_of(args), all_names()
+    pieces, whole = patterns_of(args), all_names()
     if not pieces:
         quick = [r.name for r in ROWS if r.is_quick] + [bench_size.START]
         return [n for n in names if n in quick or not args.quick]

@@ -81,7 +81,7 @@ class Churn:
                 work.join()
 
 
-class Upkeep:
+class BackgroundJobs:
     """One server with a store whose keys have two versions each, half of them."""
 
     def __init__(self, bench, tools, server, away, is_cairn):
@@ -152,31 +152,31 @@ class Upkeep:
         return [sum(float(line.split()[-1]) for line in page if line.startswith(name)) for name in (TURNS, BUSY_TURNS)]
 
 
-def left_alone(seconds):
+def without_steal(seconds):
     return [s for s in seconds if s.stolen < STOLEN_MOST]
 
 
 def p99_of(seconds):
     """Of the median second.  Those of which the machine's host took cores away say nothing of the server, if there are others."""
-    return statistics.median(s.puts['p99_us'] for s in left_alone(seconds) or seconds)
+    return statistics.median(s.puts['p99_us'] for s in without_steal(seconds) or seconds)
 
 
 def stolen_ticks():
     return int(pathlib.Path('/proc/stat').read_text().split(None, 9)[8])
 
 
-def elsewhere(bench):
+def remote_directory(bench):
     """Where clients save: not on the server's disk, if there is room in memory."""
     has_room = os.path.isdir(MEMORY) and shutil.disk_usage(MEMORY).free >= 2 * bench.args.mib << 20
     return tempfile.TemporaryDirectory(dir=MEMORY if has_room else bench.t.dir)
 
 
-def run_upkeep(bench, tools, binaries):
-    with elsewhere(bench) as away:
-        measure_upkeep(bench, tools, binaries, away)
+def run_background(bench, tools, binaries):
+    with remote_directory(bench) as away:
+        measure_background(bench, tools, binaries, away)
 
 
-class UpkeepFigures:
+class BackgroundFigures:
     def __init__(self):
         jobs = (*JOBS, *OWN_JOBS)
         self.quiet = Figure('put p99 when it is quiet, us', 0, 0)
@@ -203,7 +203,7 @@ class UpkeepFigures:
         self.seconds[who] = {'quiet': quiet, **beside}
 
     def turns(self, when, seconds):
-        alone = left_alone(seconds)
+        alone = without_steal(seconds)
         return (f'turns of the main loop above {TURN_MS_MOST} ms {when}: {sum(s.turns for s in seconds):.0f} in {len(seconds)} s, '
                 f'in {sum(s.busy_turns for s in seconds):.0f} of them it computed for so long; '
                 f'{sum(s.turns for s in alone):.0f} in the {len(alone)} s that were left alone')
@@ -215,11 +215,11 @@ class UpkeepFigures:
                 self.turns('beside upkeep', [s for job in (*JOBS, *OWN_JOBS) for s in ours[job]]),
                 self.turns('when it is quiet', ours['quiet']),
                 *(f'seconds of {who} in which the host of this machine took no cores away: ' +
-                  ', '.join(f'{job} {len(left_alone(s))} of {len(s)}' for job, s in jobs.items()) for who, jobs in self.seconds.items())]
+                  ', '.join(f'{job} {len(without_steal(s))} of {len(s)}' for job, s in jobs.items()) for who, jobs in self.seconds.items())]
 
 
-def measure_upkeep(bench, tools, binaries, away):
-    figures = UpkeepFigures()
+def measure_background(bench, tools, binaries, away):
+    figures = BackgroundFigures()
     quota = max(8 << 30, 4 * bench.args.mib << 20)
     if bench.args.slow_disk:  # Go asks the kernel itself
         binaries = {'cairn': binaries['cairn']}
@@ -229,7 +229,7 @@ def measure_upkeep(bench, tools, binaries, away):
             server.env = {'LD_PRELOAD': str(bench.t.build / 'test' / 'bench' / 'libcairn_slow_disk.so')}
         server.start()
         bench.is_rt = True  # the clients' processes: they are on other machines
-        figures.measure(who, Upkeep(bench, tools, server, away, who == 'cairn'))
+        figures.measure(who, BackgroundJobs(bench, tools, server, away, who == 'cairn'))
         server.stop()
     bench.tell(UPKEEP, f'{bench.args.mib} MiB, {UPKEEP_RATE} puts /s', figures.lines())
 
@@ -242,7 +242,7 @@ def run(bench, tools, binaries, chosen):
     if CHURN in chosen:
         run_churn(bench, tools, binaries)
     if UPKEEP in chosen:
-        run_upkeep(bench, tools, binaries)
+        run_background(bench, tools, binaries)
 
 
 def run_churn(bench, tools, binaries):

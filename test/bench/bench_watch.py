@@ -10,7 +10,7 @@ import time
 
 from cairn_test import free_port
 from cluster import Cluster
-from heartbeats import Proxy
+from heartbeat_proxy import Proxy
 
 HANG_S = 1200
 FAN_WATCHES, FAN_STREAMS, FAN_CONNECTIONS = 10_000, 100, 10

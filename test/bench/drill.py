@@ -6,7 +6,7 @@ Three members over TLS ship to a folder while somebody writes.  All are killed a
 back with ETCD_RESTORE=latest and nothing else, in any order, the last one --late seconds behind the others.  A run ends
 with an error unless all members hold the same history, every write but the newest is there, whoever watches is told to
 begin anew, and a member with its old disk finds nobody.  What was lost and how long it took is printed: figures are for
-people, tests judge results (test/e2e/revive_test.py).
+people, tests judge results (test/e2e/auto_restore_test.py).
 """
 import argparse
 import concurrent.futures
@@ -23,7 +23,7 @@ sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE.parent / 'e2e')]
 from backup_test import Writer, newest, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, Test  # noqa: E402
 from cluster import Cluster  # noqa: E402
-from revive_test import wait_for  # noqa: E402
+from auto_restore_test import wait_for  # noqa: E402
 
 VALUE_BYTES, BATCH = 1024, 12  # a frame of HTTP/2
 SHIP_HANG_S = 1800  # a first image of gigabytes takes its time
@@ -40,7 +40,7 @@ def fill(c, mib):
                     '--cert', s + '/client.crt', '--key', s + '/client.key'], check=True, stdout=subprocess.DEVNULL)
 
 
-def shipped(t, url, rev):
+def wait_for_upload(t, url, rev):
     end = time.monotonic() + SHIP_HANG_S
     while True:
         try:
@@ -50,7 +50,7 @@ def shipped(t, url, rev):
                 raise
 
 
-def lose_all(c, old):
+def destroy_cluster(c, old):
     """The moment of the loss.  The first member's disk is kept aside: somebody will plug it in again."""
     for m in c.members:
         m.process.kill()
@@ -63,7 +63,7 @@ def lose_all(c, old):
     return at
 
 
-def come_back(c, late_s):
+def restore_cluster(c, late_s):
     """Seconds from the start of the last machine to the first answers of all."""
     order = random.sample(c.members, len(c.members))
     for m in order:
@@ -82,7 +82,7 @@ def come_back(c, late_s):
     return took
 
 
-def judge(c, w, rev, old):
+def check_guarantees(c, w, rev, old):
     """The promises that have no number."""
     kept = [a for a in w.acked if a[1] <= rev]
     assert c.ctl('get', 'n/', '--prefix', '--count-only', '--write-out=fields')[0].find(f'"Count" : {len(kept)}\n') >= 0, len(kept)
@@ -114,20 +114,20 @@ def drill(t, args):
     while len(w.acked) < 100:
         time.sleep(0.05)
     begin = time.monotonic()
-    shipped(t, url, w.acked[-1][1])
+    wait_for_upload(t, url, w.acked[-1][1])
     print(f'{t.dir.name}: the first image was there after {time.monotonic() - begin:.0f} s', flush=True)
     time.sleep(random.uniform(0, 8))  # any moment between two objects
-    at = lose_all(c, t.dir / 'old')
+    at = destroy_cluster(c, t.dir / 'old')
     w.join(HANG_S)
     rev = newest(t, url)[0][0]
     missing = [a for a in w.acked if a[1] > rev]
     lost = at - missing[0][2] if missing else 0
-    took = come_back(c, args.late)
-    judge(c, w, rev, t.dir / 'old')
+    took = restore_cluster(c, args.late)
+    check_guarantees(c, w, rev, t.dir / 'old')
     return lost, took
 
 
-def one(t, i, args):
+def run_once(t, i, args):
     part = t.part(f'run-{i + 1}')
     part.processes = []
     try:
@@ -149,7 +149,7 @@ def main():
     t = Test((HERE.parent.parent / args.build).resolve(), 'drill')
     try:
         with concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:
-            got = list(pool.map(lambda i: one(t, i, args), range(args.runs)))
+            got = list(pool.map(lambda i: run_once(t, i, args), range(args.runs)))
     finally:
         t.close(False)
     for what, figures in zip(('writes lost, s', 'serving after, s'), zip(*got)):

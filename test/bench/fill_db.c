@@ -46,7 +46,7 @@ static struct env_disk_ops disk_ops;
 static struct env_file_ops file_ops;
 static const struct env_disk_ops *real_disk;
 static const struct env_file_ops *real_file;
-static uint64_t written_to; /* behind it the file is a hole */
+static uint64_t written_end; /* behind it the file is a hole */
 
 static bool is_zero(const uint8_t *p, size_t len)
 {
@@ -73,10 +73,10 @@ static int write_sparse(struct env_file *f, const struct slice *parts, size_t co
 {
     int err = 0;
     for (size_t i = 0; err == 0 && i < count; i++) {
-        bool is_new = off >= written_to;
+        bool is_new = off >= written_end;
         err = is_new ? write_part(f, parts[i], off) : real_file->write_at(f, &parts[i], 1, off);
         off += parts[i].len;
-        written_to = off > written_to ? off : written_to;
+        written_end = off > written_end ? off : written_end;
     }
     return err;
 }
@@ -90,7 +90,7 @@ static int open_sparse(struct env_disk *d, const char *path, unsigned flags, uin
         file_ops = *real_file;
         file_ops.write_at = write_sparse;
         (*out)->ops = &file_ops;
-        err = real_file->size(*out, &written_to);
+        err = real_file->size(*out, &written_end);
     }
     return err;
 }
@@ -119,10 +119,10 @@ static int put(struct fill *f, struct bolt_bucket *b, struct arena *a, uint64_t 
     };
     size_t size = wire_kv_size(&kv);
     uint8_t *record = arena_alloc(a, size);
-    uint8_t *name = arena_alloc(a, BACKEND_TOMBSTONE_BYTES);
+    uint8_t *rev_key = arena_alloc(a, BACKEND_TOMBSTONE_BYTES);
     wire_kv_encode(&kv, record);
-    size_t name_len = backend_rev_encode((struct backend_rev){rev, 0, false}, name);
-    return bolt_bucket_put_ref(b, slice_make(name, name_len), slice_make(record, size));
+    size_t rev_key_len = backend_rev_encode((struct backend_rev){rev, 0, false}, rev_key);
+    return bolt_bucket_put_ref(b, slice_make(rev_key, rev_key_len), slice_make(record, size));
 }
 
 /* As many as one commit takes. */
@@ -140,9 +140,9 @@ static int commit(struct fill *f, struct bolt_db *db, uint64_t *n, int64_t *rev)
     if (err == 0) {
         bolt_bucket_pack(b);
     }
-    uint64_t most = COMMIT_BYTES / (f->value_bytes + 100) + 1;
-    most = most < COMMIT_KEYS ? most : COMMIT_KEYS;
-    for (uint64_t i = 0; err == 0 && i < most && *n < f->keys; i++) {
+    uint64_t batch_keys = COMMIT_BYTES / (f->value_bytes + 100) + 1;
+    batch_keys = batch_keys < COMMIT_KEYS ? batch_keys : COMMIT_KEYS;
+    for (uint64_t i = 0; err == 0 && i < batch_keys && *n < f->keys; i++) {
         err = put(f, b, &a, (*n)++, ++*rev);
     }
     if (err == 0) {
@@ -159,7 +159,7 @@ static int last_revision(struct bolt_db *db, int64_t *out)
     struct bolt_tx *tx;
     int err = bolt_tx_begin(db, false, &tx);
     if (err == 0) {
-        err = schema_last_record(tx, out);
+        err = schema_last_revision(tx, out);
         *out = *out == 0 ? 1 : *out; /* an empty store is at 1 */
         bolt_tx_rollback(tx);
     }
@@ -178,8 +178,8 @@ static void fill(struct fill *f, struct env *env)
         .disk = env->disk,
         .path = f->path,
         .no_sync = true, /* who starts a member on it syncs it */
-        .counted = "key",
-        .finds_free = true,
+        .record_bucket = "key",
+        .force_freelist_scan = true,
         .error_text = text,
         .error_text_size = sizeof(text),
     };
@@ -227,7 +227,7 @@ int main(int argc, char **argv)
         f.values[i] = (uint8_t)prng_next(&f.prng);
     }
     struct env *env;
-    if (os_env_create(&(struct os_options){.no_lanes = true}, &env) != 0) {
+    if (os_env_create(&(struct os_options){.no_workers = true}, &env) != 0) {
         return 1;
     }
     fill(&f, env);

@@ -29,7 +29,7 @@ def load(t, server, op, count):
                    check=True, stdout=subprocess.DEVNULL, timeout=HANG_S)
 
 
-def room(path, program):
+def module_of(path, program):
     """src/network/http/h2_check.c -> network/http; else the library.  Counting what clients cost is a room of its own."""
     if path.endswith('member/service/usage.c'):
         return 'member/usage'
@@ -40,7 +40,7 @@ def room(path, program):
     return 'libc' if name.startswith(('libc', 'ld-')) else re.sub(r'\.so.*', '', name)
 
 
-def life(t, program, op, count):
+def profile_run(t, program, op, count):
     """{(room, function): instructions} of a server from its start to its end."""
     t = t.part(f'{op}-{count}-{len(list(t.dir.iterdir()))}')
     out = t.dir / 'callgrind'
@@ -57,13 +57,13 @@ def life(t, program, op, count):
     got = collections.Counter()
     for m in map(LINE.match, text.splitlines()):
         if m:
-            got[room(m[2], m[4]), SUFFIX.sub('', m[3])] += int(m[1].replace(',', ''))
+            got[module_of(m[2], m[4]), SUFFIX.sub('', m[3])] += int(m[1].replace(',', ''))
     return got
 
 
 def request(t, program, op, count):
     """What a request more costs: a server's start and end are in both lives."""
-    few, many = life(t, program, op, count // 5), life(t, program, op, count)
+    few, many = profile_run(t, program, op, count // 5), profile_run(t, program, op, count)
     return collections.Counter({k: (many[k] - few[k]) / (count - count // 5) for k in many})
 
 

@@ -19,12 +19,12 @@
 #include "load_conn.h"
 #include "load_hist.h"
 #include "load_op.h"
-#include "load_put.h"
+#include "load_util.h"
 
 /* Requests of one load differ by no more than this in size. */
-enum { REQUEST_SPREAD = 64 };
+enum { REQUEST_SIZE_MARGIN = 64 };
 
-enum { ENDPOINTS_MAX = 16, CONNECTIONS_MAX = 1024, EVENTS_MAX = 64, TURN_NS = 1000000000 };
+enum { ENDPOINTS_MAX = 16, CONNECTIONS_MAX = 1024, EVENTS_MAX = 64, POLL_TIMEOUT_NS = 1000000000 };
 
 struct load {
     const struct load_op *op;
@@ -41,12 +41,12 @@ struct load {
     uint64_t started;
     uint64_t done;
     uint64_t errors;
-    uint64_t under_way;
+    uint64_t in_flight;
     size_t request_bytes; /* of the largest request so far */
     uint64_t begin_ns;
     uint64_t now_ns;
     uint64_t stop_ns;
-    char why[sizeof(((struct load_conn *)0)->why)];
+    char last_error[sizeof(((struct load_conn *)0)->grpc_message)];
     int epoll_fd;
     const char *ca, *cert, *key; /* ca NULL: plain text */
     struct load_hist hist;
@@ -54,7 +54,7 @@ struct load {
 
 /* ---- requests ---- */
 
-static bool is_over(const struct load *l)
+static bool is_finished(const struct load *l)
 {
     return l->count != 0 ? l->started >= l->count : l->now_ns >= l->stop_ns;
 }
@@ -67,7 +67,7 @@ static uint64_t due_ns(const struct load *l)
 
 static bool is_due(const struct load *l)
 {
-    return !is_over(l) && due_ns(l) <= l->now_ns;
+    return !is_finished(l) && due_ns(l) <= l->now_ns;
 }
 
 static void start_one(struct load *l, struct load_conn *c, struct load_slot *s)
@@ -82,13 +82,13 @@ static void start_one(struct load *l, struct load_conn *c, struct load_slot *s)
     s->sent_ns = due_ns(l);
     load_conn_send(c, s, path, message);
     l->started++;
-    l->under_way++;
+    l->in_flight++;
 }
 
 /* The window that the server gives for the connection may be full; then the stream stays idle. */
 static bool may_start(const struct load *l, const struct load_conn *c)
 {
-    return load_conn_may_send(c, l->request_bytes + REQUEST_SPREAD);
+    return load_conn_may_send(c, l->request_bytes + REQUEST_SIZE_MARGIN);
 }
 
 static void start_idle(struct load *l, struct load_conn *c)
@@ -104,16 +104,16 @@ static void start_idle(struct load *l, struct load_conn *c)
 static void on_reply(struct load_conn *c, struct load_slot *s)
 {
     struct load *l = c->arg;
-    l->under_way--;
+    l->in_flight--;
     l->done++;
     load_hist_add(&l->hist, l->now_ns - s->sent_ns);
-    bool is_right = s->is_ok && (l->op->check == NULL || l->op->check(&l->ops, s));
-    if (!is_right) {
+    bool is_valid = s->is_ok && (l->op->check == NULL || l->op->check(&l->ops, s));
+    if (!is_valid) {
         l->errors++;
-        (void)snprintf(l->why, sizeof(l->why), "%s",
+        (void)snprintf(l->last_error, sizeof(l->last_error), "%s",
                        s->is_ok
                            ? "the answer is not what it must be (are the keys there? --op fill)"
-                           : c->why);
+                           : c->grpc_message);
     }
     if (is_due(l) && may_start(l, c)) {
         start_one(l, c, s);
@@ -150,10 +150,10 @@ static void begin_all(struct load *l)
     }
 }
 
-static int wait(const struct load *l, struct epoll_event *events)
+static int wait_for_events(const struct load *l, struct epoll_event *events)
 {
     uint64_t now = load_clock_ns(CLOCK_MONOTONIC), due = due_ns(l);
-    uint64_t ns = l->rate > 0 && !is_over(l) ? (due > now ? due - now : 0) : TURN_NS;
+    uint64_t ns = l->rate > 0 && !is_finished(l) ? (due > now ? due - now : 0) : POLL_TIMEOUT_NS;
     const struct timespec t = {(time_t)(ns / 1000000000), (long)(ns % 1000000000)};
     int n = epoll_pwait2(l->epoll_fd, events, EVENTS_MAX, &t, NULL);
     if (n < 0 && errno != EINTR) {
@@ -175,9 +175,9 @@ static void start_due(struct load *l)
 
 static void run(struct load *l)
 {
-    while (l->under_way > 0 || (l->rate > 0 && !is_over(l))) {
+    while (l->in_flight > 0 || (l->rate > 0 && !is_finished(l))) {
         struct epoll_event events[EVENTS_MAX];
-        int n = wait(l, events);
+        int n = wait_for_events(l, events);
         l->now_ns = load_clock_ns(CLOCK_MONOTONIC);
         for (int i = 0; i < n; i++) {
             struct load_conn *c = events[i].data.ptr;
@@ -207,7 +207,7 @@ static void report(const struct load *l)
         (double)load_clock_ns(CLOCK_PROCESS_CPUTIME_ID) / n / 1e3);
     if (l->errors > 0) {
         (void)fprintf(stderr, "load: %" PRIu64 " answers were wrong; the last: %s\n", l->errors,
-                      l->why);
+                      l->last_error);
     }
 }
 

@@ -177,8 +177,8 @@ static ssize_t tls_result(struct load_conn *c, int n)
     if (n > 0) {
         return n;
     }
-    int why = SSL_get_error(c->ssl, n);
-    if (why == SSL_ERROR_WANT_READ || why == SSL_ERROR_WANT_WRITE) {
+    int ssl_error = SSL_get_error(c->ssl, n);
+    if (ssl_error == SSL_ERROR_WANT_READ || ssl_error == SSL_ERROR_WANT_WRITE) {
         errno = EAGAIN;
         return -1;
     }
@@ -193,9 +193,10 @@ static ssize_t conn_write(struct load_conn *c)
     return tls_result(c, SSL_write(c->ssl, c->out.data, (int)c->out.len));
 }
 
-static ssize_t conn_recv(struct load_conn *c, uint8_t *to, size_t max)
+static ssize_t conn_recv(struct load_conn *c, uint8_t *dest, size_t max)
 {
-    return c->ssl == NULL ? recv(c->fd, to, max, 0) : tls_result(c, SSL_read(c->ssl, to, (int)max));
+    return c->ssl == NULL ? recv(c->fd, dest, max, 0)
+                          : tls_result(c, SSL_read(c->ssl, dest, (int)max));
 }
 
 bool load_conn_flush(struct load_conn *c)
@@ -252,26 +253,27 @@ static struct load_slot *slot_of(struct load_conn *c, uint32_t stream)
     return NULL;
 }
 
-static void take_data(struct load_slot *s, struct slice data)
+static void handle_data(struct load_slot *s, struct slice data)
 {
     if (s->reply_bytes < LOAD_REPLY_HEAD_BYTES) {
-        size_t room = LOAD_REPLY_HEAD_BYTES - s->reply_bytes;
-        memcpy(s->head + s->reply_bytes, data.data, data.len < room ? data.len : room);
+        size_t capacity = LOAD_REPLY_HEAD_BYTES - s->reply_bytes;
+        memcpy(s->head + s->reply_bytes, data.data, data.len < capacity ? data.len : capacity);
     }
     s->reply_bytes += data.len;
 }
 
-static void take_field(struct load_conn *c, struct load_slot *s, const nghttp2_nv *nv)
+static void handle_field(struct load_conn *c, struct load_slot *s, const nghttp2_nv *nv)
 {
     struct slice name = slice_make(nv->name, nv->namelen);
     if (slice_equal_cstr(name, "grpc-status")) {
         s->is_ok = nv->valuelen == 1 && nv->value[0] == '0';
     } else if (slice_equal_cstr(name, "grpc-message")) {
-        (void)snprintf(c->why, sizeof(c->why), "%.*s", (int)nv->valuelen, (const char *)nv->value);
+        (void)snprintf(c->grpc_message, sizeof(c->grpc_message), "%.*s", (int)nv->valuelen,
+                       (const char *)nv->value);
     }
 }
 
-static void take_fields(struct load_conn *c, struct load_slot *s, struct slice block)
+static void handle_fields(struct load_conn *c, struct load_slot *s, struct slice block)
 {
     for (;;) {
         nghttp2_nv nv;
@@ -282,7 +284,7 @@ static void take_fields(struct load_conn *c, struct load_slot *s, struct slice b
         }
         block = slice_skip(block, (size_t)n);
         if ((flags & NGHTTP2_HD_INFLATE_EMIT) != 0) {
-            take_field(c, s, &nv);
+            handle_field(c, s, &nv);
         }
         if ((flags & NGHTTP2_HD_INFLATE_FINAL) != 0) {
             nghttp2_hd_inflate_end_headers(c->inflater);
@@ -291,14 +293,14 @@ static void take_fields(struct load_conn *c, struct load_slot *s, struct slice b
     }
 }
 
-static void take_settings(struct load_conn *c, uint8_t flags)
+static void handle_settings(struct load_conn *c, uint8_t flags)
 {
     if ((flags & FLAG_ACK) == 0) {
         (void)frame_head(&c->out, 0, FRAME_SETTINGS, FLAG_ACK, 0);
     }
 }
 
-static void take_ping(struct load_conn *c, uint8_t flags, struct slice body)
+static void handle_ping(struct load_conn *c, uint8_t flags, struct slice body)
 {
     if ((flags & FLAG_ACK) == 0 && body.len == 8) {
         (void)frame_head(&c->out, 8, FRAME_PING, FLAG_ACK, 0);
@@ -308,15 +310,15 @@ static void take_ping(struct load_conn *c, uint8_t flags, struct slice body)
 
 /* NO_ERROR follows a whole answer of a server that has not read the end of the request yet (RFC 9113, 8.1): etcd's,
  * where one port has gRPC and HTTP. */
-static void take_reset(struct load_conn *c, uint32_t stream, struct slice body)
+static void handle_reset(struct load_conn *c, uint32_t stream, struct slice body)
 {
     if (body.len != 4 || load_be32(body.data) != 0 || slot_of(c, stream) != NULL) {
         load_die("the server reset stream %u", stream);
     }
 }
 
-static void take_stream_frame(struct load_conn *c, uint8_t type, uint8_t flags, uint32_t stream,
-                              struct slice body)
+static void handle_stream_frame(struct load_conn *c, uint8_t type, uint8_t flags, uint32_t stream,
+                                struct slice body)
 {
     if ((flags & (FLAG_PADDED | FLAG_PRIORITY)) != 0 ||
         (type == FRAME_HEADERS && (flags & FLAG_END_HEADERS) == 0)) {
@@ -336,10 +338,10 @@ static void take_stream_frame(struct load_conn *c, uint8_t type, uint8_t flags, 
                 s->unacked = 0;
             }
         } else {
-            take_data(s, body);
+            handle_data(s, body);
         }
     } else {
-        take_fields(c, s, body);
+        handle_fields(c, s, body);
     }
     if ((flags & FLAG_END_STREAM) != 0) {
         s->stream = 0;
@@ -347,27 +349,27 @@ static void take_stream_frame(struct load_conn *c, uint8_t type, uint8_t flags, 
     }
 }
 
-static void take_frame(struct load_conn *c, const uint8_t *head, struct slice body)
+static void handle_frame(struct load_conn *c, const uint8_t *head, struct slice body)
 {
     uint8_t type = head[3], flags = head[4];
     uint32_t stream = load_be32(head + 5) & 0x7fffffff;
     switch (type) {
     case FRAME_DATA:
-    case FRAME_HEADERS: take_stream_frame(c, type, flags, stream, body); break;
-    case FRAME_SETTINGS: take_settings(c, flags); break;
-    case FRAME_PING: take_ping(c, flags, body); break;
+    case FRAME_HEADERS: handle_stream_frame(c, type, flags, stream, body); break;
+    case FRAME_SETTINGS: handle_settings(c, flags); break;
+    case FRAME_PING: handle_ping(c, flags, body); break;
     case FRAME_WINDOW:
         if (stream == 0 && body.len == 4) {
             c->send_window += load_be32(body.data) & 0x7fffffff;
         }
         break;
-    case FRAME_RST: take_reset(c, stream, body); break;
+    case FRAME_RST: handle_reset(c, stream, body); break;
     case FRAME_GOAWAY: load_die("the server says GOAWAY");
     default: break;
     }
 }
 
-static void take_frames(struct load_conn *c)
+static void handle_frames(struct load_conn *c)
 {
     size_t at = 0;
     while (c->in.len - at >= FRAME_HEAD) {
@@ -376,7 +378,7 @@ static void take_frames(struct load_conn *c)
         if (c->in.len - at - FRAME_HEAD < len) {
             break;
         }
-        take_frame(c, head, slice_make(head + FRAME_HEAD, len));
+        handle_frame(c, head, slice_make(head + FRAME_HEAD, len));
         at += FRAME_HEAD + len;
     }
     if (at == c->in.len) {
@@ -398,7 +400,7 @@ static bool read_once(struct load_conn *c)
     }
     if (n > 0) {
         c->in.len += (size_t)n;
-        take_frames(c);
+        handle_frames(c);
     }
     return n > 0;
 }
@@ -446,14 +448,14 @@ static int connect_to(const char *endpoint)
 {
     char host[64];
     unsigned port;
-    struct sockaddr_in to = {.sin_family = AF_INET};
+    struct sockaddr_in addr = {.sin_family = AF_INET};
     if (sscanf(endpoint, "%63[0-9.]:%u", host, &port) != 2 || port > UINT16_MAX ||
-        inet_pton(AF_INET, host, &to.sin_addr) != 1) {
+        inet_pton(AF_INET, host, &addr.sin_addr) != 1) {
         load_die("endpoint '%s' is not a.b.c.d:port", endpoint);
     }
-    to.sin_port = htons((uint16_t)port);
+    addr.sin_port = htons((uint16_t)port);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
-    if (fd < 0 || connect(fd, (struct sockaddr *)&to, sizeof(to)) != 0 ||
+    if (fd < 0 || connect(fd, (struct sockaddr *)&addr, sizeof(addr)) != 0 ||
         setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) != 0) {
         load_die("cannot connect to %s: %m", endpoint);
     }

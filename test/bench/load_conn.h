@@ -37,11 +37,11 @@ struct load_slot {
     size_t reply_bytes; /* gRPC frame included */
     size_t unacked;     /* of an open stream, since the last window update */
     uint8_t head[LOAD_REPLY_HEAD_BYTES];
-    unsigned path; /* of its request */
-    unsigned kind; /* the owner's */
-    uint64_t note; /* the owner's */
-    bool is_ok;    /* grpc-status 0 was seen */
-    bool is_open;  /* by load_conn_open_stream */
+    unsigned path;      /* of its request */
+    unsigned kind;      /* the owner's */
+    uint64_t user_data; /* the owner's */
+    bool is_ok;         /* grpc-status 0 was seen */
+    bool is_open;       /* by load_conn_open_stream */
 };
 
 struct load_conn {
@@ -64,8 +64,8 @@ struct load_conn {
     int entry_count;                /* entries put into the server's table */
     uint32_t next_stream;
     int64_t send_window;
-    uint64_t unacked; /* bytes received since the last window update */
-    char why[256];    /* grpc-message of the last failed call */
+    uint64_t unacked;       /* bytes received since the last window update */
+    char grpc_message[256]; /* grpc-message of the last failed call */
 };
 
 /* TLS 1.3 with these files; NULL where no certificate of the client is wanted. */

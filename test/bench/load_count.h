@@ -18,8 +18,8 @@ enum { LOAD_COUNT_FIELDS = 16 };
 struct load_count {
     uint8_t head[5]; /* of the gRPC frame */
     unsigned head_len;
-    uint32_t left;   /* of the message */
-    uint64_t number; /* being read */
+    uint32_t message_left; /* of the message */
+    uint64_t varint;       /* being read */
     unsigned shift;
     unsigned field;                     /* whose value is read; 0: a tag is */
     uint64_t skip;                      /* of the body of a field */

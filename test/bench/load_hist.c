@@ -14,7 +14,7 @@ static size_t slot_of(uint64_t ns)
     return ((size_t)shift << HIST_STEP_BITS) + (size_t)(ns >> shift);
 }
 
-static uint64_t slot_edge(size_t slot)
+static uint64_t slot_upper_bound(size_t slot)
 {
     if (slot < STEPS) {
         return slot;
@@ -32,12 +32,12 @@ void load_hist_add(struct load_hist *h, uint64_t ns)
     h->slots[slot_of(ns)]++;
 }
 
-uint64_t load_hist_quantile(const struct load_hist *h, double share)
+uint64_t load_hist_quantile(const struct load_hist *h, double quantile)
 {
-    uint64_t left = (uint64_t)((double)h->count * share);
+    uint64_t left = (uint64_t)((double)h->count * quantile);
     for (size_t i = 0; i < HIST_SLOTS; i++) {
         if (h->slots[i] > left) {
-            return slot_edge(i) < h->max ? slot_edge(i) : h->max;
+            return slot_upper_bound(i) < h->max ? slot_upper_bound(i) : h->max;
         }
         left -= h->slots[i];
     }

@@ -19,6 +19,6 @@ struct load_hist {
 
 void load_hist_add(struct load_hist *h, uint64_t ns);
 /* The upper edge of the slot that holds this share (0..1) of all; 0 when empty. */
-uint64_t load_hist_quantile(const struct load_hist *h, double share);
+uint64_t load_hist_quantile(const struct load_hist *h, double quantile);
 
 #endif

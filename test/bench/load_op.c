@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "load_put.h"
+#include "load_util.h"
 
 enum { VALUES_BYTES = 1 << 20, VALUE_BYTES_MAX = 8192, KEY_BYTES_MAX = 64 };
 
@@ -67,7 +67,7 @@ static uint64_t reply_revision(const struct load_slot *s)
 }
 
 /* What follows the header in a reply, as far as it was kept. */
-static uint8_t byte_behind_header(const struct load_slot *s)
+static uint8_t byte_after_header(const struct load_slot *s)
 {
     size_t at = 5 + 2 + (size_t)s->head[6];
     return at < sizeof(s->head) && at < s->reply_bytes ? s->head[at] : 0;
@@ -135,7 +135,7 @@ static unsigned build_txn(struct load_ops *o, struct load_slot *s)
     buf_clear(&o->inner);
     load_put_number(&o->inner, 2, 2); /* target MOD; result EQUAL is 0 */
     load_put_bytes(&o->inner, 3, key);
-    load_put_number(&o->inner, 6, s->note);
+    load_put_number(&o->inner, 6, s->user_data);
     load_put_bytes(&o->message, 1, buf_slice(&o->inner));
     buf_clear(&o->op);
     build_put_of(o, &o->op, key);
@@ -148,8 +148,8 @@ static unsigned build_txn(struct load_ops *o, struct load_slot *s)
 static bool check_txn(struct load_ops *o, struct load_slot *s)
 {
     (void)o;
-    s->note = reply_revision(s);
-    return byte_behind_header(s) == 2 << 3; /* succeeded */
+    s->user_data = reply_revision(s);
+    return byte_after_header(s) == 2 << 3; /* succeeded */
 }
 
 static unsigned build_delete(struct load_ops *o, struct load_slot *s)
@@ -163,7 +163,7 @@ static unsigned build_delete(struct load_ops *o, struct load_slot *s)
 static bool check_delete(struct load_ops *o, struct load_slot *s)
 {
     (void)o;
-    return byte_behind_header(s) == 2 << 3; /* deleted */
+    return byte_after_header(s) == 2 << 3; /* deleted */
 }
 
 /* Puts in order, many to a transaction: to fill a store. */
@@ -184,17 +184,17 @@ static unsigned build_fill(struct load_ops *o, struct load_slot *s)
 /* 60% get, 10% get serializable, 25% put, 5% lists of ten. */
 static unsigned build_mixed(struct load_ops *o, struct load_slot *s)
 {
-    uint64_t dice = prng_below(&o->prng, 100), limit = o->limit;
-    if (dice < 25) {
+    uint64_t roll = prng_below(&o->prng, 100), limit = o->limit;
+    if (roll < 25) {
         return build_put(o, s);
     }
-    if (dice < 30) {
+    if (roll < 30) {
         o->limit = 10;
         unsigned path = build_list(o, s);
         o->limit = limit;
         return path;
     }
-    return dice < 40 ? build_get_serializable(o, s) : build_get(o, s);
+    return roll < 40 ? build_get_serializable(o, s) : build_get(o, s);
 }
 
 static const struct load_op ops[] = {

@@ -37,13 +37,13 @@
 #include "load_conn.h"
 #include "load_count.h"
 #include "load_hist.h"
-#include "load_put.h"
+#include "load_util.h"
 
 enum {
     CONNECTIONS_MAX = 256,
     EVENTS_MAX = 64,
-    TURN_MS = 100,
-    CREATES_UNDER_WAY = 100, /* of a stream: far below its window */
+    POLL_TIMEOUT_MS = 100,
+    CREATES_IN_FLIGHT_MAX = 100, /* of a stream: far below its window */
     KEY_BYTES_MAX = 64,
     VALUE_BYTES_MAX = 4096,
     STALL_S = 120, /* nothing comes: an error, not a figure */
@@ -85,20 +85,20 @@ struct watch_load {
     uint64_t first;
     uint64_t count;
     uint64_t ttl;
-    bool is_own;
+    bool has_own_keys;
 
     int epoll_fd;
     struct load_conn *conns; /* [0, connections): streams; then the one of puts */
-    struct stream *all;
-    struct load_conn *putter;
+    struct stream *stream_states;
+    struct load_conn *put_conn;
     struct prng prng;
     struct buf message;
     struct buf inner;
     struct load_hist hist;
     uint64_t now_ns;
     uint64_t begin_ns;
-    uint64_t under_way;
-    uint64_t asked; /* puts or grants */
+    uint64_t in_flight;
+    uint64_t sent; /* puts or grants */
     uint64_t done;
     uint64_t events;
     uint64_t rounds; /* of behind */
@@ -117,7 +117,7 @@ static void build_create(struct watch_load *l, uint64_t n)
 {
     char key[KEY_BYTES_MAX], end[KEY_BYTES_MAX];
     buf_clear(&l->inner);
-    if (l->is_own) {
+    if (l->has_own_keys) {
         load_put_bytes(&l->inner, 1, key_at(l, n, key));
     } else {
         size_t len = (size_t)snprintf(end, sizeof(end), "%s", l->prefix);
@@ -144,9 +144,9 @@ static void build_put(struct watch_load *l)
 static void build_grant(struct watch_load *l)
 {
     buf_clear(&l->message);
-    uint64_t gone_s = (l->now_ns - l->begin_ns) / 1000000000;
-    load_put_number(&l->message, 1, l->ttl > gone_s ? l->ttl - gone_s : 1);
-    load_put_number(&l->message, 2, l->first + l->asked);
+    uint64_t elapsed_s = (l->now_ns - l->begin_ns) / 1000000000;
+    load_put_number(&l->message, 1, l->ttl > elapsed_s ? l->ttl - elapsed_s : 1);
+    load_put_number(&l->message, 2, l->first + l->sent);
 }
 
 static void build_renewal(struct watch_load *l)
@@ -162,10 +162,10 @@ static bool is_granting(const struct watch_load *l)
     return strcmp(l->op, "grant") == 0;
 }
 
-static void ask(struct watch_load *l, struct load_slot *s)
+static void send_request(struct watch_load *l, struct load_slot *s)
 {
     bool grants = is_granting(l);
-    if (!l->is_putting || (grants && l->asked >= l->watches)) {
+    if (!l->is_putting || (grants && l->sent >= l->watches)) {
         return;
     }
     if (grants) {
@@ -174,42 +174,42 @@ static void ask(struct watch_load *l, struct load_slot *s)
         build_put(l);
     }
     s->sent_ns = l->now_ns;
-    l->asked++;
-    l->under_way++;
-    load_conn_send(l->putter, s, grants ? PATH_GRANT : PATH_PUT, buf_slice(&l->message));
+    l->sent++;
+    l->in_flight++;
+    load_conn_send(l->put_conn, s, grants ? PATH_GRANT : PATH_PUT, buf_slice(&l->message));
 }
 
 static void on_reply(struct load_conn *c, struct load_slot *s)
 {
     struct watch_load *l = c->arg;
-    if (!s->is_ok || c != l->putter) {
-        load_die("an answer was an error: %s", c->why);
+    if (!s->is_ok || c != l->put_conn) {
+        load_die("an answer was an error: %s", c->grpc_message);
     }
-    l->under_way--;
+    l->in_flight--;
     l->done++;
     load_hist_add(&l->hist, l->now_ns - s->sent_ns);
-    ask(l, s);
+    send_request(l, s);
 }
 
 /* ---- streams ---- */
 
 static struct stream *stream_of(const struct watch_load *l, const struct load_slot *s)
 {
-    return &l->all[s->number];
+    return &l->stream_states[s->number];
 }
 
-static void more_creates(struct watch_load *l, struct load_conn *c, struct load_slot *s)
+static void send_creates(struct watch_load *l, struct load_conn *c, struct load_slot *s)
 {
     struct stream *st = stream_of(l, s);
     while (st->created < st->wanted &&
-           st->created < st->count.fields[FIELD_CREATED] + CREATES_UNDER_WAY &&
+           st->created < st->count.fields[FIELD_CREATED] + CREATES_IN_FLIGHT_MAX &&
            load_conn_may_send(c, 2 * KEY_BYTES_MAX + 32)) {
         build_create(l, st->first + st->created++);
         load_conn_send_more(c, s, buf_slice(&l->message));
     }
 }
 
-static void renew_more(struct watch_load *l, struct load_conn *c, struct load_slot *s)
+static void send_renewal(struct watch_load *l, struct load_conn *c, struct load_slot *s)
 {
     build_renewal(l);
     load_conn_send_more(c, s, buf_slice(&l->message));
@@ -233,7 +233,7 @@ static void on_data(struct load_conn *c, struct load_slot *s, struct slice data)
                 load_die("a lease is not there");
             }
             if (l->is_putting) {
-                renew_more(l, c, s);
+                send_renewal(l, c, s);
             }
         }
         return;
@@ -242,15 +242,15 @@ static void on_data(struct load_conn *c, struct load_slot *s, struct slice data)
     if (st->count.fields[FIELD_CANCELED] > 0) {
         load_die("a watch was cancelled");
     }
-    more_creates(l, c, s);
+    send_creates(l, c, s);
 }
 
 /* ---- the loop ---- */
 
-static void turn(struct watch_load *l)
+static void poll_once(struct watch_load *l)
 {
     struct epoll_event events[EVENTS_MAX];
-    int n = epoll_wait(l->epoll_fd, events, EVENTS_MAX, TURN_MS);
+    int n = epoll_wait(l->epoll_fd, events, EVENTS_MAX, POLL_TIMEOUT_MS);
     if (n < 0 && errno != EINTR) {
         load_die("epoll_wait: %m");
     }
@@ -263,16 +263,16 @@ static void turn(struct watch_load *l)
 }
 
 /* Turns until it is true; a load that stands still ends the program. */
-static void until(struct watch_load *l, bool (*is)(const struct watch_load *l))
+static void run_until(struct watch_load *l, bool (*is_done)(const struct watch_load *l))
 {
-    uint64_t moved_ns = load_clock_ns(CLOCK_MONOTONIC), seen = 0;
-    while (!is(l)) {
-        turn(l);
+    uint64_t progress_ns = load_clock_ns(CLOCK_MONOTONIC), seen = 0;
+    while (!is_done(l)) {
+        poll_once(l);
         uint64_t now = l->events + l->done;
         if (now != seen) {
             seen = now;
-            moved_ns = l->now_ns;
-        } else if (l->now_ns > moved_ns + (uint64_t)STALL_S * 1000000000) {
+            progress_ns = l->now_ns;
+        } else if (l->now_ns > progress_ns + (uint64_t)STALL_S * 1000000000) {
             load_die("nothing comes any more: %" PRIu64 " events, %" PRIu64 " answers", l->events,
                      l->done);
         }
@@ -283,19 +283,19 @@ static bool has_created(const struct watch_load *l)
 {
     uint64_t created = 0;
     for (unsigned i = 0; i < l->streams; i++) {
-        created += l->all[i].count.fields[FIELD_CREATED];
+        created += l->stream_states[i].count.fields[FIELD_CREATED];
     }
     return created >= l->watches;
 }
 
-static bool has_answers(const struct watch_load *l)
+static bool has_responses(const struct watch_load *l)
 {
-    return l->under_way == 0;
+    return l->in_flight == 0;
 }
 
 static bool has_events(const struct watch_load *l)
 {
-    return l->events >= l->done * (l->is_own ? 1 : l->watches);
+    return l->events >= l->done * (l->has_own_keys ? 1 : l->watches);
 }
 
 static bool has_granted(const struct watch_load *l)
@@ -319,9 +319,9 @@ static void open_streams(struct watch_load *l, unsigned path)
 {
     unsigned per = l->streams / l->connections;
     for (unsigned i = 0; i < l->streams; i++) {
-        struct stream *st = &l->all[i];
+        struct stream *st = &l->stream_states[i];
         st->wanted = l->watches / l->streams + (i < l->watches % l->streams);
-        st->first = i == 0 ? 0 : l->all[i - 1].first + l->all[i - 1].wanted;
+        st->first = i == 0 ? 0 : l->stream_states[i - 1].first + l->stream_states[i - 1].wanted;
     }
     for (unsigned i = 0; i < l->connections; i++) {
         struct load_conn *c = &l->conns[i];
@@ -329,9 +329,9 @@ static void open_streams(struct watch_load *l, unsigned path)
         for (unsigned k = 0; k < per; k++) {
             load_conn_open_stream(c, &c->slots[k], path);
             if (path == PATH_WATCH) {
-                more_creates(l, c, &c->slots[k]);
+                send_creates(l, c, &c->slots[k]);
             } else {
-                renew_more(l, c, &c->slots[k]);
+                send_renewal(l, c, &c->slots[k]);
             }
         }
         load_conn_push(c, l->epoll_fd, false);
@@ -342,19 +342,19 @@ static void start_puts(struct watch_load *l)
 {
     l->is_putting = true;
     l->now_ns = load_clock_ns(CLOCK_MONOTONIC);
-    l->putter = &l->conns[l->connections];
-    open_conn(l, l->putter, l->puts, 0);
+    l->put_conn = &l->conns[l->connections];
+    open_conn(l, l->put_conn, l->puts, 0);
     for (unsigned i = 0; i < l->puts; i++) {
-        ask(l, &l->putter->slots[i]);
+        send_request(l, &l->put_conn->slots[i]);
     }
-    load_conn_push(l->putter, l->epoll_fd, false);
+    load_conn_push(l->put_conn, l->epoll_fd, false);
 }
 
 static void run_secs(struct watch_load *l)
 {
     uint64_t stop = load_clock_ns(CLOCK_MONOTONIC) + (uint64_t)(l->secs * 1e9);
     do {
-        turn(l);
+        poll_once(l);
     } while (l->now_ns < stop);
     l->is_putting = false;
 }
@@ -362,9 +362,9 @@ static void run_secs(struct watch_load *l)
 /* ---- operations ---- */
 
 /* How long events took, and answers. */
-static void report(const struct watch_load *l, uint64_t events_ns, uint64_t answers_ns)
+static void report(const struct watch_load *l, uint64_t events_ns, uint64_t responses_ns)
 {
-    double secs = (double)events_ns / 1e9, put_secs = (double)answers_ns / 1e9;
+    double secs = (double)events_ns / 1e9, put_secs = (double)responses_ns / 1e9;
     const struct load_hist *h = &l->hist;
     printf("{\"op\": \"%s\", \"events\": %" PRIu64 ", \"secs\": %.4f, \"event_rate\": %.1f, "
            "\"answers\": %" PRIu64 ", \"rate\": %.1f, \"p50_us\": %.1f, \"p99_us\": %.1f, "
@@ -377,20 +377,20 @@ static void report(const struct watch_load *l, uint64_t events_ns, uint64_t answ
 static void op_watch(struct watch_load *l)
 {
     open_streams(l, PATH_WATCH);
-    until(l, has_created);
+    run_until(l, has_created);
     uint64_t begin = load_clock_ns(CLOCK_MONOTONIC);
     start_puts(l);
     run_secs(l);
-    until(l, has_answers);
+    run_until(l, has_responses);
     uint64_t last = l->now_ns;
-    until(l, has_events);
+    run_until(l, has_events);
     report(l, l->now_ns - begin, last - begin);
 }
 
 static void op_idle(struct watch_load *l)
 {
     open_streams(l, PATH_WATCH);
-    until(l, has_created);
+    run_until(l, has_created);
     printf("{\"op\": \"idle\"}\n");
     (void)fflush(stdout);
     (void)getchar();
@@ -401,30 +401,30 @@ static void op_puts(struct watch_load *l)
     uint64_t begin = load_clock_ns(CLOCK_MONOTONIC);
     start_puts(l);
     run_secs(l);
-    until(l, has_answers);
+    run_until(l, has_responses);
     report(l, 1, l->now_ns - begin);
 }
 
-static void behind_open(struct watch_load *l)
+static void open_catch_up_watch(struct watch_load *l)
 {
-    l->all[0] = (struct stream){.wanted = 1};
+    l->stream_states[0] = (struct stream){.wanted = 1};
     l->conns[0] = (struct load_conn){0};
     open_streams(l, PATH_WATCH);
 }
 
-static void op_behind(struct watch_load *l)
+static void op_catch_up(struct watch_load *l)
 {
     l->streams = l->connections = 1;
     l->watches = 1;
     uint64_t begin = load_clock_ns(CLOCK_MONOTONIC);
     uint64_t stop = begin + (uint64_t)(l->secs * 1e9);
-    behind_open(l);
+    open_catch_up_watch(l);
     do {
-        turn(l);
+        poll_once(l);
         if (l->events >= (l->rounds + 1) * l->count) {
             l->events = ++l->rounds * l->count;
             load_conn_close(&l->conns[0]);
-            behind_open(l);
+            open_catch_up_watch(l);
         }
     } while (l->now_ns < stop);
     report(l, l->now_ns - begin, 1);
@@ -444,7 +444,7 @@ static void op_grant(struct watch_load *l)
     l->connections = 0;
     l->begin_ns = load_clock_ns(CLOCK_MONOTONIC);
     start_puts(l);
-    until(l, has_granted);
+    run_until(l, has_granted);
     report(l, l->now_ns - l->begin_ns, l->now_ns - l->begin_ns);
 }
 
@@ -452,7 +452,7 @@ static const struct {
     const char *name;
     void (*run)(struct watch_load *l);
 } operations[] = {
-    {"watch", op_watch},          {"idle", op_idle},   {"behind", op_behind}, {"puts", op_puts},
+    {"watch", op_watch},          {"idle", op_idle},   {"behind", op_catch_up}, {"puts", op_puts},
     {"keepalive", op_keep_alive}, {"grant", op_grant},
 };
 
@@ -484,7 +484,7 @@ static void option_set(struct watch_load *l, int which, const char *text)
     case 'v': l->value_bytes = number; break;
     case 'p': l->prefix = text; break;
     case 'r': l->rev = number; break;
-    case 'O': l->is_own = true; break;
+    case 'O': l->has_own_keys = true; break;
     case 'f': l->first = number; break;
     case 'n': l->count = number; break;
     case 't': l->ttl = number; break;
@@ -522,7 +522,7 @@ int main(int argc, char **argv)
     prng_init(&l.prng, 1);
     l.epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     l.conns = mem_zalloc((l.connections + 1) * sizeof(l.conns[0]));
-    l.all = mem_zalloc((l.streams + 1) * sizeof(l.all[0]));
+    l.stream_states = mem_zalloc((l.streams + 1) * sizeof(l.stream_states[0]));
     for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
         if (strcmp(operations[i].name, l.op) == 0) {
             operations[i].run(&l);

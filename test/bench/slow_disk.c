@@ -3,7 +3,7 @@
  * bench/slow_disk: a disk that does one thing after the other, put under a program: LD_PRELOAD=libcairn_slow_disk.so
  *
  * On a machine that others use, a real disk says more about them than about the program.  Here files lie in memory
- * (TMPDIR=/dev/shm), and each sync takes as long as what stands in the queue of one disk: PLACE_NS for each place that was
+ * (TMPDIR=/dev/shm), and each sync takes as long as what stands in the queue of one disk: WRITE_NS for each place that was
  * written, BYTE_NS for each byte, and then the flush, which takes along what others have written.  So a put waits for what
  * the program itself does, and for nothing else.  Reads cost nothing.
  *
@@ -18,12 +18,12 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { PLACE_NS = 60000, BYTE_NS = 2, FLUSH_NS = 150000, FLUSH_BYTE_NS = 1, FILES_MAX = 65536 };
+enum { WRITE_NS = 60000, BYTE_NS = 2, FLUSH_NS = 150000, FLUSH_BYTE_NS = 1, FILES_MAX = 65536 };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-static uint64_t free_ns;              /* when the queue is empty */
-static uint64_t unwritten[FILES_MAX]; /* ns that a file's bytes will take */
-static uint64_t unflushed_bytes;      /* of all files */
+static uint64_t idle_at_ns;            /* when the queue is empty */
+static uint64_t pending_ns[FILES_MAX]; /* ns that a file's bytes will take */
+static uint64_t unflushed_bytes;       /* of all files */
 
 static uint64_t now_ns(void)
 {
@@ -33,13 +33,13 @@ static uint64_t now_ns(void)
 }
 
 /* Behind all that is in the queue. */
-static void queue(uint64_t ns)
+static void wait_in_queue(uint64_t ns)
 {
     (void)pthread_mutex_lock(&mutex);
     uint64_t now = now_ns();
-    free_ns = (free_ns < now ? now : free_ns) + ns;
-    struct timespec until = {.tv_sec = (time_t)(free_ns / 1000000000),
-                             .tv_nsec = (long)(free_ns % 1000000000)};
+    idle_at_ns = (idle_at_ns < now ? now : idle_at_ns) + ns;
+    struct timespec until = {.tv_sec = (time_t)(idle_at_ns / 1000000000),
+                             .tv_nsec = (long)(idle_at_ns % 1000000000)};
     (void)pthread_mutex_unlock(&mutex);
     while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL) == EINTR) {
     }
@@ -54,7 +54,7 @@ ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t off)
     ssize_t n = real(fd, parts, count, off);
     if (n > 0 && fd < FILES_MAX) {
         (void)pthread_mutex_lock(&mutex);
-        unwritten[fd] += PLACE_NS + (uint64_t)n * BYTE_NS;
+        pending_ns[fd] += WRITE_NS + (uint64_t)n * BYTE_NS;
         unflushed_bytes += (uint64_t)n;
         (void)pthread_mutex_unlock(&mutex);
     }
@@ -62,35 +62,35 @@ ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t off)
 }
 
 /* Most are short: a square of even chances. */
-static void wait_for_others(void)
+static void add_random_delay(void)
 {
-    static _Thread_local unsigned chance = 1;
-    const char *most_ms = getenv("SLOW_DISK_SYNC_MS");
-    if (most_ms == NULL) {
+    static _Thread_local unsigned rng_state = 1;
+    const char *max_ms = getenv("SLOW_DISK_SYNC_MS");
+    if (max_ms == NULL) {
         return;
     }
-    chance = chance * 1103515245 + 12345 + (unsigned)now_ns();
-    uint64_t share = (chance >> 16) % 1000;
-    queue((uint64_t)atoi(most_ms) * share * share);
+    rng_state = rng_state * 1103515245 + 12345 + (unsigned)now_ns();
+    uint64_t permille = (rng_state >> 16) % 1000;
+    wait_in_queue((uint64_t)atoi(max_ms) * permille * permille);
 }
 
 int fdatasync(int fd)
 {
-    wait_for_others();
+    add_random_delay();
     (void)pthread_mutex_lock(&mutex);
-    uint64_t ns = fd < FILES_MAX ? unwritten[fd] : 0;
+    uint64_t ns = fd < FILES_MAX ? pending_ns[fd] : 0;
     if (fd < FILES_MAX) {
-        unwritten[fd] = 0;
+        pending_ns[fd] = 0;
     }
     (void)pthread_mutex_unlock(&mutex);
     if (ns > 0) {
-        queue(ns);
+        wait_in_queue(ns);
     }
     (void)pthread_mutex_lock(&mutex);
     uint64_t bytes = unflushed_bytes;
     unflushed_bytes = 0;
     (void)pthread_mutex_unlock(&mutex);
-    queue(FLUSH_NS + bytes * FLUSH_BYTE_NS);
+    wait_in_queue(FLUSH_NS + bytes * FLUSH_BYTE_NS);
     return 0;
 }
 

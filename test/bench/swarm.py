@@ -13,18 +13,18 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / 'lib')]
 from cairn_test import ROOT, Test  # noqa: E402
-from innocent import share  # noqa: E402
+from well_behaved_client import percentile_ms  # noqa: E402
 from swarm import HOW, Beside, cluster_of, quiet, random_kinds  # noqa: E402
 
-TELL_S = 30
+PROGRESS_INTERVAL_S = 30
 
 
-def tell(c, innocent, began, at):
+def print_progress(c, innocent, began, at):
     """The requests since the last line."""
     times = innocent.times[at:]
     sizes = ' '.join(f'{m.memory_mib():.0f}' for m in c.members)
-    print(f'{time.monotonic() - began:5.0f} s: {len(times)} requests, p50 {share(times, 0.5):.1f}, p99 {share(times, 0.99):.1f}, '
-          f'most {share(times, 1):.1f} ms; members have {sizes} MiB', flush=True)
+    print(f'{time.monotonic() - began:5.0f} s: {len(times)} requests, p50 {percentile_ms(times, 0.5):.1f}, p99 {percentile_ms(times, 0.99):.1f}, '
+          f'most {percentile_ms(times, 1):.1f} ms; members have {sizes} MiB', flush=True)
     return at + len(times)
 
 
@@ -45,8 +45,8 @@ def main():
         began, at = time.monotonic(), 0
         with Beside(c, random_kinds(args.clients, args.seed), args.seed) as b:
             while time.monotonic() - began < args.minutes * 60 and not b.innocent.wrong:
-                time.sleep(min(TELL_S, args.minutes * 60))
-                at = tell(c, b.innocent, began, at)
+                time.sleep(min(PROGRESS_INTERVAL_S, args.minutes * 60))
+                at = print_progress(c, b.innocent, began, at)
         is_good = True
         print(f'{len(b.innocent.times)} requests, none went wrong; p50 {b.innocent.p50_ms:.1f}, p99 {b.innocent.p99_ms:.1f}, '
               f'most {b.innocent.max_ms:.1f} ms; the leader kept its place')

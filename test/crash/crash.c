@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 
 static const char *const policy_names[SIM_CRASH_POLICIES_COUNT] = {
     [SIM_CRASH_KEEP_ALL] = "keep",
@@ -17,7 +17,7 @@ static const char *const policy_names[SIM_CRASH_POLICIES_COUNT] = {
 };
 
 /* What CRASH_OP, CRASH_POLICY and CRASH_SEED ask for. */
-struct only {
+struct crash_filter {
     bool has_op, has_policy, has_seed;
     uint64_t op;
     uint64_t seed;
@@ -27,7 +27,7 @@ struct only {
 struct run {
     const struct crash_case *c;
     struct crash_report *report;
-    struct only only;
+    struct crash_filter filter;
     struct sim_disk *disk; /* the workload's */
     void *ctx;
 };
@@ -40,9 +40,9 @@ struct point {
     uint64_t second_op; /* double: operations of the recovery done, UINT64_MAX: no second crash */
 };
 
-static struct only only_from_env(void)
+static struct crash_filter filter_from_env(void)
 {
-    struct only o = {0};
+    struct crash_filter o = {0};
     const char *op = getenv("CRASH_OP"), *seed = getenv("CRASH_SEED");
     o.policy = getenv("CRASH_POLICY");
     o.has_op = op != NULL;
@@ -62,14 +62,14 @@ static void op_text(const struct run *r, uint64_t op, struct buf *out)
     }
 }
 
-static void failure_note(struct run *r, const struct point *p, struct buf *why)
+static void record_failure(struct run *r, const struct point *p, struct buf *reason)
 {
     struct crash_report *report = r->report;
     if (report->failures++ == 0) {
         report->first_op = p->op;
         report->first_policy = p->policy;
         report->first_seed = p->seed;
-        snprintf(report->first_text, sizeof(report->first_text), "%s", buf_cstr(why));
+        snprintf(report->first_text, sizeof(report->first_text), "%s", buf_cstr(reason));
     }
     if (r->c->is_quiet || report->failures > CRASH_PRINT_MAX) {
         return;
@@ -82,23 +82,23 @@ static void failure_note(struct run *r, const struct point *p, struct buf *why)
         fprintf(stderr, ", again after %" PRIu64 " operations of the recovery", p->second_op);
     }
     fprintf(stderr, ":\n  %s\n  CRASH_OP=%" PRIu64 " CRASH_POLICY=%s CRASH_SEED=%" PRIu64 "\n",
-            buf_cstr(why), p->op, policy_names[p->policy], p->seed);
+            buf_cstr(reason), p->op, policy_names[p->policy], p->seed);
     buf_deinit(&at);
 }
 
 /* Opens and judges a disk that has just crashed. */
-static void judge(struct run *r, struct sim_disk *disk, const struct point *p)
+static void check_disk(struct run *r, struct sim_disk *disk, const struct point *p)
 {
-    struct buf why = BUF_INIT;
+    struct buf reason = BUF_INIT;
     r->report->crashes++;
-    if (r->c->check(r->ctx, sim_disk_env(disk), &why) != 0) {
-        failure_note(r, p, &why);
+    if (r->c->check(r->ctx, sim_disk_env(disk), &reason) != 0) {
+        record_failure(r, p, &reason);
     }
-    buf_deinit(&why);
+    buf_deinit(&reason);
 }
 
 /* The recovery that check does on this crashed disk, itself cut after each of its operations. */
-static void judge_double(struct run *r, const struct sim_disk *crashed, struct point p)
+static void check_double_crash(struct run *r, const struct sim_disk *crashed, struct point p)
 {
     uint64_t base = sim_disk_op_count(crashed);
     bool was_cut = true;
@@ -110,45 +110,45 @@ static void judge_double(struct run *r, const struct sim_disk *crashed, struct p
         buf_deinit(&ignored);
         was_cut = sim_disk_is_cut(d);
         sim_disk_crash(d, p.policy, p.seed + 1);
-        judge(r, d, &p);
+        check_disk(r, d, &p);
         sim_disk_destroy(d);
     }
 }
 
-static void crash_and_judge(struct run *r, const struct sim_disk *disk, struct point p)
+static void crash_and_check(struct run *r, const struct sim_disk *disk, struct point p)
 {
-    if ((r->only.has_policy && strcmp(r->only.policy, policy_names[p.policy]) != 0) ||
-        (r->only.has_seed && r->only.seed != p.seed)) {
+    if ((r->filter.has_policy && strcmp(r->filter.policy, policy_names[p.policy]) != 0) ||
+        (r->filter.has_seed && r->filter.seed != p.seed)) {
         return;
     }
     /* The workload stands still in a disk call of some lane; this is a world of its own. */
-    unsigned before = lane_enter(LANE_ALL);
+    unsigned before = thread_role_set(THREAD_ALL);
     struct sim_disk *d = sim_disk_clone(disk);
     sim_disk_crash(d, p.policy, p.seed);
     if (r->c->is_double) {
-        judge_double(r, d, p);
+        check_double_crash(r, d, p);
     }
-    judge(r, d, &p);
+    check_disk(r, d, &p);
     sim_disk_destroy(d);
-    (void)lane_enter(before);
+    (void)thread_role_set(before);
 }
 
-static void all_fates(struct run *r, const struct sim_disk *disk, uint64_t op)
+static void check_all_policies(struct run *r, const struct sim_disk *disk, uint64_t op)
 {
     unsigned seeds = r->c->seeds == 0 ? CRASH_SEEDS_DEFAULT : r->c->seeds;
-    if (r->only.has_op && r->only.op != op) {
+    if (r->filter.has_op && r->filter.op != op) {
         return;
     }
-    crash_and_judge(r, disk, (struct point){op, SIM_CRASH_KEEP_ALL, 0, UINT64_MAX});
-    crash_and_judge(r, disk, (struct point){op, SIM_CRASH_LOSE_ALL, 0, UINT64_MAX});
+    crash_and_check(r, disk, (struct point){op, SIM_CRASH_KEEP_ALL, 0, UINT64_MAX});
+    crash_and_check(r, disk, (struct point){op, SIM_CRASH_LOSE_ALL, 0, UINT64_MAX});
     if (sim_disk_pending_count(disk) == 0) {
         return; /* nothing to draw */
     }
     for (unsigned i = 0; i < seeds; i++) {
         /* The same number at another operation draws other fates. */
         uint64_t seed = op * 1000 + i;
-        crash_and_judge(r, disk, (struct point){op, SIM_CRASH_RANDOM, seed, UINT64_MAX});
-        crash_and_judge(r, disk, (struct point){op, SIM_CRASH_TEAR, seed, UINT64_MAX});
+        crash_and_check(r, disk, (struct point){op, SIM_CRASH_RANDOM, seed, UINT64_MAX});
+        crash_and_check(r, disk, (struct point){op, SIM_CRASH_TEAR, seed, UINT64_MAX});
     }
 }
 
@@ -158,7 +158,7 @@ static void on_op(void *arg, uint64_t op_no)
     uint64_t done = op_no - 1;
     unsigned stride = r->c->stride == 0 ? 1 : r->c->stride;
     if (done % stride == 0) {
-        all_fates(r, r->disk, done);
+        check_all_policies(r, r->disk, done);
     }
 }
 
@@ -173,7 +173,7 @@ static struct sim_disk *disk_prepare(const struct crash_case *c, void *ctx)
     if (c->prepare != NULL) {
         int err = c->prepare(ctx, sim_disk_env(d));
         ensure(err == 0);
-        sim_disk_settle(d);
+        sim_disk_sync_all(d);
     }
     return d;
 }
@@ -196,7 +196,7 @@ static void run_through(struct run *r)
     int err = c->workload(r->ctx, sim_disk_env(r->disk));
     ensure(err == 0); /* no fault was asked for */
     sim_disk_hook_set(r->disk, NULL, NULL);
-    all_fates(r, r->disk, sim_disk_op_count(r->disk));
+    check_all_policies(r, r->disk, sim_disk_op_count(r->disk));
     r->report->ops = sim_disk_op_count(r->disk) - first;
     sim_disk_destroy(r->disk);
     ctx_destroy(c, r->ctx);
@@ -214,12 +214,12 @@ static bool run_cut(struct run *r, uint64_t op)
     bool was_cut = sim_disk_is_cut(r->disk);
     if (was_cut && err == 0) {
         /* Syncs that fail must not be taken for success. */
-        struct buf why = BUF_INIT;
-        buf_append_cstr(&why, "the workload says 0 although the power went");
-        failure_note(r, &(struct point){at, SIM_CRASH_KEEP_ALL, 0, UINT64_MAX}, &why);
-        buf_deinit(&why);
+        struct buf reason = BUF_INIT;
+        buf_append_cstr(&reason, "the workload says 0 although the power went");
+        record_failure(r, &(struct point){at, SIM_CRASH_KEEP_ALL, 0, UINT64_MAX}, &reason);
+        buf_deinit(&reason);
     }
-    all_fates(r, r->disk, at);
+    check_all_policies(r, r->disk, at);
     sim_disk_destroy(r->disk);
     ctx_destroy(c, r->ctx);
     return was_cut;
@@ -228,7 +228,7 @@ static bool run_cut(struct run *r, uint64_t op)
 int crash_run(const struct crash_case *c, struct crash_report *out)
 {
     *out = (struct crash_report){0};
-    struct run r = {.c = c, .report = out, .only = only_from_env()};
+    struct run r = {.c = c, .report = out, .filter = filter_from_env()};
     run_through(&r);
     unsigned stride = c->stride == 0 ? 1 : c->stride;
     for (uint64_t op = 0; c->is_cut_mode && run_cut(&r, op); op += stride) {

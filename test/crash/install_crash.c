@@ -16,16 +16,16 @@
 
 #include "cluster_fixture.h"
 #include "crash.h"
-#include "restore/survivor.h"
+#include "restore/offline_member.h"
 
 enum { KEYS = 40 };
 
 struct ctx {
     struct cluster_fixture f;
     bool is_open;
-    struct sim_disk *end[3]; /* of the others, when it is over */
-    unsigned acked;          /* keys k0 .. */
-    raft_index promised;
+    struct sim_disk *final_disks[3]; /* of the others, when it is over */
+    unsigned acked;                  /* keys k0 .. */
+    raft_index acked_index;
 };
 
 static unsigned rounds; /* snapshots received in one run */
@@ -42,8 +42,8 @@ static void ctx_destroy(void *arg)
         cf_deinit(&c->f);
     }
     for (unsigned i = 0; i < 3; i++) {
-        if (c->end[i] != NULL) {
-            sim_disk_destroy(c->end[i]);
+        if (c->final_disks[i] != NULL) {
+            sim_disk_destroy(c->final_disks[i]);
         }
     }
     mem_free(c);
@@ -85,7 +85,7 @@ static int put_some(struct ctx *c, unsigned count)
 }
 
 /* A leader that is not the member on the disk. */
-static int lead(struct ctx *c)
+static int ensure_other_leader(struct ctx *c)
 {
     if (cf_wait_leader(&c->f) == 0) {
         return cf_transfer(&c->f, 0, c->f.members[1].id);
@@ -93,9 +93,9 @@ static int lead(struct ctx *c)
     return 0;
 }
 
-static int fall_behind(struct ctx *c)
+static int make_follower_lag(struct ctx *c)
 {
-    int err = lead(c);
+    int err = ensure_other_leader(c);
     cf_isolate(&c->f, 0, true);
     for (unsigned i = 0; err == 0 && i < 3; i++) {
         err = put_some(c, 5);
@@ -112,10 +112,10 @@ static int prepare(void *arg, struct env_disk *disk)
     cf_start_all(&c->f);
     int err = put_some(c, 4);
     cf_run(&c->f, 500);
-    return err == 0 ? fall_behind(c) : err;
+    return err == 0 ? make_follower_lag(c) : err;
 }
 
-static bool is_in(struct cluster_fixture *f)
+static bool has_caught_up(struct cluster_fixture *f)
 {
     if (f->members[0].is_failed) {
         return true;
@@ -126,10 +126,11 @@ static bool is_in(struct cluster_fixture *f)
 
 static int receive(struct ctx *c)
 {
-    unsigned before = c->f.members[0].epochs;
+    unsigned before = c->f.members[0].snapshots_installed;
     cf_isolate(&c->f, 0, false);
-    bool is_done = cf_run_until(&c->f, is_in, 20000);
-    if (c->f.members[0].is_failed || !is_done || c->f.members[0].epochs != before + 1) {
+    bool is_done = cf_run_until(&c->f, has_caught_up, 20000);
+    if (c->f.members[0].is_failed || !is_done ||
+        c->f.members[0].snapshots_installed != before + 1) {
         return ERR_IO;
     }
     int err = put_some(c, 3);
@@ -142,17 +143,17 @@ static int workload(void *arg, struct env_disk *disk)
     struct ctx *c = arg;
     int err = receive(c);
     for (unsigned i = 1; err == 0 && i < rounds; i++) {
-        err = fall_behind(c);
+        err = make_follower_lag(c);
         cf_run(&c->f, 31000); /* no compaction before */
-        err = err == 0 ? fall_behind(c) : err;
+        err = err == 0 ? make_follower_lag(c) : err;
         err = err == 0 ? receive(c) : err;
     }
     if (c->f.members[0].driver != NULL) {
         cf_stop(&c->f, 0);
     }
-    c->promised = c->f.members[0].promised;
+    c->acked_index = c->f.members[0].acked_index;
     for (unsigned i = 1; i < 3; i++) {
-        c->end[i] = sim_disk_clone(c->f.members[i].disk);
+        c->final_disks[i] = sim_disk_clone(c->f.members[i].disk);
     }
     cf_deinit(&c->f);
     c->is_open = false;
@@ -185,14 +186,14 @@ static int has_all_keys(struct cluster_fixture *f, unsigned count, struct buf *o
 }
 
 /* Whoever only looks into the directory sees what a start finds. */
-static int start_as_seen(struct cluster_fixture *f, struct buf *out)
+static int start_and_compare_offline_view(struct cluster_fixture *f, struct buf *out)
 {
-    const struct survivor_place place = {f->members[0].test_disk, "d", ""};
-    struct survivor s;
-    int err = survivor_open(&place, &s, out);
+    const struct offline_member_dirs place = {f->members[0].test_disk, "d", ""};
+    struct offline_member s;
+    int err = offline_member_open(&place, &s, out);
     struct raft_entry_id last = s.last;
     raft_index committed = s.committed;
-    survivor_close(&s);
+    offline_member_close(&s);
     err = err != 0 ? err : start(f, 0, out);
     if (err != 0) {
         return err;
@@ -207,13 +208,13 @@ static int start_as_seen(struct cluster_fixture *f, struct buf *out)
     return 0;
 }
 
-static int look(const struct ctx *c, struct cluster_fixture *f, struct buf *out)
+static int check_cluster(const struct ctx *c, struct cluster_fixture *f, struct buf *out)
 {
-    raft_index promised = c->is_open ? c->f.members[0].promised : c->promised;
-    int err = start_as_seen(f, out);
-    if (err == 0 && cf_status(f, 0).raft.last_index < promised) {
+    raft_index acked_index = c->is_open ? c->f.members[0].acked_index : c->acked_index;
+    int err = start_and_compare_offline_view(f, out);
+    if (err == 0 && cf_status(f, 0).raft.last_index < acked_index) {
         buf_printf(out, "acknowledged %llu to the leader and has %llu",
-                   (unsigned long long)promised,
+                   (unsigned long long)acked_index,
                    (unsigned long long)cf_status(f, 0).raft.last_index);
         err = ERR_MISMATCH;
     }
@@ -240,11 +241,11 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
     struct sim_disk *others[3] = {NULL};
     configure(f, disk);
     for (unsigned i = 1; i < 3; i++) {
-        others[i] = sim_disk_clone(c->is_open ? c->f.members[i].disk : c->end[i]);
+        others[i] = sim_disk_clone(c->is_open ? c->f.members[i].disk : c->final_disks[i]);
         sim_disk_crash(others[i], SIM_CRASH_LOSE_ALL, 1);
         f->members[i].disk = others[i];
     }
-    int err = look(c, f, out);
+    int err = check_cluster(c, f, out);
     for (unsigned i = 0; i < 3; i++) {
         if (f->members[i].driver != NULL) {
             cf_stop(f, i);

@@ -29,7 +29,7 @@ struct workload {
     void (*configure)(struct driver_config *c); /* may be NULL */
     unsigned seeds;
     unsigned stride;
-    const char *rows;
+    const char *covered_rules;
     bool is_double; /* a second power cut in the recovery from the first */
 };
 
@@ -58,7 +58,7 @@ static int puts_of(struct model *md, struct member_fixture *m, unsigned count, u
 }
 
 /* Time for the interval of a batch. */
-static void settle(struct member_fixture *m)
+static void wait_for_commit(struct member_fixture *m)
 {
     mf_wait_ms(m, 250);
 }
@@ -74,14 +74,14 @@ static int restart(struct member_fixture *m)
 static int first_start(struct model *md, struct member_fixture *m)
 {
     (void)md;
-    settle(m);
+    wait_for_commit(m);
     return 0;
 }
 
 static int put_sequence(struct model *md, struct member_fixture *m)
 {
     TRY(puts_of(md, m, 20, 8, 20));
-    settle(m);
+    wait_for_commit(m);
     return puts_of(md, m, 10, 8, 20);
 }
 
@@ -103,7 +103,7 @@ static int overwrite_delete(struct model *md, struct member_fixture *m)
             TRY(model_delete(md, m, key_of(key, i % 5)));
         }
         if (i % 8 == 7) {
-            settle(m);
+            wait_for_commit(m);
         }
     }
     return 0;
@@ -113,11 +113,11 @@ static int delete_all(struct model *md, struct member_fixture *m)
 {
     char key[MODEL_KEY_BYTES];
     TRY(puts_of(md, m, 12, 12, 40));
-    settle(m);
+    wait_for_commit(m);
     for (unsigned i = 0; i < 12; i++) {
         TRY(model_delete(md, m, key_of(key, i)));
     }
-    settle(m);
+    wait_for_commit(m);
     return model_put(md, m, "again", 10);
 }
 
@@ -125,7 +125,7 @@ static int big_values(struct model *md, struct member_fixture *m)
 {
     for (unsigned i = 0; i < 5; i++) {
         TRY(puts_of(md, m, 2, 3, 40000 + i * 1000));
-        settle(m);
+        wait_for_commit(m);
     }
     return 0;
 }
@@ -164,7 +164,7 @@ static int segment_cut_bursts(struct model *md, struct member_fixture *m)
 {
     for (int i = 0; i < 5; i++) {
         TRY(model_burst(md, m, "c", 60));
-        settle(m);
+        wait_for_commit(m);
     }
     return 0;
 }
@@ -173,7 +173,7 @@ static int file_growth(struct model *md, struct member_fixture *m)
 {
     for (unsigned i = 0; i < 8; i++) {
         TRY(puts_of(md, m, 3, 60, 30000));
-        settle(m);
+        wait_for_commit(m);
     }
     return 0;
 }
@@ -204,7 +204,7 @@ static int long_records(struct model *md, struct member_fixture *m)
 {
     for (int i = 0; i < 8; i++) {
         TRY(puts_of(md, m, 2, 6, 5000));
-        settle(m);
+        wait_for_commit(m);
     }
     return 0;
 }
@@ -213,7 +213,7 @@ static int raft_snapshots(struct model *md, struct member_fixture *m)
 {
     for (int i = 0; i < 5; i++) {
         TRY(puts_of(md, m, 9, 6, 300));
-        settle(m);
+        wait_for_commit(m);
     }
     return 0;
 }
@@ -222,7 +222,7 @@ static int snapshot_restart(struct model *md, struct member_fixture *m)
 {
     for (int i = 0; i < 3; i++) {
         TRY(puts_of(md, m, 12, 6, 200));
-        settle(m);
+        wait_for_commit(m);
         TRY(restart(m));
     }
     return puts_of(md, m, 4, 6, 200);
@@ -254,10 +254,10 @@ static int slow_wal(struct model *md, struct member_fixture *m)
 static int defrag(struct model *md, struct member_fixture *m)
 {
     TRY(puts_of(md, m, 12, 4, 3000));
-    settle(m);
+    wait_for_commit(m);
     TRY(mf_defrag(m));
     TRY(puts_of(md, m, 4, 4, 3000));
-    settle(m);
+    wait_for_commit(m);
     return mf_defrag(m);
 }
 
@@ -266,7 +266,7 @@ static int defrag_snapshot(struct model *md, struct member_fixture *m)
     TRY(puts_of(md, m, 10, 4, 500));
     TRY(mf_defrag(m));
     TRY(puts_of(md, m, 12, 4, 500));
-    settle(m);
+    wait_for_commit(m);
     return mf_defrag(m);
 }
 
@@ -281,7 +281,7 @@ static int compaction(struct model *md, struct member_fixture *m)
 {
     TRY(puts_of(md, m, 20, 4, 30));
     TRY(model_compact(md, m, 10, false));
-    settle(m);
+    wait_for_commit(m);
     TRY(puts_of(md, m, 6, 4, 30));
     TRY(model_compact(md, m, 22, true));
     return puts_of(md, m, 3, 4, 30);
@@ -304,7 +304,7 @@ static int compaction_restart(struct model *md, struct member_fixture *m)
     TRY(puts_of(md, m, 24, 3, 20));
     TRY(model_compact(md, m, 20, false));
     TRY(restart(m));
-    settle(m);
+    wait_for_commit(m);
     return puts_of(md, m, 3, 3, 20);
 }
 
@@ -320,7 +320,7 @@ static int index_files(struct model *md, struct member_fixture *m)
     TRY(compaction_restart(md, m));
     TRY(model_compact(md, m, 25, true));
     TRY(restart(m));
-    settle(m);
+    wait_for_commit(m);
     return puts_of(md, m, 3, 3, 20);
 }
 
@@ -332,7 +332,7 @@ static int compaction_defrag(struct model *md, struct member_fixture *m)
     return puts_of(md, m, 3, 3, 1000);
 }
 
-static void small_memory(struct driver_config *c)
+static void fast_shrinking(struct driver_config *c)
 {
     c->space_memory_ms = 1200;
     c->space_spare_bytes = 4096;
@@ -360,7 +360,7 @@ static int leases(struct model *md, struct member_fixture *m)
     TRY(mf_lease_grant(m, 7, 100));
     TRY(puts_of(md, m, 5, 3, 20));
     TRY(mf_lease_grant(m, 8, 200));
-    settle(m);
+    wait_for_commit(m);
     TRY(restart(m));
     return puts_of(md, m, 3, 3, 20);
 }
@@ -369,7 +369,7 @@ static int alarms(struct model *md, struct member_fixture *m)
 {
     TRY(puts_of(md, m, 4, 3, 20));
     TRY(mf_alarm(m, 1, 77, SCHEMA_ALARM_NOSPACE));
-    settle(m);
+    wait_for_commit(m);
     TRY(mf_alarm(m, 2, 77, SCHEMA_ALARM_NOSPACE));
     return puts_of(md, m, 4, 3, 20);
 }
@@ -385,7 +385,7 @@ static int quota(struct model *md, struct member_fixture *m)
     int err = 0;
     for (unsigned i = 0; err == 0 && i < 12; i++) {
         err = puts_of(md, m, 1, 6, 8000);
-        settle(m);
+        wait_for_commit(m);
     }
     return err == ERR_RPC_NO_SPACE ? 0 : err;
 }
@@ -395,11 +395,11 @@ static void tiny_cache(struct driver_config *c)
     c->page_cache_bytes = 8192;
 }
 
-static int cold_pages(struct model *md, struct member_fixture *m)
+static int uncached_pages(struct model *md, struct member_fixture *m)
 {
     struct buf out = BUF_INIT;
     int err = puts_of(md, m, 12, 12, 2000);
-    settle(m);
+    wait_for_commit(m);
     for (unsigned i = 0; err == 0 && i < 12; i++) {
         char key[MODEL_KEY_BYTES];
         err = mf_get(m, key_of(key, i), 0, &out);
@@ -423,7 +423,7 @@ static int everything(struct model *md, struct member_fixture *m)
         TRY(puts_of(md, m, 8, 5, 400));
         TRY(model_burst(md, m, "e", 10));
         TRY(model_delete(md, m, "k01"));
-        settle(m);
+        wait_for_commit(m);
         TRY(model_compact(md, m, 10 + 15 * (int64_t)i, i % 2 == 0));
     }
     TRY(restart(m));
@@ -462,11 +462,11 @@ static const struct workload workloads[] = {
     {"compact", "compaction_restart", compaction_restart, small_slices, 0, 1, "C2"},
     {"compact", "index_files", index_files, with_index, 0, 1, "C2"},
     {"compact", "compaction_defrag", compaction_defrag, NULL, 0, 1, "C2 D2"},
-    {"compact", "shrinks", shrinks, small_memory, 0, 1, "B1 B2 B3"},
+    {"compact", "shrinks", shrinks, fast_shrinking, 0, 1, "B1 B2 B3"},
     {"odd", "leases", leases, NULL, 0, 1, "R1"},
     {"odd", "alarms", alarms, NULL, 0, 1, "R1"},
     {"odd", "quota", quota, tiny_quota, 0, 1, "R1"},
-    {"odd", "cold_pages", cold_pages, tiny_cache, 0, 1, "B1"},
+    {"odd", "cold_pages", uncached_pages, tiny_cache, 0, 1, "B1"},
     {"odd", "hashes", hashes, NULL, 0, 1, "B4"},
     {"odd", "everything", everything, all_small, 0, 1, "all", false},
     {"double", "torn_tail", put_sequence, NULL, 2, 3, "W7 R5", true},
@@ -515,7 +515,7 @@ static int run(void *ctx, struct env_disk *disk)
     return err == 0 ? disk->ops->mkdir(disk, "end", 0700) : err;
 }
 
-static int look(const struct ctx *c, struct member_fixture *m, struct buf *out)
+static int start_and_verify(const struct ctx *c, struct member_fixture *m, struct buf *out)
 {
     int err = mf_start(m);
     if (err != 0) {
@@ -533,7 +533,7 @@ static int check(void *ctx, struct env_disk *disk, struct buf *out)
     struct member_fixture m;
     configure(c, &m, disk);
     m.config.quota_bytes = -1;
-    int err = look(c, &m, out);
+    int err = start_and_verify(c, &m, out);
     if (c->w->is_double) {
         member_fixture_deinit(
             &m); /* the second cut comes in here: nothing of its own may be left */
@@ -673,7 +673,8 @@ int main(int argc, char **argv)
         points += r.ops;
         crashes += r.crashes;
         printf("%s %s (%s): %llu operations, %llu crashes\n", err == 0 ? "ok" : "FAILED", c.name,
-               workloads[i].rows, (unsigned long long)r.ops, (unsigned long long)r.crashes);
+               workloads[i].covered_rules, (unsigned long long)r.ops,
+               (unsigned long long)r.crashes);
         (void)fflush(stdout);
         passed += err == 0;
         failed += err != 0;

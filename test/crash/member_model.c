@@ -83,23 +83,23 @@ struct state {
     int64_t compact_rev;
 };
 
-static size_t state_find(const struct state *st, const char *key, bool *is_there)
+static size_t state_find(const struct state *st, const char *key, bool *exists)
 {
     size_t i = 0;
     while (i < st->count && strcmp(st->keys[i]->key, key) < 0) {
         i++;
     }
-    *is_there = i < st->count && strcmp(st->keys[i]->key, key) == 0;
+    *exists = i < st->count && strcmp(st->keys[i]->key, key) == 0;
     return i;
 }
 
 static void state_step(struct state *st, const struct model_step *s)
 {
-    bool is_there;
-    size_t i = state_find(st, s->key, &is_there);
+    bool exists;
+    size_t i = state_find(st, s->key, &exists);
     switch (s->kind) {
     case MODEL_PUT:
-        if (!is_there) {
+        if (!exists) {
             ensure(st->count < MODEL_KEYS_MAX);
             memmove(&st->keys[i + 1], &st->keys[i], (st->count - i) * sizeof(st->keys[0]));
             st->count++;
@@ -108,7 +108,7 @@ static void state_step(struct state *st, const struct model_step *s)
         st->rev++;
         break;
     case MODEL_DELETE:
-        if (is_there) {
+        if (exists) {
             st->count--;
             memmove(&st->keys[i], &st->keys[i + 1], (st->count - i) * sizeof(st->keys[0]));
             st->rev++;
@@ -135,13 +135,13 @@ static void state_text(const struct state *st, struct buf *out)
     buf_deinit(&value);
 }
 
-int model_check(const struct model *md, struct member_fixture *m, struct buf *why)
+int model_check(const struct model *md, struct member_fixture *m, struct buf *reason)
 {
     struct buf found = BUF_INIT, want = BUF_INIT;
     int64_t rev = 0;
     int err = mf_dump(m, &found, &rev);
     if (err != 0) {
-        buf_printf(why, "cannot read: %s", err_text(err));
+        buf_printf(reason, "cannot read: %s", err_text(err));
         buf_deinit(&found);
         return err;
     }
@@ -162,7 +162,7 @@ int model_check(const struct model *md, struct member_fixture *m, struct buf *wh
     }
     if (!is_match) {
         buf_printf(
-            why,
+            reason,
             "revision %lld, compacted %lld, %zu bytes of pairs: not the state after any k of "
             "the requests, %zu acknowledged <= k <= %zu begun",
             (long long)rev, (long long)compact_rev, found.len, md->acked, md->begun);

@@ -39,6 +39,6 @@ int model_compact(struct model *md, struct member_fixture *m, int64_t rev, bool 
 int model_burst(struct model *md, struct member_fixture *m, const char *prefix, size_t count);
 
 /* Compares a running member with the model; reason in why. */
-int model_check(const struct model *md, struct member_fixture *m, struct buf *why);
+int model_check(const struct model *md, struct member_fixture *m, struct buf *reason);
 
 #endif

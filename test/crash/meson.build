@@ -25,7 +25,7 @@ foreach group : ['new', 'volumes', 'cut', 'errors', 'alarms']
   test('crash-restore-' + group, restore_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
-beside_crash = executable('beside_crash', 'beside_crash.c', '../lib/member_fixture.c',
+beside_crash = executable('beside_crash', 'staging_crash.c', '../lib/member_fixture.c',
   include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, restore_dep])
 foreach group : ['inside', 'outside', 'cut']
   test('crash-beside-' + group, beside_crash, args: group, suite: 'crash', timeout: 300)
@@ -35,7 +35,7 @@ endforeach
 foreach mutant : ['SEAL_PAST_DURABLE', 'META_FIRST']
   mutant_exe = executable('member_crash_' + mutant.to_lower(), member_crash_sources,
     '../../src/store/backend/backend.c', '../../src/store/backend/batch.c', '../../src/store/backend/deferred.c', '../../src/store/backend/rev.c',
-    '../../src/store/backend/space.c', '../../src/store/backend/tail.c', '../../src/store/backend/view.c',
+    '../../src/store/backend/online_defrag.c', '../../src/store/backend/write_buffer.c', '../../src/store/backend/view.c',
     '../../src/member/core/apply.c', '../../src/member/state_machine/commit.c', '../../src/store/bolt/commit.c',
     include_directories: crash_test_inc, c_args: '-DCAIRN_MUTANT_' + mutant,
     dependencies: [crash_dep, node_dep])

@@ -16,7 +16,7 @@
 #include "schema/schema.h"
 
 #define SNAPSHOT "snapshot.db"
-#define WORDS "has not come to its end"
+#define INCOMPLETE_TEXT "has not come to its end"
 
 enum { FILE_BYTES_MAX = 1 << 24 };
 
@@ -105,12 +105,13 @@ static int check_content(struct member_fixture *m, struct buf *out)
     return err;
 }
 
-static int check_refused(struct env_disk *disk, const char *text, bool is_done, struct buf *out)
+static int check_rejected(struct env_disk *disk, const char *text, bool is_done, struct buf *out)
 {
     struct buf reason = BUF_INIT;
     int err = restore(disk, &reason);
-    bool is_told = strstr(text, WORDS) != NULL && strstr(buf_cstr(&reason), WORDS) != NULL;
-    if (err == 0 || !is_told || is_done) {
+    bool is_explained =
+        strstr(text, INCOMPLETE_TEXT) != NULL && strstr(buf_cstr(&reason), INCOMPLETE_TEXT) != NULL;
+    if (err == 0 || !is_explained || is_done) {
         buf_printf(out, "%s; the server says: %s; a second restore: %s", is_done ? "done" : "begun",
                    text, err == 0 ? "works" : buf_cstr(&reason));
         err = ERR_CORRUPT;
@@ -133,7 +134,7 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
     struct member_fixture m;
     member_fixture_init(&m, disk);
     int err = mf_start(&m);
-    err = err == 0 ? check_content(&m, out) : check_refused(disk, m.text, c->is_done, out);
+    err = err == 0 ? check_content(&m, out) : check_rejected(disk, m.text, c->is_done, out);
     member_fixture_deinit(&m);
     return err;
 }

@@ -164,17 +164,17 @@ static int log_recover(struct env_disk *d, uint32_t *out_count)
 }
 
 /* What is taken for record n must be its bytes. */
-static bool records_are_true(struct env_disk *d, uint32_t count)
+static bool records_are_intact(struct env_disk *d, uint32_t count)
 {
     struct buf all = BUF_INIT;
     uint8_t expected[RECORD_BYTES];
-    bool is_true = env_read_file(d, "log", SIZE_MAX / 2, &all) == 0;
-    for (uint32_t i = 0; is_true && i < count; i++) {
+    bool is_intact = env_read_file(d, "log", SIZE_MAX / 2, &all) == 0;
+    for (uint32_t i = 0; is_intact && i < count; i++) {
         record_make(i, expected);
-        is_true = memcmp(all.data + (size_t)i * RECORD_BYTES, expected, RECORD_BYTES) == 0;
+        is_intact = memcmp(all.data + (size_t)i * RECORD_BYTES, expected, RECORD_BYTES) == 0;
     }
     buf_deinit(&all);
-    return is_true;
+    return is_intact;
 }
 
 static int log_check(void *arg, struct env_disk *d, struct buf *out)
@@ -190,7 +190,7 @@ static int log_check(void *arg, struct env_disk *d, struct buf *out)
         buf_printf(out, "%u records, %u acknowledged, %u begun", count, ctx->acked, ctx->begun);
         return -1;
     }
-    if (count > 0 && !records_are_true(d, count)) {
+    if (count > 0 && !records_are_intact(d, count)) {
         buf_append_cstr(out, "a record has other bytes");
         return -1;
     }
@@ -205,7 +205,7 @@ static const struct crash_case log_case = {
     .check = log_check,
 };
 
-static void the_correct_log_survives_everything(void **state)
+static void correct_log_survives_every_crash(void **state)
 {
     (void)state;
     struct crash_case c = log_case;
@@ -218,7 +218,7 @@ static void the_correct_log_survives_everything(void **state)
     assert_true(report.crashes > report.ops * 10);
 }
 
-static void each_broken_log_is_found(void **state)
+static void each_broken_log_is_detected(void **state)
 {
     (void)state;
     static const enum mutant mutants[] = {MUTANT_NO_SYNC, MUTANT_NO_DIR_SYNC, MUTANT_NO_CHECKSUM,
@@ -244,7 +244,7 @@ static void split_log_rename(struct sim_disk *d)
     sim_disk_split_rename(d, "log");
 }
 
-static void mutants_of_the_disk_are_found(void **state)
+static void disk_mutants_are_detected(void **state)
 {
     (void)state;
     struct crash_case c = log_case;
@@ -268,7 +268,7 @@ static int prepare_one(void *arg, struct env_disk *d)
     return err;
 }
 
-static void what_was_prepared_is_no_crash_point(void **state)
+static void prepare_operations_are_not_counted(void **state)
 {
     (void)state;
     struct crash_case c = log_case;
@@ -284,10 +284,10 @@ static void what_was_prepared_is_no_crash_point(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_correct_log_survives_everything),
-        cmocka_unit_test(each_broken_log_is_found),
-        cmocka_unit_test(mutants_of_the_disk_are_found),
-        cmocka_unit_test(what_was_prepared_is_no_crash_point),
+        cmocka_unit_test(correct_log_survives_every_crash),
+        cmocka_unit_test(each_broken_log_is_detected),
+        cmocka_unit_test(disk_mutants_are_detected),
+        cmocka_unit_test(prepare_operations_are_not_counted),
     };
     return cmocka_run_group_tests_name("crash/selftest", tests, NULL, NULL);
 }

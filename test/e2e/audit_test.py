@@ -36,7 +36,7 @@ def lines(s, **want):
     return [x for x in got if all(x.get(k) == v for k, v in want.items())]
 
 
-def test_changes(t):
+def test_writes_are_logged_without_values(t):
     s = audited(t)
     s.ctl('put', '/a', 'the-value')
     s.ctl('put', 'b"\\\n\xff', 'the-value')
@@ -64,7 +64,7 @@ def test_changes(t):
     assert stat.S_IMODE(s.audit.stat().st_mode) == 0o600
 
 
-def test_people(t):
+def test_users_are_logged_without_passwords(t):
     s = audited(t, '--audit-log-reads')
     populate(s.ctl)
     s.ctl('put', 'a', 'v', *ALICE)
@@ -96,7 +96,7 @@ def test_the_target_of_a_request_does_not_replace_the_member(t):
     assert (line['member'], line.get('target')) == ('default', f'{added:x}'), line
 
 
-def test_each_member_writes_its_own(t):
+def test_only_the_serving_member_logs_a_request(t):
     c = Cluster(t)
     for m in c.members:
         m.audit = t.dir / f'{m.name}.log'
@@ -109,7 +109,7 @@ def test_each_member_writes_its_own(t):
     assert [len(lines(m, key='/by/a/follower')) for m in c.members] == [int(m is follower) for m in c.members]
 
 
-def test_files(t):
+def test_symlink_is_rejected_and_full_file_is_rotated(t):
     """Links and other people's things end the start; a file that is full makes room for the next."""
     target = t.dir / 'target'
     target.write_text('')
@@ -147,7 +147,7 @@ def test_every_operation_of_a_txn_is_recorded(t):
     s = audited(t, '--max-txn-ops=5000')
     keys = [f'/{"k" * 200}{i}' for i in range(2000)]
     puts = [field(2, put_request(k.encode())) for k in keys]
-    h2raw.Peer(('127.0.0.1', s.client_port)).ask('/etcdserverpb.KV/Txn',
+    h2raw.Peer(('127.0.0.1', s.client_port)).request('/etcdserverpb.KV/Txn',
                                                  txn_request([*puts[:1000], field(4, txn_request(puts[1000:]))]))
     s.stop()
     txn, = lines(s, op='KV/Txn', result='OK', revision=2, branch='then')
@@ -189,7 +189,7 @@ def test_reset_writes_are_logged_as_applied_exactly_if_they_were(t):
         if i % 2:
             s.get('/version')  # lets the write reach Raft first
         peer.send(h2raw.frame(h2raw.RST, 0, stream, h2raw.CANCEL.to_bytes(4, 'big')))
-    peer.ask('/etcdserverpb.KV/Put', put_request(b'last'))
+    peer.request('/etcdserverpb.KV/Put', put_request(b'last'))
     stored = {base64.b64decode(kv['key']).decode(): kv['mod_revision'] for kv in s.json('get', '/k', '--prefix')['kvs']}
     s.stop()
     assert {x['key']: x['revision'] for x in lines(s, op='KV/Put', result='OK') if x['key'] != 'last'} == stored
@@ -198,7 +198,7 @@ def test_reset_writes_are_logged_as_applied_exactly_if_they_were(t):
 def test_abandoned_lock_is_not_logged_as_acquired(t):
     s = audited(t)
     holder, waiter = (h2raw.Peer(('127.0.0.1', s.client_port)) for _ in range(2))
-    holder.ask('/v3lockpb.Lock/Lock', field(1, b'lock'))
+    holder.request('/v3lockpb.Lock/Lock', field(1, b'lock'))
     waiter.call(field(1, b'lock'), '/v3lockpb.Lock/Lock')
     until('the second client waits', lambda: s.json('get', 'lock', '--prefix')['count'] == 2)
     waiter.s.close()
@@ -265,7 +265,7 @@ def test_standard_output(t):
     peer = h2raw.Peer(('127.0.0.1', s.client_port))
     large = txn_request([field(2, put_request(b'\xff' * 255 + bytes([i]))) for i in range(128)])
     for _ in range(120):  # 160 KiB a line
-        peer.ask('/etcdserverpb.KV/Txn', large)
+        peer.request('/etcdserverpb.KV/Txn', large)
     until('dropped lines are counted', lambda: metric(s, 'cairn_audit_lost_lines_total') > 0)
     assert s.stop() in (0, -signal.SIGTERM)
 
@@ -315,7 +315,7 @@ def test_large_txn_that_is_accepted_after_its_arrival(t):
     anonymous.enable_auth()
     root = user(leader.client_port, b'root')
     follower.process.send_signal(signal.SIGSTOP)
-    root.ask('/etcdserverpb.Auth/AuthDisable')
+    root.request('/etcdserverpb.Auth/AuthDisable')
     stream = anonymous.start(KV + 'Txn', txn_of(success=[op_put(b'late', b'v' * 100_000)]))
     follower.process.send_signal(signal.SIGCONT)
     anonymous.finish(stream)

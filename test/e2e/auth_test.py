@@ -30,7 +30,7 @@ BAD_TOKEN = 'etcdserver: invalid auth token'
 BAD_LOGIN = 'etcdserver: authentication failed, invalid user ID or password'
 
 
-def refused(run, text, *args, **kw):
+def expect_error(run, text, *args, **kw):
     _, err, rc = run(*args, ok=False, **kw)
     assert rc != 0 and text in err, (args, rc, err)
 
@@ -66,30 +66,30 @@ def wait_for(what, cond):
         time.sleep(0.1)
 
 
-def test_switch(t):
+def test_enable_and_disable(t):
     s = server(t).start()
     for ctl in 'cairnctl', 'debian-etcdctl':
-        refused(s.ctl, 'etcdserver: root user does not exist', 'auth', 'enable', ctl=ctl)
+        expect_error(s.ctl, 'etcdserver: root user does not exist', 'auth', 'enable', ctl=ctl)
     populate(s.ctl)
-    refused(s.ctl, EMPTY, 'get', 'a')
+    expect_error(s.ctl, EMPTY, 'get', 'a')
     for ctl in 'cairnctl', 'debian-etcdctl':
-        refused(s.ctl, BAD_LOGIN, '--user', 'alice:no', 'get', 'a', ctl=ctl)
-        refused(s.ctl, BAD_LOGIN, '--user', 'nobody:apw', 'get', 'a', ctl=ctl)
+        expect_error(s.ctl, BAD_LOGIN, '--user', 'alice:no', 'get', 'a', ctl=ctl)
+        expect_error(s.ctl, BAD_LOGIN, '--user', 'nobody:apw', 'get', 'a', ctl=ctl)
         assert s.ctl(*ALICE, 'get', 'a', ctl=ctl)[0] == 'a\nv\n'
-        refused(s.ctl, DENIED, *ALICE, 'get', 'c', ctl=ctl)
-        refused(s.ctl, DENIED, *ALICE, 'auth', 'disable', ctl=ctl)
-        refused(s.ctl, 'etcdserver: invalid auth management', *ROOT, 'user', 'delete', 'root', ctl=ctl)
-        refused(s.ctl, 'etcdserver: invalid auth management', *ROOT, 'role', 'delete', 'root', ctl=ctl)
-        refused(s.ctl, 'etcdserver: invalid auth management', *ROOT, 'user', 'revoke-role', 'root', 'root', ctl=ctl)
+        expect_error(s.ctl, DENIED, *ALICE, 'get', 'c', ctl=ctl)
+        expect_error(s.ctl, DENIED, *ALICE, 'auth', 'disable', ctl=ctl)
+        expect_error(s.ctl, 'etcdserver: invalid auth management', *ROOT, 'user', 'delete', 'root', ctl=ctl)
+        expect_error(s.ctl, 'etcdserver: invalid auth management', *ROOT, 'role', 'delete', 'root', ctl=ctl)
+        expect_error(s.ctl, 'etcdserver: invalid auth management', *ROOT, 'user', 'revoke-role', 'root', 'root', ctl=ctl)
     token = login(s.client_port, 'alice', 'apw')
     s.ctl(*ROOT, 'auth', 'disable')
     assert s.ctl('get', 'c')[0] == 'c\nv\n'
     assert s.ctl(*with_token(token), 'get', 'c')[0] == 'c\nv\n'  # nobody looks at it
     s.ctl('auth', 'enable')
-    refused(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')  # it did not come back
+    expect_error(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')  # it did not come back
 
 
-def test_keys(t):
+def test_key_permissions(t):
     s = server(t).start()
     populate(s.ctl)
     for args in (('get', 'a', 'c'), ('get', 'a', 'b'), ('get', 'p', '--prefix'), ('get', 'x', '--from-key'),
@@ -101,23 +101,23 @@ def test_keys(t):
         if args[-1] == '--consistency=s' and args[1] == 'a':
             s.ctl(*ALICE, *args)
         else:
-            refused(s.ctl, DENIED, *ALICE, *args)
+            expect_error(s.ctl, DENIED, *ALICE, *args)
     # What is written but may not be read: no previous value.
     s.ctl(*ROOT, 'role', 'grant-permission', 'r', 'write', 'w')
     s.ctl(*ALICE, 'put', 'w', '1')
-    refused(s.ctl, DENIED, *ALICE, 'put', 'w', '2', '--prev-kv')
-    refused(s.ctl, DENIED, *ALICE, 'del', 'w', '--prev-kv')
-    refused(s.ctl, DENIED, *ALICE, 'get', 'w')
+    expect_error(s.ctl, DENIED, *ALICE, 'put', 'w', '2', '--prev-kv')
+    expect_error(s.ctl, DENIED, *ALICE, 'del', 'w', '--prev-kv')
+    expect_error(s.ctl, DENIED, *ALICE, 'get', 'w')
     s.ctl(*ALICE, 'del', 'w')
     # A role that is taken away counts at once.
     s.ctl(*ROOT, 'role', 'revoke-permission', 'r', 'a', 'b')
-    refused(s.ctl, DENIED, *ALICE, 'get', 'a')
+    expect_error(s.ctl, DENIED, *ALICE, 'get', 'a')
     assert s.ctl(*ALICE, 'get', 'b')[0] == 'b\nv\n'
     s.ctl(*ROOT, 'role', 'delete', 'r')
-    refused(s.ctl, DENIED, *ALICE, 'get', 'b')
+    expect_error(s.ctl, DENIED, *ALICE, 'get', 'b')
 
 
-def test_txn(t):
+def test_txn_permissions_cover_both_branches(t):
     s = server(t).start()
     populate(s.ctl)
     for text, is_good in ((b'mod("a") > "0"\n\nget a\nput b 1\n\nput b 2\n\n', True),
@@ -129,7 +129,7 @@ def test_txn(t):
         assert (rc == 0) == is_good and (is_good or DENIED in err), (text, out, err)
 
 
-def test_leases(t):
+def test_lease_permissions(t):
     s = server(t).start()
     populate(s.ctl)
 
@@ -138,19 +138,19 @@ def test_leases(t):
     mine, roots = grant(), grant()
     s.ctl(*ALICE, 'put', 'a', 'v', f'--lease={mine}')
     s.ctl(*ROOT, 'put', 'c', 'v', f'--lease={roots}')
-    refused(s.ctl, DENIED, *ALICE, 'put', 'b', 'v', f'--lease={roots}')
-    refused(s.ctl, DENIED, *ALICE, 'lease', 'revoke', roots)
-    refused(s.ctl, DENIED, *ALICE, 'lease', 'timetolive', roots, '--keys')
+    expect_error(s.ctl, DENIED, *ALICE, 'put', 'b', 'v', f'--lease={roots}')
+    expect_error(s.ctl, DENIED, *ALICE, 'lease', 'revoke', roots)
+    expect_error(s.ctl, DENIED, *ALICE, 'lease', 'timetolive', roots, '--keys')
     assert 'remaining' in s.ctl(*ALICE, 'lease', 'timetolive', roots)[0]
     assert 'attached keys([a])' in s.ctl(*ALICE, 'lease', 'timetolive', mine, '--keys')[0]
-    refused(s.ctl, DENIED, *ALICE, 'lease', 'list')
-    refused(s.ctl, EMPTY, 'lease', 'grant', '5')
+    expect_error(s.ctl, DENIED, *ALICE, 'lease', 'list')
+    expect_error(s.ctl, EMPTY, 'lease', 'grant', '5')
     s.ctl(*ALICE, 'lease', 'revoke', mine)
     assert s.ctl(*ALICE, 'get', 'a')[0] == ''
     s.ctl(*ROOT, 'lease', 'revoke', roots)
 
 
-def test_watch(t):
+def test_watch_permissions(t):
     s = server(t).start()
     populate(s.ctl)
     token = login(s.client_port, 'alice', 'apw')
@@ -188,7 +188,7 @@ def test_members_and_maintenance(t):
                  ('endpoint', 'hashkv'), ('snapshot', 'save', str(t.dir / 'no.db')),
                  ('user', 'list'), ('role', 'list'), ('user', 'get', 'root'), ('user', 'add', 'x:y'),
                  ('role', 'get', 'root')):
-        refused(s.ctl, DENIED, *ALICE, *args)
+        expect_error(s.ctl, DENIED, *ALICE, *args)
     for args in (('member', 'list'), ('alarm', 'list'), ('endpoint', 'status'), ('user', 'get', 'alice'),
                  ('role', 'get', 'r')):
         s.ctl(*ALICE, *args)
@@ -197,7 +197,7 @@ def test_members_and_maintenance(t):
     s.ctl(*ROOT, 'compaction', '2')
 
 
-def test_tokens(t):
+def test_token_invalidation_and_expiry(t):
     s = server(t, '--auth-token-ttl', '3').start()
     populate(s.ctl)
     s.ctl(*ROOT, 'user', 'add', 'bob:bpw')
@@ -206,28 +206,28 @@ def test_tokens(t):
     assert s.ctl(*with_token(alice), 'get', 'a')[0] == 'a\nv\n'
     assert s.ctl(*with_token('Bearer ' + alice), 'get', 'a')[0] == 'a\nv\n'
     s.ctl(*ROOT, 'user', 'passwd', 'alice', '--interactive=false', input='new')
-    refused(s.ctl, BAD_TOKEN, *with_token(alice), 'get', 'a')
-    refused(s.ctl, BAD_LOGIN, *ALICE, 'get', 'a')
+    expect_error(s.ctl, BAD_TOKEN, *with_token(alice), 'get', 'a')
+    expect_error(s.ctl, BAD_LOGIN, *ALICE, 'get', 'a')
     assert s.ctl('--user', 'alice:new', 'get', 'a')[0] == 'a\nv\n'
     assert s.ctl(*with_token(bob), 'get', 'a')[0] == 'a\nv\n'  # a new revision does not end a simple token
     s.ctl(*ROOT, 'user', 'delete', 'bob')
-    refused(s.ctl, BAD_TOKEN, *with_token(bob), 'get', 'a')
+    expect_error(s.ctl, BAD_TOKEN, *with_token(bob), 'get', 'a')
     alice = login(s.client_port, 'alice', 'new')
 
     def is_over():
         time.sleep(4)  # unused for longer than the TTL and a tick
         return s.ctl(*with_token(alice), 'get', 'a', ok=False)[2] != 0
     wait_for('the token ends', is_over)
-    refused(s.ctl, BAD_TOKEN, *with_token(alice), 'get', 'a')
+    expect_error(s.ctl, BAD_TOKEN, *with_token(alice), 'get', 'a')
 
 
 def test_no_password(t):
     s = server(t).start()
     populate(s.ctl)
     s.ctl(*ROOT, 'user', 'add', 'carol', '--no-password')
-    refused(s.ctl, 'auth: authentication failed, password was given for no password user', '--user', 'carol:x',
+    expect_error(s.ctl, 'auth: authentication failed, password was given for no password user', '--user', 'carol:x',
             'get', 'a')
-    refused(s.ctl, 'bcrypt: password length exceeds 72 bytes', *ROOT, 'user', 'add', 'long:' + 'x' * 73)
+    expect_error(s.ctl, 'bcrypt: password length exceeds 72 bytes', *ROOT, 'user', 'add', 'long:' + 'x' * 73)
     s.ctl(*ROOT, 'user', 'add', 'long:' + 'x' * 72)
 
 
@@ -241,7 +241,7 @@ def sign(folder, cn, subject=None):
         subprocess.run(['openssl', *cmd], check=True, capture_output=True, timeout=HANG_S)
 
 
-def test_certificate(t):
+def test_common_name_identifies_the_user(t):
     c = Cluster(t, 1, is_tls=True, args=[*ARGS, '--client-cert-auth'], binary=BINARY).start()
     for cn in 'alice', 'root', 'stranger':
         sign(c.certs, cn)
@@ -254,21 +254,21 @@ def test_certificate(t):
     populate(c.ctl)
     c.ctl(*ROOT, 'user', 'passwd', 'alice', '--interactive=false', input='other')
     assert run('alice', 'get', 'a')[0] == 'a\nv\n'
-    refused(lambda *a, **kw: run('alice', *a, **kw), DENIED, 'get', 'c')
-    refused(lambda *a, **kw: run('alice', *a, **kw), DENIED, 'user', 'list')
+    expect_error(lambda *a, **kw: run('alice', *a, **kw), DENIED, 'get', 'c')
+    expect_error(lambda *a, **kw: run('alice', *a, **kw), DENIED, 'user', 'list')
     assert 'alice' in run('root', 'user', 'list')[0]
-    refused(lambda *a, **kw: run('stranger', *a, **kw), DENIED, 'get', 'a')
-    refused(lambda *a, **kw: run('stranger', *a, **kw), 'etcdserver: user name not found', 'user', 'list')
+    expect_error(lambda *a, **kw: run('stranger', *a, **kw), DENIED, 'get', 'a')
+    expect_error(lambda *a, **kw: run('stranger', *a, **kw), 'etcdserver: user name not found', 'user', 'list')
     # One without a name: somebody without rights, not nobody.
     nameless = functools.partial(run, 'nameless')
-    refused(nameless, DENIED, 'get', 'a')
-    refused(nameless, DENIED, 'put', 'a', 'x')
-    refused(nameless, EMPTY, 'user', 'list')
+    expect_error(nameless, DENIED, 'get', 'a')
+    expect_error(nameless, DENIED, 'put', 'a', 'x')
+    expect_error(nameless, EMPTY, 'user', 'list')
     nameless('lease', 'grant', '10')
     nameless('endpoint', 'status')
     # A token goes before the certificate, also one that is not good.
-    refused(lambda *a, **kw: run('root', *a, **kw), DENIED, '--user', 'alice:other', 'get', 'c')
-    refused(lambda *a, **kw: run('root', *a, **kw), BAD_TOKEN, *with_token('no.1'), 'get', 'a')
+    expect_error(lambda *a, **kw: run('root', *a, **kw), DENIED, '--user', 'alice:other', 'get', 'c')
+    expect_error(lambda *a, **kw: run('root', *a, **kw), BAD_TOKEN, *with_token('no.1'), 'get', 'a')
 
 
 def test_certificate_while_users_change(t):
@@ -313,21 +313,21 @@ def wait_member(c, m):
     wait_for(m.name, answers)
 
 
-def test_three_members(t):
+def test_auth_state_is_replicated(t):
     c = cluster(t)
     populate(c.ctl)
     for m in c.members:
         token = login(m.client_port, 'alice', 'apw')
         for other in c.members:
             assert c.ctl(*with_token(token), 'get', 'a', members=[other])[0] == 'a\nv\n'
-            refused(c.ctl, DENIED, *with_token(token), 'put', 'c', 'x', members=[other])
+            expect_error(c.ctl, DENIED, *with_token(token), 'put', 'c', 'x', members=[other])
     # Who was away knows it from the log; a token of before its end of memory does not survive there.
     m = c.members[1]
     m.kill()
     c.ctl(*ROOT, 'role', 'revoke-permission', 'r', 'a', 'b', members=[c.members[0]])
     m.start()
     wait_member(c, m)
-    refused(c.ctl, DENIED, *ALICE, 'get', 'a', members=[m])
+    expect_error(c.ctl, DENIED, *ALICE, 'get', 'a', members=[m])
     assert c.ctl(*ALICE, 'get', 'b', members=[m])[0] == 'b\nv\n'
     for m in c.members:
         m.stop()
@@ -335,12 +335,12 @@ def test_three_members(t):
         m.start()
     for m in c.members:
         wait_member(c, m)
-        refused(c.ctl, BAD_LOGIN, '--user', 'alice:no', 'get', 'b', members=[m])
-        refused(c.ctl, DENIED, *ALICE, 'get', 'a', members=[m])
+        expect_error(c.ctl, BAD_LOGIN, '--user', 'alice:no', 'get', 'b', members=[m])
+        expect_error(c.ctl, DENIED, *ALICE, 'get', 'a', members=[m])
         assert c.ctl(*ALICE, 'get', 'b', members=[m])[0] == 'b\nv\n'
 
 
-def test_kill(t):
+def test_auth_state_survives_restart(t):
     s = server(t).start()
     populate(s.ctl)
     for how in s.stop, s.kill:
@@ -351,7 +351,7 @@ def test_kill(t):
         wait_for('it answers', lambda: s.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
         assert s.ctl(*ALICE, 'get', 'a')[0] == 'a\nv\n'
         if how == s.stop:  # an entry that a kill makes it apply again makes the token again
-            refused(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')
+            expect_error(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')
         assert 'AuthRevision: 10' in s.ctl(*ROOT, 'auth', 'status')[0], s.ctl(*ROOT, 'auth', 'status')[0]
 
 
@@ -366,7 +366,7 @@ def test_jwt(t):
     assert token.count('.') == 2
     for m in c.members:
         assert c.ctl(*with_token(token), 'get', 'a', members=[m])[0] == 'a\nv\n'
-        refused(c.ctl, BAD_TOKEN, *with_token(token[:-8] + 'AAAAAAAA'), 'get', 'a', members=[m])
+        expect_error(c.ctl, BAD_TOKEN, *with_token(token[:-8] + 'AAAAAAAA'), 'get', 'a', members=[m])
     m = c.members[2]
     m.kill()
     m.start()
@@ -384,10 +384,10 @@ def test_jwt(t):
     m.start()
     wait_member(c, m)
     assert c.ctl(*with_token(token), 'get', 'a', members=[m])[0] == 'a\nv\n'
-    refused(c.ctl, 'auth: token signing attempted with verify-only key', *ALICE, 'get', 'a', members=[m])
+    expect_error(c.ctl, 'auth: token signing attempted with verify-only key', *ALICE, 'get', 'a', members=[m])
 
 
-def test_wrong_settings(t):
+def test_invalid_token_options_fail_startup(t):
     for spec, text in (('jwt', 'auth: invalid auth options'), ('bogus', 'auth: invalid auth options'),
                        ('jwt,sign-method=RS256', 'auth: missing key data')):
         s = server(t, '--auth-token', spec)
@@ -410,7 +410,7 @@ def test_snapshot(t):
     n.wait_listening()
     wait_for('it answers', lambda: n.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
     assert n.ctl(*ALICE, 'get', 'a')[0] == 'a\nv\n'
-    refused(n.ctl, DENIED, *ALICE, 'get', 'c')
+    expect_error(n.ctl, DENIED, *ALICE, 'get', 'c')
 
 
 if __name__ == '__main__':

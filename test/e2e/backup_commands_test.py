@@ -9,7 +9,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from backup_encrypt_test import key_pair  # noqa: E402
-from backup_mount_test import store_of  # noqa: E402
+from backup_mount_test import start_with_backup  # noqa: E402
 from backup_test import cluster  # noqa: E402
 from cairn_test import main  # noqa: E402
 
@@ -48,7 +48,7 @@ def test_both_tools_have_the_same_flags(t):
 
 
 def test_relative_times(t):
-    s, _ = store_of(t)
+    s, _ = start_with_backup(t)
     s.ctl('put', 'a', 'old')
     time.sleep(3)  # time marks have a precision of a second
     then = time.time()

@@ -22,7 +22,7 @@ def key_pair(t, name, kind):
     return t.dir / f'{name}.crt', t.dir / f'{name}.key'
 
 
-def by_hand(t, key, files):
+def decrypt_with_openssl(t, key, files):
     """The bytes behind docs/backup-format.md's line."""
     out = t.dir / 'by-hand'
     line = f'for f in {" ".join(map(str, files))}; do openssl cms -decrypt -inform DER -inkey {key} -in $f; done'
@@ -59,8 +59,8 @@ def test_only_the_key_reads_it(t):
         _, err, rc = utl(t, 'get', t.dir / 'none.db', url, *args, ok=False)
         assert rc != 0 and want in err, err
     image = sorted(next(store.glob('*/image/*')).iterdir())
-    t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(by_hand(t, rsa_key, image))])
-    assert SECRET.encode() in b''.join(by_hand(t, ec_key, [f]).read_bytes() for f in store.glob('*/log/*'))
+    t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(decrypt_with_openssl(t, rsa_key, image))])
+    assert SECRET.encode() in b''.join(decrypt_with_openssl(t, ec_key, [f]).read_bytes() for f in store.glob('*/log/*'))
     last = max(store.glob('*/log/*'))
     b = bytearray(last.read_bytes())
     b[-40] ^= 4  # content: the front has the other reader's copy of the key
@@ -85,7 +85,7 @@ def test_restored_with_the_key(t):
     s.stop()
 
 
-def test_never_plain_by_mistake(t):
+def test_never_falls_back_to_plaintext(t):
     (t.dir / 'store').mkdir()
     url = f'file://{t.dir}/store'
     s = t.server(name='bad', args=['--backup-to', url, '--backup-encrypt-to', f'{t.dir}/missing.crt'])

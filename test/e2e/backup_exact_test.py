@@ -60,7 +60,7 @@ def keys(s, *args):
     return sorted(s.ctl('get', '', '--prefix', '--keys-only', *args)[0].split())
 
 
-def refused(t, url, *args):
+def restore_error(t, url, *args):
     """The error of a restore that must fail."""
     before = set(t.dir.iterdir())
     _, err, rc = utl(t, 'restore', url, '--name', 'default', '--data-dir', t.dir / 'refused', *args, ok=False)
@@ -111,11 +111,11 @@ def test_a_missing_log_object_fails_the_restore(t):
     for file, _, _ in logs(path, with_records=False)[count:count + 1]:  # no revision is missing, but a user may be
         saved = file.read_bytes()
         file.unlink()
-        assert file.name in refused(t, url)
+        assert file.name in restore_error(t, url)
         file.write_bytes(saved)
     next(f for f, start, _ in logs(path) if start == first).unlink()
     for target in ('latest', last):
-        err = refused(t, url, '--to', target)
+        err = restore_error(t, url, '--to', target)
         assert f'gap from revision {first + 1}' in err and f'restore revision {first} explicitly' in err, err
     r = restored(t, url, '--to', first)
     assert keys(r) == ['a'] and f'revision {first} of' in r.output, r.output
@@ -141,7 +141,7 @@ def test_a_late_mount_does_not_mix_two_clusters(t):
     status_shows(s, 'unrelated')
     s.stop()
     assert list(contents(next(path.glob('0001-*'))).values()) == list(before.values())
-    assert '--life 1' in refused(t, url) and '--life 2' in refused(t, url)
+    assert '--life 1' in restore_error(t, url) and '--life 2' in restore_error(t, url)
     same = [f'same{i}' for i in range(5)]
     assert keys(restored(t, url, '--life', '1')) == ['bootstrap', 'old', *same]
     assert keys(restored(t, url, '--life', '2')) == ['bootstrap', 'later', 'new', *same]
@@ -158,7 +158,7 @@ def test_two_running_clusters_with_one_id(t):
     put(a, 'a2')
     a.stop()
     b.stop()
-    assert 'unrelated' in refused(t, url)
+    assert 'unrelated' in restore_error(t, url)
     assert keys(restored(t, url, '--life', '1')) == ['a1', 'a2']
     assert keys(restored(t, url, '--life', '2')) == ['b1', 'b2']
 
@@ -174,7 +174,7 @@ def test_a_drill_makes_latest_ambiguous(t):
     time.sleep(1)  # names have whole seconds
     s.ctl('put', 'b', 'value')
     s.stop()
-    assert 'restore drill' in refused(t, url) and 'restore drill' in refused(t, url, '--to', first)
+    assert 'restore drill' in restore_error(t, url) and 'restore drill' in restore_error(t, url, '--to', first)
     assert keys(restored(t, url, '--life', '1')) == ['a', 'b']
 
 
@@ -262,7 +262,7 @@ def test_times_inside_an_outage_and_a_pause(t):
     assert keys(restored(t, url, '--to', in_pause)) == ['a', 'b']
     r = restored(t, url, '--to', in_outage)
     assert keys(r) == ['a', 'b', 'c', 'd', 'e'] and r.ctl('user', 'list')[0].split() == ['before']
-    assert 'newest recovery point' in refused(t, url, '--to', rfc3339(time.time() + 3600))
+    assert 'newest recovery point' in restore_error(t, url, '--to', rfc3339(time.time() + 3600))
 
 
 def test_copied_and_empty_base_backups_are_rejected(t):
@@ -276,8 +276,8 @@ def test_copied_and_empty_base_backups_are_rejected(t):
     copy = path / ('0002' + timeline.name[4:])
     shutil.copytree(oldest, copy / 'image' / (oldest.name[:20] + '20990101T000000Z' + oldest.name[36:]))
     shutil.copy(timeline / 'origin', copy)
-    assert 'unrelated' in refused(t, url)
-    assert 'renamed or copied' in refused(t, url, '--life', '2')
+    assert 'unrelated' in restore_error(t, url)
+    assert 'renamed or copied' in restore_error(t, url, '--life', '2')
     shutil.rmtree(copy)
     real = contents(timeline)
     for i in range(4):
@@ -288,7 +288,7 @@ def test_copied_and_empty_base_backups_are_rejected(t):
     status_shows(s, 'cannot be restored')
     s.stop()
     assert real.items() <= contents(timeline).items()
-    assert f'restore revision {revision} explicitly' in refused(t, url)
+    assert f'restore revision {revision} explicitly' in restore_error(t, url)
     assert keys(restored(t, url, '--to', revision)) == ['a', 'b']
 
 
@@ -313,7 +313,7 @@ def test_a_plaintext_object_in_an_encrypted_backup_is_rejected(t):
     revision = put(s, 'a')
     s.stop()
     forged_log(t, s, path)
-    assert '--allow-plaintext' in refused(t, url, '--backup-key', key)
+    assert '--allow-plaintext' in restore_error(t, url, '--backup-key', key)
     for args in (('--backup-key', key), ()):
         _, err, rc = utl(t, 'check', url, *args, ok=False)
         assert rc != 0 and 'plaintext' in err, err
@@ -337,11 +337,11 @@ def test_authentication_keys(t):
     both = ('--backup-auth-key-file', f'{new},{old}')
     assert len(list(path.glob('0*'))) == 1
     assert keys(restored(t, url, *both)) == ['a', 'b']
-    assert '--allow-unauthenticated' in refused(t, url)
-    assert 'authentication failed' in refused(t, url, '--backup-auth-key-file', new)
+    assert '--allow-unauthenticated' in restore_error(t, url)
+    assert 'authentication failed' in restore_error(t, url, '--backup-auth-key-file', new)
     assert keys(restored(t, url, '--allow-unauthenticated')) == ['a', 'b']
     forged_log(t, s, path)
-    assert 'authentication failed' in refused(t, url, *both)
+    assert 'authentication failed' in restore_error(t, url, *both)
     assert keys(restored(t, url, *both, '--to', revision)) == ['a', 'b']
     s.start()
     status_shows(s, 'authentication failed')

@@ -13,10 +13,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from backup_test import utl, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, free_port, main, until  # noqa: E402
 
-REFUSED = 'nothing in it can be changed'
+READ_ONLY_ERROR = 'nothing in it can be changed'
 
 
-def store_of(t):
+def start_with_backup(t):
     """A member that backs up into a folder, where the first image is."""
     (t.dir / 'store').mkdir()
     url = f'file://{t.dir}/store'
@@ -55,7 +55,7 @@ class Mount:
 
 
 def test_every_revision_can_be_read(t):
-    s, url = store_of(t)
+    s, url = start_with_backup(t)
     lease = s.json('lease', 'grant', '2')['ID']
     s.ctl('put', 'leased', 'x', f'--lease={int(lease):x}')
     revs = [s.json('put', 'a', str(i))['header']['revision'] for i in range(5)]
@@ -76,7 +76,7 @@ def test_every_revision_can_be_read(t):
                  ['user', 'add', 'x:y'], ['auth', 'enable'], ['member', 'add', 'm', '--peer-urls=http://127.0.0.1:2'],
                  ['lock', 'l']):
         out, err, rc = m.ctl(*args, ok=False)
-        assert rc != 0 and REFUSED in out + err, (args, out, err, rc)
+        assert rc != 0 and READ_ONLY_ERROR in out + err, (args, out, err, rc)
     assert 'is healthy' in ''.join(m.ctl('endpoint', 'health')[:2])
     m.ctl('snapshot', 'save', 'point.db')
     assert m.value('leased') == 'x'  # its lease would have expired long ago
@@ -86,8 +86,8 @@ def test_every_revision_can_be_read(t):
     s.stop()
 
 
-def test_only_what_was_made_is_removed(t):
-    s, url = store_of(t)
+def test_cleanup_removes_only_its_own_files(t):
+    s, url = start_with_backup(t)
     wait_for_revision(t, url, s.json('put', 'a', '1')['header']['revision'])
     s.stop()
     m = Mount(t, url)
@@ -109,8 +109,8 @@ def test_only_what_was_made_is_removed(t):
     assert err[2] != 0 and 'is there already' in err[1] and (t.dir / 'full/copy/precious').exists(), err
 
 
-def test_users_of_that_time(t):
-    s, url = store_of(t)
+def test_uses_the_users_of_the_recovery_point(t):
+    s, url = start_with_backup(t)
     s.ctl('put', 'a', '1')
     s.ctl('user', 'add', 'root:old')
     s.ctl('user', 'grant-role', 'root', 'root')
@@ -128,7 +128,7 @@ def test_users_of_that_time(t):
 
 
 def test_closed_by_default(t):
-    s, _ = store_of(t)
+    s, _ = start_with_backup(t)
     s.ctl('put', 'a', 'secret')
     s.ctl('backup', 'wait')
     with open(t.dir / 'mount.log', 'wb') as log:
@@ -146,7 +146,7 @@ def test_closed_by_default(t):
 
 
 def test_other_web_pages_cannot_read_it(t):
-    s, url = store_of(t)
+    s, url = start_with_backup(t)
     s.stop()
     m = Mount(t, url)
 
@@ -161,7 +161,7 @@ def test_other_web_pages_cannot_read_it(t):
 
 
 def test_bad_input(t):
-    s, url = store_of(t)
+    s, url = start_with_backup(t)
     wait_for_revision(t, url, s.json('put', 'a', '1')['header']['revision'])
     s.stop()
     for args, text in (([url, '--listen', 'nowhere'], '--listen wants'), ([url, '--to', 'noon'], 'neither a revision nor'),

@@ -17,7 +17,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_mount_test import store_of  # noqa: E402
+from backup_mount_test import start_with_backup  # noqa: E402
 from backup_test import cluster, utl  # noqa: E402
 from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
 from tiny_s3 import KEYS, TinyS3  # noqa: E402
@@ -59,7 +59,7 @@ def test_members_with_different_uids(t):
 
 
 def test_a_private_directory_stays_private(t):
-    s, _ = store_of(t)
+    s, _ = start_with_backup(t)
     s.stop()
     (t.dir / 'store').chmod(0o707)
     s.start()
@@ -70,7 +70,7 @@ def test_a_private_directory_stays_private(t):
 
 
 def test_links_inside_are_not_followed(t):
-    s, url = store_of(t)
+    s, url = start_with_backup(t)
     s.ctl('put', 'a', '1')
     s.ctl('backup', 'wait')
     s.stop()

@@ -103,7 +103,7 @@ def restore_all(c, url, *args):
     return said.pop()
 
 
-def test_all_is_lost(t):
+def test_restore_after_losing_all_members(t):
     c, url = cluster(t)
     c.start()
     w = Writer(c.leader())
@@ -139,7 +139,7 @@ def test_all_is_lost(t):
     assert newest(t, url)[0][0] == rev
 
 
-def test_any_point(t):
+def test_point_in_time_recovery(t):
     c, url = cluster(t, size=1)
     c.start()
     c.ctl('put', 'gone', 'before')
@@ -170,7 +170,7 @@ def test_any_point(t):
     assert not (t.dir / 'x.db').exists()
 
 
-def test_another_leader_goes_on(t):
+def test_backup_continues_after_a_leader_failure(t):
     c, url = cluster(t)
     c.start()
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
@@ -182,7 +182,7 @@ def test_another_leader_goes_on(t):
     assert len(newest(t, url)) == 1
 
 
-def test_a_stop_loses_nothing(t):
+def test_shutdown_uploads_the_last_writes(t):
     store = t.dir / 'store'
     store.mkdir()
     s = t.server(args=['--backup-to', f'file://{store}', '--backup-interval', '1h']).start()
@@ -192,7 +192,7 @@ def test_a_stop_loses_nothing(t):
     assert newest(t, f'file://{store}')[0][0] == rev
 
 
-def test_a_store_that_is_not_there(t):
+def test_missing_repository(t):
     s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
     s.start(wait=False)  # a first start cannot know whether there is something to bring back
     assert s.process.wait(HANG_S) == 1 and 'ETCD_RESTORE=none' in s.log(), s.log()
@@ -213,7 +213,7 @@ def test_a_store_that_is_not_there(t):
     assert s.process.wait(HANG_S) == 1 and '--backup-to' in s.log(), s.log()
 
 
-def test_the_names_of_etcd_have_their_own_commands(t):
+def test_etcdutl_has_no_backup_command(t):
     """Who puts etcdutl in the place of etcdutl finds its commands and no others."""
     helped = {name: t.run([t.bin(name), '--help'])[0] for name in ('cairnutl', 'etcdutl')}
     assert '  backup ' in helped['cairnutl'] and '  backup ' not in helped['etcdutl'], helped

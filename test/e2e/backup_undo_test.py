@@ -12,7 +12,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_mount_test import store_of  # noqa: E402
+from backup_mount_test import start_with_backup  # noqa: E402
 from backup_test import utl, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, free_port, main, until  # noqa: E402
 
@@ -36,42 +36,42 @@ def state(s, prefix=''):
     return {(kv['key'], kv['value']) for kv in out.get('kvs', [])}
 
 
-def summed(out):
+def summary_counts(out):
     return [int(n or 0) for n in SUM.search(out).groups()]
 
 
-def thing(name, ending=False):
+def kube_object(name, ending=False):
     """An object as kube-apiserver stores custom ones."""
     meta = {'name': name, **({'deletionTimestamp': '2026-12-19T22:44:03Z'} if ending else {})}
     return json.dumps({'kind': 'Thing', 'metadata': meta}, separators=(',', ':'))
 
 
-def test_a_deleted_namespace_comes_back(t):
-    s, url = store_of(t)
+def test_undelete_a_namespace(t):
+    s, url = start_with_backup(t)
     ns = '/registry/namespaces/prod'
-    put(s, ns, thing('prod'))
+    put(s, ns, kube_object('prod'))
     for i in range(5):
-        put(s, f'/registry/pods/prod/p{i}', thing(f'p{i}'))
-    put(s, '/registry/services/specs/prod/web', thing('web'))
-    put(s, '/registry/pods/production/x', thing('x'))
-    wait_for_revision(t, url, put(s, '/registry/pods/prod/p0', thing('p0 again')))
+        put(s, f'/registry/pods/prod/p{i}', kube_object(f'p{i}'))
+    put(s, '/registry/services/specs/prod/web', kube_object('web'))
+    put(s, '/registry/pods/production/x', kube_object('x'))
+    wait_for_revision(t, url, put(s, '/registry/pods/prod/p0', kube_object('p0 again')))
     before = state(s)
-    put(s, ns, thing('prod', True))  # kubectl delete namespace prod
+    put(s, ns, kube_object('prod', True))  # kubectl delete namespace prod
     s.ctl('del', '/registry/pods/prod/', '--prefix')
     s.ctl('del', '/registry/services/specs/prod/web')
-    put(s, ns, thing('prod is empty', True))
+    put(s, ns, kube_object('prod is empty', True))
     s.ctl('del', ns)
     s.ctl('del', '/registry/pods/production/x')  # somebody else's matter
     wait_for_revision(t, url, put(s, 'later', '1'))
     args = ['backup', 'undelete', url, '--before-delete', ns, '--match', '/registry/*/prod/*']
     after = state(s)
     out = s.ctl(*args)[0]
-    assert summed(out) == [7, 0, 0, 0] and 'nothing was changed' in out, out
+    assert summary_counts(out) == [7, 0, 0, 0] and 'nothing was changed' in out, out
     assert state(s) == after
     assert out.index(ns) < out.index('/registry/pods/prod/p1'), out  # or it is all collected again
     assert '7 done' in s.ctl(*args, '--apply')[0]
     assert len(before - state(s)) == 1  # x of production
-    assert summed(s.ctl(*args)[0]) == [0, 0, 0, 7]
+    assert summary_counts(s.ctl(*args)[0]) == [0, 0, 0, 7]
     log = utl(t, 'log', ns, url)[0]
     assert log.count('being deleted') == 2 and 'gone' in log, log
     # The key alone; and one whose values nobody can read.
@@ -87,7 +87,7 @@ def test_a_deleted_namespace_comes_back(t):
 
 
 def test_roll_back_in_place(t):
-    s, url = store_of(t)
+    s, url = start_with_backup(t)
     lease = int(s.json('lease', 'grant', '10000')['ID'])
     s.ctl('put', 'leased', 'then', f'--lease={lease:x}')
     put_many(s, ((f'k{i:04}', f'v{i}') for i in range(700)))
@@ -100,14 +100,14 @@ def test_roll_back_in_place(t):
     wait_for_revision(t, url, put(s, 'k0700', 'now'))
     args = ['backup', 'rollback', url, '--to', str(rev)]
     out = s.ctl(*args)[0]
-    assert summed(out) == [100, 1, 2, 600] and '1 with leases' in out, out
+    assert summary_counts(out) == [100, 1, 2, 600] and '1 with leases' in out, out
     assert '103 done' in s.ctl(*args, '--apply')[0]
     assert len(state(s) ^ before) == 2  # the leased key
     assert s.json('get', 'a')['header']['revision'] > rev
 
 
-def test_cut_off_and_given_again(t):
-    s, url = store_of(t)
+def test_interrupted_rollback_can_be_repeated(t):
+    s, url = start_with_backup(t)
     put_many(s, ((f'k{i:05}', 'x' * 200) for i in range(20000)))
     rev = put(s, 'end', '1')
     before = state(s)
@@ -127,9 +127,9 @@ def test_cut_off_and_given_again(t):
     assert not (t.dir / 'backup-undo.tmp').exists()
 
 
-def test_what_others_write_stays(t):
+def test_concurrent_writes_are_preserved(t):
     """Between the look and the change somebody else writes: the command waits there, because nobody reads its list."""
-    s, url = store_of(t)
+    s, url = start_with_backup(t)
     keys = [f'k{i:04}' for i in range(9000)]
     put_many(s, ((k, 'then') for k in keys))
     rev = put(s, 'end', '1')
@@ -150,7 +150,7 @@ def test_what_others_write_stays(t):
 
 
 def test_bad_input(t):
-    s, url = store_of(t)
+    s, url = start_with_backup(t)
     wait_for_revision(t, url, put(s, 'a', '1'))
     before = state(s)
     undelete, rollback = ['backup', 'undelete'], ['backup', 'rollback']

@@ -9,10 +9,10 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, main  # noqa: E402
 
-VALUES, VALUE = 100, 1 << 20  # three times LIMIT_TAIL_LEAVES_BYTES
+VALUES, VALUE = 100, 1 << 20  # three times LIMIT_COMMIT_LEAVES_BYTES
 
 
-def test_large_values_beside_readers(t):
+def test_large_values_with_concurrent_readers(t):
     s = t.server(args=['--backend-batch-interval', '1h']).start()
     for _ in range(VALUES):
         s.ctl('put', 'k', input='x' * VALUE)

@@ -16,7 +16,7 @@ from conditions import TABLE, active_conditions, expect_cleared, expect_conditio
 from doctor_test import clock_ahead  # noqa: E402
 from tls_test import Certs  # noqa: E402
 
-OF_A_BUSY_MACHINE = {'disk_stalled', 'cpu_starved'}
+BUSY_MACHINE_CONDITIONS = {'disk_stalled', 'cpu_starved'}
 
 
 def test_every_condition_is_tested(t):
@@ -50,7 +50,7 @@ def set_alarm(s, action, alarm):
 def test_alarms(t):
     """The alarms name a member that is not in the cluster, which `doctor` used to overlook."""
     s = t.server().start()
-    assert active_conditions(s) <= OF_A_BUSY_MACHINE
+    assert active_conditions(s) <= BUSY_MACHINE_CONDITIONS
     set_alarm(s, 'ACTIVATE', 'NOSPACE')
     expect_condition(s, 'alarm_nospace')
     assert s.get('/health?exclude=NOSPACE')[0] == 200

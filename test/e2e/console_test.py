@@ -62,7 +62,7 @@ def test_headers(t):
     assert request(s.client_port, 'POST', '/console').status == 405
 
 
-def test_names(t):
+def test_foreign_host_and_origin_are_rejected(t):
     """A name that somebody else could have pointed here, and pages of others."""
     s = t.server().start()
     for host, status in ((f'localhost:{s.client_port}', 200), (f'[::1]:{s.client_port}', 200),
@@ -75,7 +75,7 @@ def test_names(t):
     assert page(s, Host='store.example').status == 200 and page(s, Host='other.example').status == 421
 
 
-def test_when_it_is_there(t):
+def test_flags_that_enable_the_console(t):
     for name, binary, args, status in (
             ('etcd', 'etcd', [], 404), ('asked', 'etcd', ['--console=read'], 200), ('off', 'cairn', ['--console=off'], 404),
             ('gateway', 'cairn', ['--enable-grpc-gateway=false'], 404)):
@@ -123,7 +123,7 @@ def test_overview(t):
     b.wait_text('This member does not answer')
 
 
-def test_costs(t):
+def test_top_panels(t):
     """Busiest and largest prefixes, and the slowest requests, markup among them."""
     s = t.server().start()
     slow = f'/registry/{MARKUP}'
@@ -140,7 +140,7 @@ def test_costs(t):
         running.wait()
     b.wait_text('KV/Put', '.costs .wide')
     assert b.run("[typeof window.hacked, document.querySelectorAll('main img, main script').length].join()") == 'undefined,0'
-    assert b.complaints == [], b.complaints
+    assert b.console_errors == [], b.console_errors
 
 
 def test_text_is_only_text(t):
@@ -167,7 +167,7 @@ def test_text_is_only_text(t):
     b.click('.stream summary')
     b.wait_text(MARKUP, '.stream .value')
     assert b.run("[typeof window.hacked, document.querySelectorAll('main img, main script').length].join()") == 'undefined,0'
-    assert b.complaints == [], b.complaints
+    assert b.console_errors == [], b.console_errors
 
 
 def test_keys(t):
@@ -203,7 +203,7 @@ def test_keys(t):
     b.wait_text('Pod', '.value')
     b.press('1')
     b.wait("!document.querySelector('#overview').hidden")
-    assert b.complaints == [], b.complaints
+    assert b.console_errors == [], b.console_errors
 
 
 def test_compacted_history(t):
@@ -269,7 +269,7 @@ def test_write(t):
     assert s.ctl('get', 'new')[0] == ''
 
 
-def test_phone_and_dark(t):
+def test_phone_layout_and_dark_theme(t):
     """Nothing is wider than a phone; the system's colours are taken."""
     s = t.server().start()
     put(s, 'a/' + 'long' * 60, json.dumps({'k': 'v' * 300}))
@@ -291,7 +291,7 @@ def test_phone_and_dark(t):
         b.wait("!document.querySelector('#overview').hidden && scrollY === 0")
 
 
-def pictures(t):
+def screenshots(t):
     """docs/console.png and docs/console-keys.png, of a cluster at work."""
     c = Cluster(t).start()
     s = c.members[0]
@@ -307,15 +307,15 @@ def pictures(t):
     time.sleep(40)  # what the curves show
     b.wait("document.querySelectorAll('.dot.up').length === 3")
     b.size(1200, 850)
-    b.picture(ROOT / 'docs' / 'console.png')
+    b.screenshot(ROOT / 'docs' / 'console.png')
     b.run("location.hash = '#keys/config%2F/config%2Fservice-03'")
     b.click_text('Older versions')
     b.wait_text('Created here.')
-    b.picture(ROOT / 'docs' / 'console-keys.png')
+    b.screenshot(ROOT / 'docs' / 'console-keys.png')
 
 
 if __name__ == '__main__':
     if '--pictures' in sys.argv:
         sys.argv.remove('--pictures')
-        main({'test_pictures': pictures})
+        main({'test_pictures': screenshots})
     main(globals())

@@ -73,7 +73,7 @@ def tools(t):
     yield 'debian-etcdctl'
 
 
-def begun(server, key):
+def put_marker(server, key):
     """A watch of key is there: what is put from here on is seen."""
     server.ctl('put', key, 'begin')
 
@@ -82,7 +82,7 @@ def await_watch(t, server, c, key):
     """Puts key until the watch shows it, then nothing of that is left."""
     end = time.monotonic() + HANG_S
     while not c.lines and time.monotonic() < end:
-        begun(server, key)
+        put_marker(server, key)
         time.sleep(0.05)
     server.ctl('put', key, 'last')
     while c.lines[-1:] != ['last']:
@@ -111,7 +111,7 @@ def test_watch(t):
     assert err.endswith('Error: watch is canceled by the server\n'), err
 
 
-def test_watch_goes_on_after_a_restart(t):
+def test_watch_resumes_after_a_restart(t):
     s = t.server().start()
     s.ctl('put', 'k', '1')
     c = Command(t, s, 'watch', 'k', '--rev', '2')
@@ -244,7 +244,7 @@ def test_make_mirror(t):
     c.end(signal.SIGTERM)
 
 
-def test_make_mirror_names(t):
+def test_make_mirror_key_mapping(t):
     """Where a key arrives does not depend on where the copying begins."""
     src, dst = t.server(name='src').start(), t.server(name='dst').start()
     src.ctl('put', 'app/old', 'x')

@@ -12,7 +12,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from cairn_test import HANG_S, ROOT, Skip, free_port, main  # noqa: E402
 from name_server import NameServer, enter  # noqa: E402
-from proxy_test import Front  # noqa: E402
+from proxy_test import Proxy  # noqa: E402
 
 DOMAIN = 'test.example'
 MISSING = 'lookup _{0}._tcp.test.example on 127.0.0.1:53: no such host'
@@ -26,7 +26,7 @@ def name_server(**services):
     if not _names:
         _names.append(NameServer())
     names = _names[0]
-    names.asked.clear()
+    names.queries.clear()
     names.records = {(f'm{i}.{DOMAIN}', 'A'): ['127.0.0.1'] for i in (1, 2, 3)}
     for service, members in services.items():
         key = (f'_{service.replace("_", "-")}._tcp.{DOMAIN}', 'SRV')
@@ -64,7 +64,7 @@ def start_together(servers):
         s.wait_ready()
 
 
-def test_a_cluster_finds_itself(t):
+def test_bootstrap_from_srv_records(t):
     servers = [member(t, f'm{i}') for i in (1, 2, 3)]
     ports = [s.peer_port for s in servers]
     names = name_server(etcd_server=[(s.name, s.peer_port) for s in servers],
@@ -90,13 +90,13 @@ def test_a_cluster_finds_itself(t):
 
     # A member that has been started before asks nobody who the others are.
     servers[2].kill()
-    names.asked.clear()
+    names.queries.clear()
     servers[2].start()
-    assert not [x for x in names.asked if x[1] == 'SRV'], names.asked
+    assert not [x for x in names.queries if x[1] == 'SRV'], names.queries
     assert servers[2].ctl('get', 'a')[0] == 'a\n1\n'
 
 
-def test_starts_that_fail(t):
+def test_startup_errors(t):
     both = NO_SSL + '\n' + QUERY.format('etcd-server')
     begin = 'error setting up initial cluster: '
     name_server()
@@ -119,7 +119,7 @@ def test_starts_that_fail(t):
     start_fails(member(t, 'm9'), f'{begin}{gone}\n{gone}')
 
 
-def test_names_of_services(t):
+def test_service_suffix_and_search_domain(t):
     """A suffix, and a domain that the search list completes."""
     s = member(t, 'm1', '--discovery-srv-name', 'blue')
     names = name_server(etcd_server_blue=[('m1', s.peer_port)], etcd_client_ssl_blue=[('m1', s.client_port)],
@@ -134,7 +134,7 @@ def test_names_of_services(t):
     assert t.run([tool[0], 'put', 'a', '1'], env=env)[0] == 'OK\n'
 
 
-def test_a_long_answer_comes_over_tcp(t):
+def test_truncated_response_is_retried_over_tcp(t):
     s = member(t, 'm1')
     others = [('m2', port) for port in range(1, 30)]
     name_server(etcd_server=[*others, ('m1', s.peer_port)])
@@ -144,7 +144,7 @@ def test_a_long_answer_comes_over_tcp(t):
         assert time.monotonic() < end and s.process.poll() is None, s.log()
         time.sleep(0.02)
     assert found[-1]['node'] == f'm1=http://m1.{DOMAIN}:{s.peer_port}', found
-    assert _names[0].asked.count((f'_etcd-server._tcp.{DOMAIN}', 'SRV')) == 2, _names[0].asked
+    assert _names[0].queries.count((f'_etcd-server._tcp.{DOMAIN}', 'SRV')) == 2, _names[0].queries
 
 
 def certs(t, names):
@@ -179,11 +179,11 @@ def test_proxies(t):
     s.start()
     urls = f'"endpoints":["http://m1.{DOMAIN}.:{s.client_port}"'
     for kind in ('gateway', 'grpc-proxy'):
-        p = Front(t, kind, 'bogus.invalid:1', '--discovery-srv', DOMAIN, '--insecure-discovery')
+        p = Proxy(t, kind, 'bogus.invalid:1', '--discovery-srv', DOMAIN, '--insecure-discovery')
         assert '"discovered cluster from SRV","srv-server":"test.example",' + urls in p.log(), p.log()
         p.ctl('put', 'a', kind)
         p.stop()
-        p = Front(t, kind, s.endpoint, '--discovery-srv', DOMAIN)
+        p = Proxy(t, kind, s.endpoint, '--discovery-srv', DOMAIN)
         assert '"failed to validate discovered endpoints","srv-server":"test.example","endpoints":[],"error":' \
             f'"\\"http://m1.{DOMAIN}.:{s.client_port}\\" is insecure,' in p.log(), p.log()
         assert p.ctl('get', 'a', '--print-value-only')[0] == f'{kind}\n'
@@ -205,7 +205,7 @@ def test_secure_gateway(t):
     s.start(wait=False)
     tls = ['--cacert', str(c / 'ca.crt')]
     t.run([str(t.bin('cairnctl')), '--endpoints', secure, *tls, '--command-timeout', f'{HANG_S}s', 'put', 'a', '1'])
-    g = Front(t, 'gateway', 'bogus.invalid:1', '--discovery-srv', DOMAIN, '--trusted-ca-file', str(c / 'ca.crt'),
+    g = Proxy(t, 'gateway', 'bogus.invalid:1', '--discovery-srv', DOMAIN, '--trusted-ca-file', str(c / 'ca.crt'),
               scheme='https://')
     assert f'failed to dial (dial tcp m2.{DOMAIN}.:{dead}: ' in g.log(), g.log()
     assert f'"ready to proxy client requests","endpoints":["m1.{DOMAIN}.:{s.client_port}"]' in g.log(), g.log()

@@ -9,7 +9,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, free_port, main  # noqa: E402
 from cluster import Cluster  # noqa: E402
-from registry import FAILED, REGISTRY, fails, member, rows, start_together  # noqa: E402
+from discovery_v3 import FAILED, REGISTRY, fails, member, rows, start_together  # noqa: E402
 
 
 def service(t, **sizes):
@@ -51,7 +51,7 @@ def test_three_find_each_other_over_tls_with_a_user(t):
     assert len(found) == 1, found
 
 
-def test_who_comes_too_late_is_told(t):
+def test_a_late_member_is_rejected(t):
     d = service(t, tk=2)
     servers = [member(t, f'm{i}', 'tk', d.url) for i in (1, 2)]
     servers[0].start(wait=False)
@@ -72,7 +72,7 @@ def test_who_comes_too_late_is_told(t):
     assert rows(servers[0], 'starting an etcd server')[-1]['initial-cluster-token'] == ''
 
 
-def test_more_come_at_once_than_there_are_places(t):
+def test_concurrent_registrations_exceed_the_size(t):
     """Whoever has registered first is in; the others end, whether they came before or behind the last place."""
     d = service(t, tk=2)
     servers = [member(t, f'm{i}', 'tk', d.url) for i in range(5)]
@@ -123,7 +123,7 @@ def test_two_members_of_one_name(t):
         'discovery token'}
 
 
-def test_a_lost_directory_gives_no_second_life(t):
+def test_a_member_without_its_data_cannot_rejoin(t):
     """The token still has the member: etcd lets it begin anew, with votes that it has given before."""
     d = service(t, tk=3)
     servers = [member(t, f'm{i}', 'tk', d.url) for i in (1, 2, 3)]
@@ -134,7 +134,7 @@ def test_a_lost_directory_gives_no_second_life(t):
     assert 'has already been bootstrapped' in fails(servers[2])
 
 
-def test_the_service_comes_later(t):
+def test_retries_until_the_service_is_up(t):
     """Nobody answers: again after 2 s, 4 s.  A permission that comes later is as good."""
     d = t.server(name='service')
     s = member(t, 'm1', 'tk', f'{d.url},http://127.0.0.1:{free_port()}', '--discovery-request-timeout', '500ms')
@@ -149,7 +149,7 @@ def test_the_service_comes_later(t):
     assert pauses == [('cluster status check', f'{2 ** (i + 1)}s') for i in range(len(pauses))], pauses
 
 
-def test_a_watch_that_cannot_go_on(t):
+def test_recovers_from_a_compacted_watch(t):
     """The others come while a waiting member is cut off, and a compaction takes away what it has missed."""
     d = service(t, tk=2)
     first = member(t, 'm1', 'tk', d.url)

@@ -13,8 +13,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from cairn_test import Skip, free_port, main, until  # noqa: E402
 from cluster import Cluster, Member  # noqa: E402
-from failpoint_test import ask  # noqa: E402
-from tls_test import Certs, Secure  # noqa: E402
+from failpoint_test import failpoint_request  # noqa: E402
+from tls_test import Certs, TlsServer  # noqa: E402
 
 CLOCK = r'''
 #define _GNU_SOURCE
@@ -48,7 +48,7 @@ def fails(t, *args, ctl='cairnctl', rc=1, env=None):
     return err
 
 
-def test_causes_of_connections(t):
+def test_connection_error_hints(t):
     """What happened, at which endpoint, what to do: without a time limit of the caller's."""
     dead = f'127.0.0.1:{free_port()}'
     err = fails(t, '--endpoints', dead)
@@ -64,11 +64,11 @@ def test_causes_of_connections(t):
     assert err.endswith('\nError: context deadline exceeded\n'), err
 
 
-def test_causes_of_trust(t):
+def test_tls_error_hints(t):
     certs = Certs(t).server().cert('client', 'root')
     others = Certs(t, 'others').server().cert('client', 'root')
     plain = t.server(name='plain').start()
-    s = Secure(t, certs, name='secure').start()
+    s = TlsServer(t, certs, name='secure').start()
     ca, own = ['--cacert', certs.path('ca.crt')], certs.flags()
     assert 'a TLS port does with plain text' in fails(t, '--endpoints', s.endpoint)
     assert 'it does not speak TLS' in fails(t, '--endpoints', f'https://{plain.endpoint}', *ca)
@@ -80,7 +80,7 @@ def test_causes_of_trust(t):
     assert 'its certificate is out of date' in fails(t, '--endpoints', s.url, *own, env=env)
 
 
-def test_causes_of_refusals(t):
+def test_auth_error_hints(t):
     """The server's own words stay; the way out stands below them."""
     s = t.server().start()
     s.ctl('user', 'add', 'root:r')
@@ -114,7 +114,7 @@ def doctor(c, *args, members=None):
     return worst(said), {(f['check'], f.get('member')): f['severity'] for f in said['findings']}, said
 
 
-def test_a_cluster_that_is_well(t):
+def test_healthy_cluster_has_no_findings(t):
     c = Cluster(t, is_tls=True, args=['--peer-cert-allowed-cn=member']).start()
     c.ctl('put', 'secret-key', 'secret-value')
     rc, found, said = doctor(c, members=c.members[:1])
@@ -129,7 +129,7 @@ def test_a_cluster_that_is_well(t):
     assert 'secret' not in ''.join(files.values())
 
 
-def test_members_that_are_away(t):
+def test_lagging_and_dead_members(t):
     c = Cluster(t)
     for m in c.members:
         m.points = free_port()
@@ -137,13 +137,13 @@ def test_members_that_are_away(t):
     c.start()
     leader = c.leader()
     deaf, other = (m for m in c.members if m is not leader)
-    assert ask(deaf.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
+    assert failpoint_request(deaf.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
     load = t.build / 'test' / 'bench' / 'cairn_load'
     t.run([str(load), '--endpoints', leader.endpoint, '--op', 'put', '--count', '1500'])
     rc, found, _ = doctor(c)
     assert found.pop(('lag', deaf.name)) == 'warning' and rc >= 1, found
     assert {member for _, member in found} <= {deaf.name}, found
-    assert ask(deaf.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
+    assert failpoint_request(deaf.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
     c.wait([deaf])
     deaf.kill()
     rc, found, said = doctor(c)
@@ -160,7 +160,7 @@ def test_members_that_are_away(t):
     assert (rc, found) == (2, {('endpoint', ''): 'critical'}), said
 
 
-def test_space(t):
+def test_quota_findings(t):
     s = t.server(args=['--quota-backend-bytes', str(16 << 20)]).start()
     c = type('One', (), {'ctl': staticmethod(lambda *a, members=None, ok=True: s.ctl(*a, ok=ok))})
     value, found, rc, i = 'x' * 500_000, {}, 0, 0  # too long for an argument
@@ -185,12 +185,12 @@ def test_time_and_certificates(t):
     assert (rc, found) == (1, {('clock', 'm2'): 'warning'}), said
     assert re.fullmatch(r'its clock is (59|60|61) s off', said['findings'][0]['what']), said
     certs = Certs(t).cert('server', 'server', 'IP:127.0.0.1', 'serverAuth,clientAuth', days=5).cert('client', 'root')
-    s = Secure(t, certs, name='secure').start()
+    s = TlsServer(t, certs, name='secure').start()
     out, _, rc = s.tool('doctor', ok=False)
     assert rc == 2 and out.startswith('critical  secure: its certificate ends in 5 days\n'), out
 
 
-def test_backup_that_gets_nowhere(t):
+def test_failing_backup(t):
     s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
     s.env = {'ETCD_RESTORE': 'none'}
     s.start()
@@ -199,7 +199,7 @@ def test_backup_that_gets_nowhere(t):
     assert rc != 0 and 'cannot use the backup repository' in out and f'{t.dir}/missing' in out, out
 
 
-def test_members_to_be(t):
+def test_unstarted_members_and_learners(t):
     """Added and never started; started, but without a vote; two voters, which are no safer than one."""
     c = Cluster(t, size=1).start()
     first = c.members[0]
@@ -214,7 +214,7 @@ def test_members_to_be(t):
     until('it votes', lambda: doctor(c, members=[first])[1] == {('voters', None): 'note'})
 
 
-def test_levels(t):
+def test_downgrade_and_mixed_versions(t):
     c = Cluster(t, size=1).start()
     until('the version is decided', lambda: c.ctl('downgrade', 'enable', '3.6', ok=False)[2] == 0)
     rc, found, said = doctor(c)

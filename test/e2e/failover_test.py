@@ -28,7 +28,7 @@ def faults(t, has_network):
         print(f'{name}: no write for {seconds[0]:.2f} s, its own writes {returns[name][0]:.2f} s after the end')
 
 
-def test_kill_stop_and_cut(t):
+def test_kill_pause_and_partition(t):
     try:
         faults(t, has_network=True)
     except Skip:
@@ -36,17 +36,17 @@ def test_kill_stop_and_cut(t):
         raise
 
 
-def test_nobody_notices_an_orderly_stop_or_a_move(t):
+def test_no_write_fails_during_shutdown_or_leader_transfer(t):
     c = Cluster(t).start()
-    for what in (failover.restart, failover.move):
-        ops, failed = failover.unnoticed(c, what)
+    for what in (failover.restart, failover.transfer_leadership):
+        ops, failed = failover.writes_during(c, what)
         assert not failed, f'{len(failed)} of {len(ops)} writes failed at a {what.__name__}: {failed[:3]}'
         failover.check(c, ops, 'w/')
         c.ctl('del', 'w/', '--prefix')
         print(f'{what.__name__}: {len(ops)} writes, the slowest {max(o.ret - o.call for o in ops) * 1000:.0f} ms')
 
 
-def test_a_dead_leader_is_replaced_before_the_time_out(t):
+def test_a_dead_leader_is_replaced_before_the_election_timeout(t):
     """The time-out is 10 to 20 s here, and nobody waits for it."""
     c = Cluster(t, args=['--heartbeat-interval=100', '--election-timeout=10000']).start()
     clients = history.Clients(c, ['stream', 'f/', 20])
@@ -100,7 +100,7 @@ def write_many(c, prefix, count):
     return ops
 
 
-def behind(t, args):
+def catch_up_log(t, args):
     """A member is down for 30,000 writes; (its log of afterwards, the others')."""
     c = Cluster(t, args=args).start()
     m = failover.pick(c, of_leader=False)
@@ -116,12 +116,12 @@ def behind(t, args):
 
 
 def test_down_for_30000_writes_by_log(t):
-    log = behind(t, ['--snapshot-count=100000'])
+    log = catch_up_log(t, ['--snapshot-count=100000'])
     assert 'applied snapshot' not in log
 
 
 def test_down_for_30000_writes_by_snapshot(t):
-    log = behind(t, ['--snapshot-count=1000', '--snapshot-catchup-entries=500'])
+    log = catch_up_log(t, ['--snapshot-count=1000', '--snapshot-catchup-entries=500'])
     assert 'applied snapshot' in log
 
 
@@ -133,7 +133,7 @@ CONN_LOST = TIMED_OUT + ', possibly due to connection lost'
 DEADLINE = 'context deadline exceeded'
 
 
-def refusals(ops, begin, end):
+def errors_between(ops, begin, end):
     """{text: [seconds from the call to the answer]} of what was begun in this time."""
     out = collections.defaultdict(list)
     for o in ops:
@@ -142,7 +142,7 @@ def refusals(ops, begin, end):
     return out
 
 
-def tell(errors):
+def print_errors(errors):
     for text, seconds in errors.items():
         print(f'{len(seconds)} refused after {min(seconds):.1f}-{max(seconds):.1f} s: {text}')
 
@@ -167,10 +167,10 @@ def two_down(t, keep_leader):
     down[1].start()
     ops = clients.stop()
     # 7 s: what was begun in the first second cannot have waited for the member's return.
-    errors = refusals(ops, begin, begin + 0.8)
+    errors = errors_between(ops, begin, begin + 0.8)
     assert errors and set(errors) <= {TIMED_OUT, LEADER_FAIL, CONN_LOST, DEADLINE}, dict(errors)
     assert min(min(s) for s in errors.values()) > 6, dict(errors)
-    tell(errors)
+    print_errors(errors)
     failover.check(c, ops)
 
 
@@ -186,15 +186,15 @@ def forwarded(t):
     failover.wait_for_writes(clients, begin)
     ops = clients.stop()
     leader.start()
-    lost = refusals(ops, begin, begin + HANG_S)
+    lost = errors_between(ops, begin, begin + HANG_S)
     lost.pop('', None)
-    tell(lost)
+    print_errors(lost)
     assert set(lost) <= {LEADER_FAIL, TIMED_OUT, CONN_LOST}, dict(lost)
     assert all(min(s) > 6 for s in lost.values()), dict(lost)
     failover.check(c, ops)
 
 
-def together(t, parts):
+def run_in_parallel(t, parts):
     """Parts that mostly wait, at the same time."""
     failures = []
 
@@ -215,7 +215,7 @@ def together(t, parts):
 
 
 def test_without_quorum_or_leader(t):
-    together(t, {'follower-left': lambda own: two_down(own, keep_leader=False),
+    run_in_parallel(t, {'follower-left': lambda own: two_down(own, keep_leader=False),
                  'leader-left': lambda own: two_down(own, keep_leader=True),
                  'forwarded': forwarded})
 

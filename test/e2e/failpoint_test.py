@@ -28,7 +28,7 @@ BY_SNAPSHOT = ['applyAfterOpenSnapshot', 'applyBeforeOpenSnapshot', 'raftAfterAp
                'raftBeforeWALSaveSnaphot']
 
 
-def ask(port, method, path, body=None):
+def failpoint_request(port, method, path, body=None):
     """(status, text) of the failpoint port."""
     req = urllib.request.Request(f'http://127.0.0.1:{port}{path}', method=method,
                                  data=None if body is None else body.encode())
@@ -39,7 +39,7 @@ def ask(port, method, path, body=None):
         return e.code, e.read().decode()
 
 
-def served(t, **kw):
+def start_with_failpoints(t, **kw):
     s = t.server(**kw)
     s.points = free_port()
     s.env = {'GOFAIL_HTTP': f'127.0.0.1:{s.points}'}
@@ -47,32 +47,32 @@ def served(t, **kw):
 
 
 def test_protocol(t):
-    s = served(t)
-    assert ask(s.points, 'GET', '/') == (200, ''.join(f'{n}=\n' for n in NAMES))
-    assert ask(s.points, 'PUT', '/walBeforeSync', '2*off->print') == (204, '')
-    assert ask(s.points, 'GET', '/walBeforeSync') == (200, '2*off->print\n')
-    assert 'walBeforeSync=2*off->print\n' in ask(s.points, 'GET', '/')[1]
-    assert ask(s.points, 'GET', '/walBeforeSync/count') == (200, '0')
+    s = start_with_failpoints(t)
+    assert failpoint_request(s.points, 'GET', '/') == (200, ''.join(f'{n}=\n' for n in NAMES))
+    assert failpoint_request(s.points, 'PUT', '/walBeforeSync', '2*off->print') == (204, '')
+    assert failpoint_request(s.points, 'GET', '/walBeforeSync') == (200, '2*off->print\n')
+    assert 'walBeforeSync=2*off->print\n' in failpoint_request(s.points, 'GET', '/')[1]
+    assert failpoint_request(s.points, 'GET', '/walBeforeSync/count') == (200, '0')
     for _ in range(3):
         s.ctl('put', 'a', 'b')
-    assert int(ask(s.points, 'GET', '/walBeforeSync/count')[1]) >= 3
+    assert int(failpoint_request(s.points, 'GET', '/walBeforeSync/count')[1]) >= 3
     assert 'failpoint print: walBeforeSync\n' in s.log()
-    assert ask(s.points, 'DELETE', '/walBeforeSync') == (204, '')
+    assert failpoint_request(s.points, 'DELETE', '/walBeforeSync') == (204, '')
     disabled = 'failpoint: failpoint is disabled\n'
     absent = 'failpoint: failpoint does not exist\n'
-    assert ask(s.points, 'DELETE', '/walBeforeSync') == (400, 'failed to delete failpoint ' + disabled)
-    assert ask(s.points, 'DELETE', '/none') == (400, 'failed to delete failpoint ' + absent)
-    assert ask(s.points, 'GET', '/walBeforeSync') == (404, 'failed to GET: ' + disabled)
-    assert ask(s.points, 'GET', '/walBeforeSync/count') == (500, 'failed to GET: ' + disabled)
-    assert ask(s.points, 'GET', '/none') == (404, 'failed to GET: ' + absent)
-    assert ask(s.points, 'PUT', '/none', 'off') == (400, 'fail to set failpoint: ' + absent)
-    assert ask(s.points, 'PUT', '/walBeforeSync', 'boom') == (
+    assert failpoint_request(s.points, 'DELETE', '/walBeforeSync') == (400, 'failed to delete failpoint ' + disabled)
+    assert failpoint_request(s.points, 'DELETE', '/none') == (400, 'failed to delete failpoint ' + absent)
+    assert failpoint_request(s.points, 'GET', '/walBeforeSync') == (404, 'failed to GET: ' + disabled)
+    assert failpoint_request(s.points, 'GET', '/walBeforeSync/count') == (500, 'failed to GET: ' + disabled)
+    assert failpoint_request(s.points, 'GET', '/none') == (404, 'failed to GET: ' + absent)
+    assert failpoint_request(s.points, 'PUT', '/none', 'off') == (400, 'fail to set failpoint: ' + absent)
+    assert failpoint_request(s.points, 'PUT', '/walBeforeSync', 'boom') == (
         400, 'fail to set failpoint: failpoint: could not parse terms\n')
-    assert ask(s.points, 'PUT', '/failpoints', 'walBeforeSync=off;walAfterSync=1*off') == (204, '')
-    assert ask(s.points, 'GET', '/walAfterSync') == (200, '1*off\n')
-    assert ask(s.points, 'PUT', '/failpoints', 'walBeforeSync') == (
+    assert failpoint_request(s.points, 'PUT', '/failpoints', 'walBeforeSync=off;walAfterSync=1*off') == (204, '')
+    assert failpoint_request(s.points, 'GET', '/walAfterSync') == (200, '1*off\n')
+    assert failpoint_request(s.points, 'PUT', '/failpoints', 'walBeforeSync') == (
         400, 'fail to parse failpoint: bad failpoint "walBeforeSync"\n')
-    assert ask(s.points, 'POST', '/walBeforeSync', 'off')[0] == 405
+    assert failpoint_request(s.points, 'POST', '/walBeforeSync', 'off')[0] == 405
     assert s.stop() in (-15, 143)
 
 
@@ -82,7 +82,7 @@ def test_nothing_without_the_variables(t):
     assert 'failpoint' not in s.log()
 
 
-def test_bad_variables_end_the_start(t):
+def test_invalid_variables_fail_startup(t):
     for env, text in ({'GOFAIL_FAILPOINTS': 'walBeforeSync'}, 'bad failpoint'), \
             ({'GOFAIL_HTTP': '127.0.0.1:99999'}, 'GOFAIL_HTTP'):
         s = t.server()
@@ -92,25 +92,25 @@ def test_bad_variables_end_the_start(t):
         assert text in s.log(), s.log()
 
 
-def test_sleep_is_felt_and_undone(t):
+def test_sleep_delays_requests_until_removed(t):
     """The port answers while the main loop sleeps, and a sleep that was taken back is the last one."""
-    s = served(t)
+    s = start_with_failpoints(t)
     began = time.monotonic()
-    assert ask(s.points, 'PUT', '/beforeApplyOneEntryNormal', 'sleep("1s")')[0] == 204
+    assert failpoint_request(s.points, 'PUT', '/beforeApplyOneEntryNormal', 'sleep("1s")')[0] == 204
     put = subprocess.Popen([str(t.bin('cairnctl')), '--endpoints', s.endpoint, 'put', 'a', 'b'],
                            stdout=subprocess.DEVNULL)
     t.processes.append(put)
-    while ask(s.points, 'GET', '/beforeApplyOneEntryNormal/count')[1] == '0':
+    while failpoint_request(s.points, 'GET', '/beforeApplyOneEntryNormal/count')[1] == '0':
         time.sleep(0.01)
-    assert ask(s.points, 'DELETE', '/beforeApplyOneEntryNormal')[0] == 204
+    assert failpoint_request(s.points, 'DELETE', '/beforeApplyOneEntryNormal')[0] == 204
     assert put.wait(HANG_S) == 0 and time.monotonic() - began >= 1
     s.ctl('put', 'a', 'c')
 
 
-def die_at(s, name, *trigger):
+def crash_at(s, name, *trigger):
     """The member dies at the point; what was acknowledged before is there when it is back."""
     s.ctl('put', 'acknowledged', name)
-    assert ask(s.points, 'PUT', '/' + name, 'panic') == (204, '')
+    assert failpoint_request(s.points, 'PUT', '/' + name, 'panic') == (204, '')
     for args in trigger:
         s.ctl(*args, '--command-timeout', '3s', ok=False)
     assert s.process.wait(HANG_S) == 2, name
@@ -119,34 +119,34 @@ def die_at(s, name, *trigger):
     assert s.ctl('get', 'acknowledged', '--print-value-only')[0] == name + '\n'
 
 
-def test_death_at_each_point(t):
-    s = served(t)
+def test_crash_at_each_failpoint(t):
+    s = start_with_failpoints(t)
     for name in BY_PUT:
-        die_at(s, name, ('put', 'x', name))
+        crash_at(s, name, ('put', 'x', name))
     for name in BY_COMPACT:
         for i in range(20):
             s.ctl('put', 'k', str(i))
         rev = s.json('get', 'k')['header']['revision']
-        die_at(s, name, ('compaction', str(rev)))
+        crash_at(s, name, ('compaction', str(rev)))
         r = s.ctl('get', 'k', '--rev', str(rev), '--print-value-only')
         assert r[0] == '19\n', r
     for name in BY_DEFRAG:
-        die_at(s, name, ('defrag',))
+        crash_at(s, name, ('defrag',))
 
 
-def test_defrag_fails_and_goes_on(t):
-    s = served(t)
+def test_defrag_works_after_a_failure(t):
+    s = start_with_failpoints(t)
     s.ctl('put', 'a', 'b')
     for name in 'defragOpenFileError', 'defragdbFail':
-        assert ask(s.points, 'PUT', '/' + name, 'return("planted")') == (204, '')
+        assert failpoint_request(s.points, 'PUT', '/' + name, 'return("planted")') == (204, '')
         _, err, rc = s.ctl('defrag', ok=False)
         assert rc == 1 and 'planted' in err, err
-        assert ask(s.points, 'DELETE', '/' + name) == (204, '')
+        assert failpoint_request(s.points, 'DELETE', '/' + name) == (204, '')
         s.ctl('defrag')
         assert s.ctl('get', 'a', '--print-value-only')[0] == 'b\n'
 
 
-def snapshot_death(t, name):
+def crash_during_snapshot(t, name):
     """A cluster of its own for each point: a leader keeps its log for a while after it has sent a snapshot."""
     c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '5'])
     c.start()
@@ -166,12 +166,12 @@ def snapshot_death(t, name):
         m.kill()
 
 
-def test_death_of_a_follower_that_gets_a_snapshot(t):
+def test_crash_during_snapshot_install(t):
     for name in BY_SNAPSHOT:
-        snapshot_death(t.part(name), name)
+        crash_during_snapshot(t.part(name), name)
 
 
-def test_deaf_follower_comes_back(t):
+def test_follower_recovers_from_dropped_heartbeats(t):
     """raftDropHeartbeat: a follower that hears nothing calls elections in vain (pre-vote), and is one of them
     again when it hears."""
     c = Cluster(t)
@@ -181,10 +181,10 @@ def test_deaf_follower_comes_back(t):
     c.start()
     leader = c.leader()
     deaf = next(m for m in c.members if m is not leader)
-    assert ask(deaf.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
+    assert failpoint_request(deaf.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
     for i in range(20):
         c.ctl('put', f'k{i}', 'v', members=[leader])
-    assert ask(deaf.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
+    assert failpoint_request(deaf.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
     c.wait([deaf])
     c.assert_equal()
 

@@ -28,7 +28,7 @@ def messages(text, level=None):
     return [x['msg'] for x in lines(text) if level in (None, x['level'])]
 
 
-def refused(t, args, error, env=None):
+def expect_flag_error(t, args, error, env=None):
     """The start ends with "failed to verify flags" and this text."""
     out, err, rc = cairn(t, *args, env=env)
     last = lines(err)[-1]
@@ -37,7 +37,7 @@ def refused(t, args, error, env=None):
 
 
 def start_fails(s, error, rc=1):
-    """By etcd's name with etcd's words; those for people are in say_test.py."""
+    """By etcd's name with etcd's words; those for people are in user_messages_test.py."""
     s.binary = str(s.t.bin('etcd'))
     s.start(wait=False)
     assert s.process.wait(HANG_S) == rc, (s.process.returncode, s.log())
@@ -54,7 +54,7 @@ def wait_for(s, text):
         time.sleep(0.02)
 
 
-def test_what_takes_long_is_told(t):
+def test_slow_requests_are_logged(t):
     """Above the two durations; with the key that it was about, never with a value."""
     s = t.server(args=['--warning-unary-request-duration=1ns', '--warning-apply-duration=1ns']).start()
     s.ctl('put', 'some/key', 'a-secret')
@@ -115,19 +115,19 @@ def test_syntax_errors(t):
         assert '--snapshot-catchup-entries' not in rest
 
 
-def test_refused_values(t):
-    refused(t, ['bogus'], '"bogus" is not a valid flag')
-    refused(t, ['--election-timeout=300'], '--election-timeout[300ms] should be at least as 5 times as '
+def test_invalid_values(t):
+    expect_flag_error(t, ['bogus'], '"bogus" is not a valid flag')
+    expect_flag_error(t, ['--election-timeout=300'], '--election-timeout[300ms] should be at least as 5 times as '
             '--heartbeat-interval[100ms]')
-    refused(t, ['--log-format=x'], 'unknown log format: x, supported values json, console')
-    refused(t, ['--log-outputs=/nonexistent/x'],
+    expect_flag_error(t, ['--log-format=x'], 'unknown log format: x, supported values json, console')
+    expect_flag_error(t, ['--log-outputs=/nonexistent/x'],
             'open sink "/nonexistent/x": open /nonexistent/x: no such file or directory')
-    refused(t, ['--enable-log-rotation'], '--log-outputs requires a single file path when '
+    expect_flag_error(t, ['--enable-log-rotation'], '--log-outputs requires a single file path when '
             '--log-rotate-config-json is defined')
-    refused(t, ['--enable-log-rotation', '--log-outputs=x.log', '--log-rotation-config-json={"maxsize":"1"}'],
+    expect_flag_error(t, ['--enable-log-rotation', '--log-outputs=x.log', '--log-rotation-config-json={"maxsize":"1"}'],
             'invalid log rotation config: json: cannot unmarshal string into Go struct field '
             'logRotationConfig.Logger.maxsize of type int')
-    refused(t, ['--enable-distributed-tracing'], '--enable-distributed-tracing=true: this release of Cairn does '
+    expect_flag_error(t, ['--enable-distributed-tracing'], '--enable-distributed-tracing=true: this release of Cairn does '
             'not have this feature yet; leave the flag out')
     _, err, rc = cairn(t, '--listen-client-urls=http://127.0.0.1:1', name='etcd')
     assert rc == 1 and messages(err)[-2:] == ['failed to verify flags',
@@ -137,7 +137,7 @@ def test_refused_values(t):
 
 
 def test_environment(t):
-    refused(t, [], 'invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: parse error',
+    expect_flag_error(t, [], 'invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: parse error',
             env={'ETCD_HEARTBEAT_INTERVAL': 'abc'})
     out, err, rc = cairn(t, '--name=a', env={'ETCD_NAME': 'b'})
     last = lines(err)[-1]
@@ -174,7 +174,7 @@ def test_cairn_variables_with_config_file(t):
     path = t.dir / 'c.yml'
     path.write_text('name: m1\n')
     for name in ('CAIRN_BACKUP_INTERVAL', 'ETCD_BACKUP_INTERVAL'):
-        refused(t, ['--config-file', str(path)], '--backup-interval=2h: between 1s and 1h', env={name: '2h'})
+        expect_flag_error(t, ['--config-file', str(path)], '--backup-interval=2h: between 1s and 1h', env={name: '2h'})
     _, err, _ = cairn(t, '--config-file', str(path), '--scrub-days=1', env={'CAIRN_DATA_DIR': 'x', 'CAIRN_PAGE_CACHE': 'x'})
     warnings = [x for x in lines(err) if x['level'] == 'warn']
     assert warnings[0]['flag'] == 'scrub-days', warnings
@@ -184,9 +184,9 @@ def test_cairn_variables_with_config_file(t):
 
 def test_config_file(t):
     path = t.dir / 'c.yml'
-    refused(t, ['--config-file', 'none'], 'open none: no such file or directory')
+    expect_flag_error(t, ['--config-file', 'none'], 'open none: no such file or directory')
     path.write_text('pre-vote: "true"\n')
-    refused(t, ['--config-file', str(path)],
+    expect_flag_error(t, ['--config-file', str(path)],
             'error unmarshaling JSON: while decoding JSON: json: cannot unmarshal string into Go struct '
             'field configYAML.Config.pre-vote of type bool')
     path.write_text('listen-metrics-urls: bogus\n')
@@ -344,7 +344,7 @@ def test_wal_dir(t):
     assert '"member-initialized":true' in s.log()
 
 
-def test_more_sockets(t):
+def test_additional_listeners(t):
     """IPv6, a unix socket, HTTP and metrics on their own ports."""
     if not pathlib.Path('/proc/net/if_inet6').exists():
         raise Skip('no IPv6 here')

@@ -26,7 +26,7 @@ def b64(data):
     return base64.b64encode(data).decode()
 
 
-def fixed(a, s):
+def mask_ids(a, s):
     """The body without ids."""
     if not hasattr(s, 'ids'):
         header = post(s.client_port, '/v3/maintenance/status').json['header']
@@ -89,7 +89,7 @@ def test_examples(t):
     ]
     for path, body, status, text in steps:
         a = post(s.client_port, '/v3/' + path, body)
-        assert (a.status, fixed(a, s)) == (status, text), f'{path} {body}: {a.status} {fixed(a, s)}'
+        assert (a.status, mask_ids(a, s)) == (status, text), f'{path} {body}: {a.status} {mask_ids(a, s)}'
         assert a.header('Content-Type') == 'application/json'
         assert a.header('Access-Control-Allow-Origin') == '*'
         assert (a.header('Grpc-Metadata-Content-Type') == 'application/grpc') == (status == 200)
@@ -112,19 +112,19 @@ def test_keepalive_connection(t):
     r.close()
 
 
-def test_watch_both_ways(t):
+def test_bidirectional_watch(t):
     """A chunked body stays open: creates, cancels and progress go in while lines come out."""
     s = t.server().start()
     r = Request(s.client_port, 'POST', '/v3/watch', chunked=True)
     r.send(b'{"create_request":{"key":"Zm')
     r.send(b'9v","prev_kv":true}}')
     lines = r.lines()
-    assert fixed(next(lines), s) == '{"result":' + HEAD % 1 + ',"created":true}}'
+    assert mask_ids(next(lines), s) == '{"result":' + HEAD % 1 + ',"created":true}}'
     post(s.client_port, '/v3/kv/put', {'key': 'Zm9v', 'value': 'MQ=='})
-    assert fixed(next(lines), s) == '{"result":' + HEAD % 2 + \
+    assert mask_ids(next(lines), s) == '{"result":' + HEAD % 2 + \
         ',"events":[{"kv":{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"MQ=="}}]}}'
     post(s.client_port, '/v3/kv/deleterange', KEY)
-    assert fixed(next(lines), s).endswith(
+    assert mask_ids(next(lines), s).endswith(
         '"events":[{"type":"DELETE","kv":{"key":"Zm9v","mod_revision":"3"},"prev_kv":{"key":"Zm9v",'
         '"create_revision":"2","mod_revision":"2","version":"1","value":"MQ=="}}]}}')
     r.send(b'{"create_request":{"key":"eA==","watch_id":"5"}}{"cancel_request":{"watch_id":"5"}}')
@@ -219,7 +219,7 @@ def test_slow_reader(t):
     watch.close()
 
 
-def test_bounds(t):
+def test_request_size_limits(t):
     """Bodies have a bound, whatever they are, and what is refused leaves nothing behind."""
     s = t.server().start()
     big = b64(b'x' * (4 * MB))
@@ -286,7 +286,7 @@ def test_load(t):
     assert metric(s, 'etcd_server_client_requests_total{client_api_version="unknown",type="unary"}') >= 1600
 
 
-def test_pages(t):
+def test_http_endpoints(t):
     s = t.server().start()
     for path, status, text in (
             ('/health', 200, '{"health":"true","reason":""}'), ('/livez', 200, 'ok\n'),

@@ -9,7 +9,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from abuse import MANY, RANGE, TXN, put  # noqa: E402
 from cairn_test import main, until  # noqa: E402
 from h2client import field  # noqa: E402
-from swarm import Beside, cluster_of  # noqa: E402
+from swarm import AbuseRun, cluster_of  # noqa: E402
 from watch_stream import WatchStream, fields  # noqa: E402
 
 KEYS = 40_000  # of a member's steps: 20
@@ -21,7 +21,7 @@ def counts_until(way, is_over):
     """(revision, count) as a reader of this member sees them."""
     p, seen = way.peer(), set()
     while not is_over.is_set():
-        f = dict(fields(p.ask(RANGE, COUNT)))
+        f = dict(fields(p.request(RANGE, COUNT)))
         seen.add((dict(fields(f[1]))[3], f.get(4, 0)))
     p.close()
     return seen
@@ -31,7 +31,7 @@ def readers(ways, is_over, seen):
     return [threading.Thread(target=lambda w=w: seen.append(counts_until(w, is_over)), daemon=True) for w in ways]
 
 
-def test_nobody_sees_a_part(t):
+def test_large_delete_is_atomic(t):
     """Readers of all members, a watcher of all of the keys and one of others; the leader stays."""
     c = cluster_of(t, 3, 'plain', keys=KEYS)
     until('all members have all keys', lambda: len({s['header']['revision'] for s in c.status().values()}) == 1)
@@ -41,15 +41,15 @@ def test_nobody_sees_a_part(t):
     other.create(key=b'other')
     assert watch.read().created and other.read().created
     is_over, seen = threading.Event(), []
-    with Beside(c, [], 1):
+    with AbuseRun(c, [], 1):
         threads = readers(c.ways, is_over, seen)
         for r in threads:
             r.start()
         p = c.ways[0].peer()
         deletes = field(2, field(3, MANY)) + field(2, field(2, put(b'other', b'told')))  # and a put, in one revision
-        answer = dict(fields(p.ask(TXN, deletes)))
+        answer = dict(fields(p.request(TXN, deletes)))
         rev = dict(fields(answer[1]))[3]
-        assert dict(fields(p.ask(DELETE, MANY))).get(2, 0) == 0
+        assert dict(fields(p.request(DELETE, MANY))).get(2, 0) == 0
         until('all members have applied it', lambda: min(s['header']['revision'] for s in c.status().values()) >= rev)
         time.sleep(0.2)
         is_over.set()

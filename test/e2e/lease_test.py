@@ -31,7 +31,7 @@ def grant(run, ttl, ctl='cairnctl'):
     return words[1], words[4]
 
 
-def test_session(t):
+def test_lease_commands(t):
     s = t.server().start()
     for ctl in CTLS:
         lease, ttl = grant(s.ctl, 500, ctl)
@@ -139,7 +139,7 @@ def test_very_many_keys(t):
     under = field(3, int(lease, 16))
     p = h2.Peer(('127.0.0.1', c.leader().client_port))
     for at in range(0, count, 125):
-        p.ask(TXN, b''.join(field(2, field(2, put(b'%07d' % (i * 7919 % count), b'') + under)) for i in range(at, at + 125)))
+        p.request(TXN, b''.join(field(2, field(2, put(b'%07d' % (i * 7919 % count), b'') + under)) for i in range(at, at + 125)))
     p.close()
     for m in c.members:
         got = json.loads(c.ctl('lease', 'timetolive', lease, '--keys', '-w', 'json', members=[m])[0])

@@ -70,7 +70,7 @@ def test_lock_errors(t):
     assert g.Call(port, '/v3lockpb.Lock/Lock', b'\x0a\x05a').answer()[0] == 13
 
 
-def test_order(t):
+def test_waiters_acquire_in_order(t):
     """Who came first is first; an unlock wakes the next and nobody else."""
     s = t.server().start()
     port = s.client_port
@@ -84,7 +84,7 @@ def test_order(t):
     assert keys(s.ctl, 'q/') == []
 
 
-def test_middle_goes(t):
+def test_waiter_key_is_deleted(t):
     """A waiter's key that goes wakes who came behind it, who goes on waiting for the one before."""
     s = t.server().start()
     port = s.client_port
@@ -115,7 +115,7 @@ def test_lease_ends(t):
     assert calls[2].answer() == (UNKNOWN, 'mutex: session is expired')
 
 
-def test_client_goes(t):
+def test_client_disconnects(t):
     """Who waits and goes takes its key away; who holds does not."""
     s = t.server().start()
     port = s.client_port
@@ -132,7 +132,7 @@ def test_client_goes(t):
     wait_for(lambda: keys(s.ctl, 'q/') == [f'q/{leases[2]:x}'])
 
 
-def test_gone_at_once(t):
+def test_immediate_cancel_leaves_no_key(t):
     """Calls that are cancelled right after they were made leave no key behind that nobody waits for."""
     s = t.server().start()
     port = s.client_port
@@ -148,7 +148,7 @@ def test_gone_at_once(t):
     assert g.lock_key(g.lock(port, 'r', lease).answer()) == f'r/{lease:x}'
 
 
-def test_many_wait(t):
+def test_many_waiters(t):
     """A thousand on one connection, each woken in its turn; compaction does not disturb them."""
     s = t.server().start()
     port, count = s.client_port, 1000
@@ -225,7 +225,7 @@ def test_election_errors(t):
     assert g.election(port, 'Proclaim', field(1, key)).answer() == (UNKNOWN, 'election: not leader')
 
 
-def test_candidate_goes(t):
+def test_candidate_disconnects(t):
     s = t.server().start()
     port = s.client_port
     a, b, c = (g.grant(port, 1000) for _ in range(3))
@@ -242,7 +242,7 @@ def test_candidate_goes(t):
 
 # ---- three members ----
 
-def test_members_go(t):
+def test_member_failures(t):
     """Callers on all members; the leader is killed while they wait, then the member that serves the next one."""
     cl = Cluster(t).start()
     leader = cl.leader()

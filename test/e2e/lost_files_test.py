@@ -72,7 +72,7 @@ def test_removed_data_directory(t):
     assert s.stop() == -signal.SIGTERM and not s.data_dir.exists()
 
 
-def test_relatives_on_an_idle_member(t):
+def test_each_file_fault_on_an_idle_member(t):
     faults = {
         'wal-removed': lambda s: segments(s)[-1].unlink(),
         'wal-replaced': lambda s: replace_by_copy(segments(s)[-1]),

@@ -10,7 +10,7 @@ from h2client import field  # noqa: E402
 
 WATCH = '/etcdserverpb.Watch/Watch'
 KEYS, VALUE = 300, 100_000
-OWN_WATCHES = 1024  # LIMIT_WATCHES_OWN
+OWN_WATCHES = 1024  # LIMIT_WATCHES_GUARANTEED
 
 
 def test_a_burst_of_large_lists(t):
@@ -18,7 +18,7 @@ def test_a_burst_of_large_lists(t):
     s = t.server(args=['--page-cache', str(1 << 20)]).start()  # which would rightly stay
     writer = h2.Peer(('127.0.0.1', s.client_port))
     for i in range(KEYS):
-        writer.ask('/etcdserverpb.KV/Put', field(1, b'large/%d' % i) + field(2, bytes(VALUE)))
+        writer.request('/etcdserverpb.KV/Put', field(1, b'large/%d' % i) + field(2, bytes(VALUE)))
     before = s.memory_mib()
     readers = [h2.Peer(('127.0.0.1', s.client_port)) for _ in range(100)]
     most = 0
@@ -39,10 +39,10 @@ def test_a_burst_of_large_lists(t):
     print(f'  then {s.memory_mib():.0f}')
 
 
-def test_who_asks_and_never_reads(t):
+def test_client_that_never_reads(t):
     """Answers do not gather: what is asked for behind them is not looked at."""
     s = t.server().start()
-    h2.Peer(('127.0.0.1', s.client_port)).ask('/etcdserverpb.KV/Put', field(1, b'a') + field(2, bytes(60_000)))
+    h2.Peer(('127.0.0.1', s.client_port)).request('/etcdserverpb.KV/Put', field(1, b'a') + field(2, bytes(60_000)))
     before = s.memory_mib()
     p = h2.Peer(('127.0.0.1', s.client_port), receive_buffer=4096)
     p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))

@@ -11,7 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, main  # noqa: E402
 from cluster import Cluster  # noqa: E402
 
-ASKED_FOR = {
+REQUIRED_METRICS = {
     'alerts and dashboard of etcd': '''
         etcd_disk_backend_commit_duration_seconds_bucket etcd_disk_wal_fsync_duration_seconds_bucket
         etcd_mvcc_db_total_size_in_bytes etcd_mvcc_db_total_size_in_use_in_bytes
@@ -44,19 +44,19 @@ def samples(member):
     return out
 
 
-def test_every_name_that_is_asked_for(t):
+def test_required_metrics_are_exported(t):
     c = Cluster(t, 3, args=['--metrics=extensive']).start()
     leader = c.leader()
     c.ctl('put', 'a', 'b', members=[leader])
     next(m for m in c.members if m is not leader).kill()
-    want = {name for names in ASKED_FOR.values() for name in names.split()}
+    want = {name for names in REQUIRED_METRICS.values() for name in names.split()}
     end = time.monotonic() + HANG_S
     while missing := want - set(samples(leader)):  # a failure to send has a series when there was one
         assert time.monotonic() < end, missing
         time.sleep(0.1)
 
 
-def test_values_mean_something(t):
+def test_values_are_plausible(t):
     s = t.server().start()
     before = samples(s)
     for i in range(20):

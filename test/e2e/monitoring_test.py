@@ -22,7 +22,7 @@ from cluster import Cluster  # noqa: E402
 RULES = ROOT / 'contrib/prometheus/alerts.yml'
 DASHBOARD = ROOT / 'contrib/grafana/cairn.json'
 METRIC = re.compile(r'\b(?:etcd|cairn|process|grpc_server)_\w+')
-OF_DAMAGE = {'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'}  # there from the first damage on: rot_test.py reads both
+CORRUPTION_METRICS = {'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'}  # there from the first damage on: page_repair_test.py reads both
 
 
 def program(t, name):
@@ -81,7 +81,7 @@ def test_every_metric_is_exported(t):
     named = {m for e in expressions + [e for _, e in queries()] for m in METRIC.findall(e)}
     assert len(named) > 30, named
     exported = {name for m in c.members for name in re.findall(r'^(\w+)(?:\{.*\})? \S+$', m.get('/metrics')[1], re.M)}
-    assert named - exported == OF_DAMAGE, named - exported
+    assert named - exported == CORRUPTION_METRICS, named - exported
 
 
 def start_prometheus(t, members):
@@ -140,7 +140,7 @@ def test_dashboard(t):
     assert rules and not bad, bad
 
 
-def test_form_of_the_dashboard(t):
+def test_dashboard_structure(t):
     """What Grafana needs to open it; no Grafana could be had to look at it."""
     board = json.loads(DASHBOARD.read_text())
     assert board['title'] and board['uid'] and board['schemaVersion'] >= 36 and board['time']['from']

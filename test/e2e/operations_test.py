@@ -156,7 +156,7 @@ def add_one(r, name='m4'):
     r.run(promote)
 
 
-def test_members_come_and_go(t):
+def test_membership_changes(t):
     r = Run(t, names=('m1', 'm2', 'm3', 'm4'))
     r.members.remove('m4')
     r.start_all()
@@ -240,7 +240,7 @@ def test_losing_the_quorum(t):
     r.assert_equal()
 
 
-def test_quorum_lost_disks_there(t):
+def test_recovery_from_a_surviving_disk(t):
     r = Run(t)
     r.start_all()
     look, recover, aside, start = r.section('Quorum lost, disks there', 4)
@@ -369,7 +369,7 @@ def test_backup_and_restore(t):
     r.assert_equal()
 
 
-def test_a_backup_that_runs_by_itself(t):
+def test_continuous_backup(t):
     r = Run(t)
     r.start_all()
     folder, settings, look, ask, revive, undelete = r.section('A backup that runs by itself', 6)

@@ -34,7 +34,7 @@ def until(what):
     raise AssertionError('it did not come')
 
 
-class Front:
+class Proxy:
     """A gateway or proxy in front of endpoints."""
 
     def __init__(self, t, kind, endpoints, *args, port=None, scheme='', binary=None):
@@ -65,7 +65,7 @@ class Front:
         assert self.process.wait(HANG_S) == -signal.SIGTERM
 
 
-def use(front, t):
+def run_basic_commands(front, t):
     """What a client does in a day."""
     front.ctl('put', 'a', '1')
     assert front.ctl('get', 'a')[0] == 'a\n1\n'
@@ -88,11 +88,11 @@ def use(front, t):
     assert r[1].splitlines()[0] == 'Error: etcdserver: mvcc: required revision is a future revision' and r[2] == 1, r
 
 
-def survive(t, kind, *args):
+def check_member_failures(t, kind, *args):
     """Members die behind it, one after the other; a watch goes on, the client that has it need not know."""
     c = Cluster(t, size=3).start()
-    front = Front(t, kind, ','.join(m.endpoint for m in c.members), *args)
-    use(front, t)
+    front = Proxy(t, kind, ','.join(m.endpoint for m in c.members), *args)
+    run_basic_commands(front, t)
     watch = subprocess.Popen([str(t.bin('cairnctl')), '--endpoints', front.url, 'watch', 'w'],
                              stdout=subprocess.PIPE, text=True)
     t.processes.append(watch)
@@ -115,17 +115,17 @@ def survive(t, kind, *args):
 
 
 def test_gateway(t):
-    survive(t, 'gateway', '--retry-delay', '100ms')
+    check_member_failures(t, 'gateway', '--retry-delay', '100ms')
 
 
 def test_proxy(t):
-    survive(t, 'grpc-proxy')
+    check_member_failures(t, 'grpc-proxy')
 
 
-def test_gateway_leaves_out_the_dead(t):
+def test_gateway_skips_dead_endpoints(t):
     s = t.server().start()
     dead = f'127.0.0.1:{free_port()}'
-    g = Front(t, 'gateway', f'http://{dead},{s.endpoint}', '--retry-delay', '50ms')
+    g = Proxy(t, 'gateway', f'http://{dead},{s.endpoint}', '--retry-delay', '50ms')
     assert f'"endpoints":["{dead}","{s.endpoint}"]' in g.log()
     for _ in range(4):
         g.ctl('put', 'a', 'b')
@@ -141,7 +141,7 @@ def test_gateway_without_descriptors(t):
     limited = t.dir / 'limited'
     limited.write_text(f'#!/bin/sh\nulimit -n 160\nexec {t.bin("cairn")} "$@"\n')
     limited.chmod(0o755)
-    g = Front(t, 'gateway', s.endpoint, binary=limited)
+    g = Proxy(t, 'gateway', s.endpoint, binary=limited)
     clients = [socket.create_connection(('127.0.0.1', g.port)) for _ in range(120)]
     time.sleep(0.5)
     for _ in range(20):
@@ -201,13 +201,13 @@ def test_port_in_use(t):
         assert r[2] == 1 and r[1].endswith(f'listen tcp {s.endpoint}: bind: address already in use\n'), r
 
 
-def test_members_are_proxies(t):
+def test_member_list_returns_proxies(t):
     s = t.server().start()
-    alone = Front(t, 'grpc-proxy', s.endpoint)
+    alone = Proxy(t, 'grpc-proxy', s.endpoint)
     assert [m['clientURLs'] for m in alone.json('member', 'list')['members']] == [[alone.address]]
     group = ['--resolver-prefix', 'proxies', '--resolver-ttl', '4']
-    first = Front(t, 'grpc-proxy', s.endpoint, *group)
-    second = Front(t, 'grpc-proxy', s.endpoint, *group)
+    first = Proxy(t, 'grpc-proxy', s.endpoint, *group)
+    second = Proxy(t, 'grpc-proxy', s.endpoint, *group)
 
     def listed():
         return sorted(m['clientURLs'][0] for m in second.json('member', 'list').get('members', []))
@@ -221,10 +221,10 @@ def test_members_are_proxies(t):
     until(lambda: listed() == [second.address])
 
 
-def test_pages(t):
+def test_http_endpoints(t):
     s = t.server().start()
     pages = free_port()
-    p = Front(t, 'grpc-proxy', s.endpoint, '--metrics-addr', f'http://127.0.0.1:{pages}')
+    p = Proxy(t, 'grpc-proxy', s.endpoint, '--metrics-addr', f'http://127.0.0.1:{pages}')
     for port in (p.port, pages):
         assert 'etcd_server_version{server_version=' in request(port, 'GET', '/metrics').text
         assert request(port, 'GET', '/health').text == '{"health":"true","reason":""}'
@@ -240,13 +240,13 @@ def test_pages(t):
 
 def test_namespace(t):
     s = t.server().start()
-    p = Front(t, 'grpc-proxy', s.endpoint, '--namespace', 'ns/')
+    p = Proxy(t, 'grpc-proxy', s.endpoint, '--namespace', 'ns/')
     s.ctl('put', 'outside', '1')
     s.ctl('put', 'ns0', 'just behind')
     w = WatchStream(p.port)
     w.create(b'\0', b'\0', prev=True)
     assert w.read().created
-    use(p, t)
+    run_basic_commands(p, t)
     keys = p.ctl('get', '', '--prefix', '--keys-only')[0].split()
     assert keys == ['a', 'big0', 'big1', 'big2', 'big3'], keys
     assert s.ctl('get', '', '--prefix', '--keys-only')[0].split() == [f'ns/{k}' for k in keys] + ['ns0', 'outside']
@@ -263,7 +263,7 @@ def watchers(s):
 
 def test_watches_are_shared(t):
     s = t.server().start()
-    p = Front(t, 'grpc-proxy', s.endpoint)
+    p = Proxy(t, 'grpc-proxy', s.endpoint)
     s.ctl('put', 'k', '0')
     streams = [WatchStream(p.port) for _ in range(50)]
     for i, w in enumerate(streams):
@@ -286,7 +286,7 @@ def test_watches_are_shared(t):
 
 def test_a_slow_client_costs_the_others_nothing(t):
     s = t.server().start()
-    p = Front(t, 'grpc-proxy', s.endpoint)
+    p = Proxy(t, 'grpc-proxy', s.endpoint)
     slow, quick = WatchStream(p.port, window=65535), WatchStream(p.port)
     for w in (slow, quick):
         w.create(b'k')
@@ -301,9 +301,9 @@ def test_a_slow_client_costs_the_others_nothing(t):
         assert revs == list(range(2, count + 2)), revs
 
 
-def test_who_wants_a_leader_hears_when_there_is_none(t):
+def test_require_leader_watch_ends_without_a_leader(t):
     c = Cluster(t, size=3).start()
-    p = Front(t, 'grpc-proxy', c.members[0].endpoint)
+    p = Proxy(t, 'grpc-proxy', c.members[0].endpoint)
     patient, strict = WatchStream(p.port), WatchStream(p.port, headers=[('hasleader', 'true')])
     for w in (patient, strict):
         w.create(b'k')
@@ -320,7 +320,7 @@ def test_who_wants_a_leader_hears_when_there_is_none(t):
 
 def test_too_large(t):
     s = t.server().start()
-    p = Front(t, 'grpc-proxy', s.endpoint)
+    p = Proxy(t, 'grpc-proxy', s.endpoint)
     call = Call(p.port, '/etcdserverpb.KV/Put', field(1, b'k') + field(2, b'v' * 3000000))
     assert call.next() is None
     assert call.status() == (8, 'trying to send message larger than max (3000008 vs. 1572864)')
@@ -336,7 +336,7 @@ def test_tls(t):
                    shell=True, check=True, capture_output=True)
     towards_clients = ['--cert-file', f'{certs}/server.crt', '--key-file', f'{certs}/server.key', '--trusted-ca-file',
                        f'{certs}/ca.crt']
-    p = Front(t, 'grpc-proxy', c.members[0].url, *nameless, *towards_clients, scheme='https://')
+    p = Proxy(t, 'grpc-proxy', c.members[0].url, *nameless, *towards_clients, scheme='https://')
     flags = ['--cacert', f'{certs}/ca.crt', '--cert', f'{certs}/client.crt', '--key', f'{certs}/client.key']
     p.ctl('put', 'a', 'b', flags=flags)
     assert p.ctl('get', 'a', flags=flags)[0] == 'a\nb\n'
@@ -348,14 +348,14 @@ def test_tls(t):
 
 def test_endpoints_follow_the_cluster(t):
     c = Cluster(t, size=3).start()
-    p = Front(t, 'grpc-proxy', c.members[0].endpoint, '--endpoints-auto-sync-interval', '200ms')
+    p = Proxy(t, 'grpc-proxy', c.members[0].endpoint, '--endpoints-auto-sync-interval', '200ms')
     until(lambda: all(m.endpoint in p.log() for m in c.members))
     c.members[0].kill()
     c.wait(c.members[1:])
     until(lambda: p.ctl('put', 'a', 'b', ok=False)[2] == 0)
 
 
-class Behind(Server):
+class ProxiedServer(Server):
     """A member whose clients come through a proxy."""
 
     @property
@@ -373,7 +373,7 @@ class Behind(Server):
     def start(self, wait=True):
         super().start(wait)
         if self.front is None:
-            self.front = Front(self.t, 'grpc-proxy', f'127.0.0.1:{self.member_port}', port=self.front_port)
+            self.front = Proxy(self.t, 'grpc-proxy', f'127.0.0.1:{self.member_port}', port=self.front_port)
         return self
 
 
@@ -382,7 +382,7 @@ def test_watch_scenarios(t):
     for name in ('live', 'txn_is_one_response', 'ids', 'revisions', 'filters', 'compacted', 'progress', 'fragments',
                  'slow_and_restart'):
         part = t.part(name)
-        part.server = lambda *a, part=part, **kw: Behind(part, *a, **kw)
+        part.server = lambda *a, part=part, **kw: ProxiedServer(part, *a, **kw)
         getattr(watch_test, f'test_{name}')(part)
 
 

@@ -24,7 +24,7 @@ def fill(s, first=0):
     raise AssertionError('nothing was refused')
 
 
-def test_nobody_is_needed(t):
+def test_recovers_without_an_operator(t):
     s = t.server(args=['--quota-backend-bytes', str(64 * MIB)]).start()
     count = fill(s)
     assert 50 < count < 64, count
@@ -50,7 +50,7 @@ def test_nobody_is_needed(t):
     assert s.log().count('writes are refused for lack of space') == 1
 
 
-def test_another_quota(t):
+def test_quota_change_is_persistent(t):
     s = t.server(args=['--quota-backend-bytes', str(64 * MIB)]).start()
     count = fill(s)
     said = s.ctl('quota')[0]
@@ -68,7 +68,7 @@ def test_another_quota(t):
     assert 110 * MIB < row['used_bytes'] < 128 * MIB, row
 
 
-def test_a_very_small_quota_says_that_it_needs_somebody(t):
+def test_a_very_small_quota_raises_nospace(t):
     s = t.server(args=['--quota-backend-bytes', str(16 * MIB)]).start()
     fill(s)
     line = next(x for x in s.log().splitlines() if 'alarm NOSPACE raised' in x)
@@ -79,7 +79,7 @@ def test_a_very_small_quota_says_that_it_needs_somebody(t):
     assert 'no room' not in s.ctl('quota', '--set', '128MiB')[0]
 
 
-def test_nothing_is_set_while_a_member_is_away(t):
+def test_quota_is_not_set_while_a_member_is_down(t):
     c = Cluster(t).start()
     c.members[2].kill()
     c.wait(c.members[:2])
@@ -91,7 +91,7 @@ def test_nothing_is_set_while_a_member_is_away(t):
     assert {r['name']: r.get('quota_bytes') for r in map(json.loads, said.splitlines())} == {'m1': 16 << 30, 'm2': 16 << 30, 'm3': None}, said
 
 
-def test_hangup_reads_the_quota_again(t):
+def test_sighup_reloads_the_quota(t):
     file = t.dir / 'cairn.yaml'
     s = t.server()
 

@@ -11,7 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, ROOT, Skip, main  # noqa: E402
 
 README = (ROOT / 'README.md').read_text()
-LOOKS = 'build/bin/cairnctl get greeting -w json'
+GET_GREETING = 'build/bin/cairnctl get greeting -w json'
 # What `make run` in the other shell comes to, Ctrl-C there, and the time that a person takes.
 RUNS, ENDS = 'build/bin/cairn &', 'kill -INT $!; wait'
 IS_UP = 'until build/bin/cairnctl endpoint health; do sleep 0.1; done'
@@ -54,16 +54,16 @@ def test_session(t):
     for line, below in blocks:
         if 'snapshot restore' in line:
             # Written after the backup: who answers at the end must not know it.
-            typed += [['build/bin/cairnctl put greeting later', []], [LOOKS, []], [ENDS, []]]
+            typed += [['build/bin/cairnctl put greeting later', []], [GET_GREETING, []], [ENDS, []]]
         typed.append([line, below])
         if line.endswith('&'):
             typed.append([IS_UP, []])
-    typed = [[RUNS, []], [IS_UP, []], *typed, [LOOKS, []]]
+    typed = [[RUNS, []], [IS_UP, []], *typed, [GET_GREETING, []]]
     said = shell(t, [line for line, _ in typed])
     for (line, below), (text, rc) in zip(typed, said):
         assert rc == 0, f'{line}: {rc}\n{text}'
         assert not below or text.split() == ' '.join(below).split(), f'{line}: {text}'
-    before, after = (int(re.search(r'"revision":(\d+)', text)[1]) for (line, _), (text, _) in zip(typed, said) if line == LOOKS)
+    before, after = (int(re.search(r'"revision":(\d+)', text)[1]) for (line, _), (text, _) in zip(typed, said) if line == GET_GREETING)
     assert after > before + 900_000_000, (before, after)
 
 
@@ -93,7 +93,7 @@ def test_cluster(t):
     assert list(t.dir.glob('**/new/backup'))
 
 
-def test_verbs(t):
+def test_make_targets_exist(t):
     """Every `make VERB` is one."""
     verbs = set(re.findall(r'make ([a-z][a-z-]*)', README))
     known = set(re.findall(r'^([a-z][a-z-]*):', (ROOT / 'Makefile').read_text(), re.M))

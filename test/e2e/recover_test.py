@@ -13,7 +13,7 @@ from cluster import Cluster  # noqa: E402
 from lost_quorum import files_of, lose, recover, restore, utl  # noqa: E402
 
 
-def test_the_disk_that_is_left(t):
+def test_recover_from_the_surviving_disk(t):
     c = Cluster(t).start()
     survivor, revision = lose(c)
     out = utl(t, 'recover', survivor.data_dir)[0]
@@ -31,7 +31,7 @@ def test_the_disk_that_is_left(t):
     restore(t, c, made)
 
 
-def test_learners_came_behind_the_database(t):
+def test_learners_added_after_the_last_backend_commit(t):
     """Whoever recovers does not know how many the cluster allowed."""
     args = ['--max-learners', '2']
     s = t.server(args=args).start()
@@ -52,7 +52,7 @@ def test_learners_came_behind_the_database(t):
     assert recover(t, s.data_dir, t.dir / 'recovered.db')[1]['revision'] == revision
 
 
-def test_a_log_elsewhere(t):
+def test_separate_wal_dir(t):
     """One that votes alone has committed all that it has."""
     s = t.server(name='m1', args=['--wal-dir', str(t.dir / 'log')]).start()
     for i in range(5):
@@ -68,33 +68,33 @@ def test_a_log_elsewhere(t):
     assert '--wal-dir' in made['restore'][0]['command']
 
 
-def refused(t, rc, text, *args):
+def expect_error(t, rc, text, *args):
     out, err, got = utl(t, 'recover', *args, ok=False)
     assert out == '' and got == rc and text in err, (out, err, got)
 
 
-def test_mistakes(t):
-    refused(t, 128, 'recover needs the data directory of a member that does not run')
-    refused(t, 1, 'cannot read nothing: ', 'nothing')
+def test_invalid_input(t):
+    expect_error(t, 128, 'recover needs the data directory of a member that does not run')
+    expect_error(t, 1, 'cannot read nothing: ', 'nothing')
     (t.dir / 'empty').mkdir()
-    refused(t, 1, 'empty is no data directory of a member', 'empty')
+    expect_error(t, 1, 'empty is no data directory of a member', 'empty')
     s = t.server(name='m1').start()
     s.ctl('put', 'a', 'b')
-    refused(t, 1, f'a member runs on {s.data_dir}: stop it first', s.data_dir, 'x.db')
+    expect_error(t, 1, f'a member runs on {s.data_dir}: stop it first', s.data_dir, 'x.db')
     s.kill()
     before = files_of(s.data_dir)
-    refused(t, 1, 'give the directory above it', s.data_dir / 'member')
-    refused(t, 1, 'where nothing is to be changed', s.data_dir, s.data_dir / 'x.db')
-    refused(t, 1, 'where nothing is to be changed', f'{s.data_dir}/', s.data_dir / 'x.db')
-    refused(t, 1, 'cannot make /proc/x.db.part', s.data_dir, '/proc/x.db')
+    expect_error(t, 1, 'give the directory above it', s.data_dir / 'member')
+    expect_error(t, 1, 'where nothing is to be changed', s.data_dir, s.data_dir / 'x.db')
+    expect_error(t, 1, 'where nothing is to be changed', f'{s.data_dir}/', s.data_dir / 'x.db')
+    expect_error(t, 1, 'cannot make /proc/x.db.part', s.data_dir, '/proc/x.db')
     (t.dir / 'there.db').write_text('dear')
-    refused(t, 1, 'there.db is there already', s.data_dir, 'there.db')
+    expect_error(t, 1, 'there.db is there already', s.data_dir, 'there.db')
     assert (t.dir / 'there.db').read_text() == 'dear'
     (t.dir / 'mine.db.part').mkdir()
     (t.dir / 'mine.db.part' / 'letters').write_text('dear')
-    refused(t, 1, 'not from a `recover`', s.data_dir, 'mine.db')
+    expect_error(t, 1, 'not from a `recover`', s.data_dir, 'mine.db')
     assert (t.dir / 'mine.db.part' / 'letters').read_text() == 'dear'
-    refused(t, 4, 'table not supported', s.data_dir, '-w', 'table')
+    expect_error(t, 4, 'table not supported', s.data_dir, '-w', 'table')
     assert files_of(s.data_dir) == before
     # Under etcd's name there is no such thing.
     out, err, rc = utl(t, 'recover', s.data_dir, ok=False, program='etcdutl')
@@ -108,11 +108,11 @@ def test_mistakes(t):
             for at in (300, 4096 + 300) if name == 'wal' else (20, 4096 + 20):
                 f.seek(at)
                 f.write(b'\xff' * 8)
-        refused(t, 1, f'cannot read the {"log" if name == "wal" else "database"}', bad, 'x.db')
+        expect_error(t, 1, f'cannot read the {"log" if name == "wal" else "database"}', bad, 'x.db')
     assert not list(t.dir.glob('x.db*'))
 
 
-def test_one_was_killed(t):
+def test_interrupted_recover(t):
     """What it has left is its own: the next run begins anew, but not beside one that runs."""
     s = t.server(name='m1').start()
     s.ctl('put', 'a', 'b')
@@ -122,7 +122,7 @@ def test_one_was_killed(t):
     (left / 'member' / 'snap' / 'db').write_bytes(b'half')
     with open(left / 'recovering', 'w') as mark:
         fcntl.lockf(mark, fcntl.LOCK_EX)
-        refused(t, 1, 'another `recover` is writing', s.data_dir, t.dir / 'x.db')
+        expect_error(t, 1, 'another `recover` is writing', s.data_dir, t.dir / 'x.db')
     assert (left / 'member' / 'snap' / 'db').read_bytes() == b'half'
     _, made = recover(t, s.data_dir, t.dir / 'x.db')
     assert made['revision'] == 2 and not left.exists(), made

@@ -12,10 +12,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from backup_test import Writer, newest, utl, wait_for_revision  # noqa: E402
 from cairn_test import main, until  # noqa: E402
 from cluster import Cluster, chown, service_user  # noqa: E402
-from revive_test import cluster, lose, wait_for  # noqa: E402
+from auto_restore_test import cluster, lose, wait_for  # noqa: E402
 
 
-def refused(m, **env):
+def failed_start_log(m, **env):
     """Starts the member, which must exit without serving and without leaving files.  Returns its log."""
     m.env = env
     m.log_path.write_text('')
@@ -71,16 +71,16 @@ def test_empty_repository(t):
     c, url = cluster(t, size=1)
     m = c.members[0]
     for point in ('latest', '1:latest', '7', '2026-01-01T00:00:00Z'):
-        log = refused(m, ETCD_RESTORE=point)
+        log = failed_start_log(m, ETCD_RESTORE=point)
         assert f'{url} is empty' in log and 'ETCD_RESTORE=ask' in log, log
     assert files(t.dir / 'store') == []
     (t.dir / 'store' / 'lost+found').mkdir()
     (t.dir / 'store' / 'probe').touch()
     (t.dir / 'store' / 'about').write_text('{"format":1,"store":"5be0a1c29f2c41d0"}\n')
-    assert 'is empty' in refused(m, ETCD_RESTORE='latest')
+    assert 'is empty' in failed_start_log(m, ETCD_RESTORE='latest')
     args, c.args = c.args, []
-    assert 'names a repository' in refused(m, ETCD_RESTORE='latest')
-    assert 'is empty' in refused(m, ETCD_RESTORE_FROM=url)
+    assert 'names a repository' in failed_start_log(m, ETCD_RESTORE='latest')
+    assert 'is empty' in failed_start_log(m, ETCD_RESTORE_FROM=url)
     c.args = args
     start(c, ETCD_RESTORE='ask')  # the documented first start
     m.stop()
@@ -96,7 +96,7 @@ def test_unusable_objects_are_not_an_empty_repository(t):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text('garbage')
         for setting in ('ask', 'latest'):
-            log = refused(m, ETCD_RESTORE=setting)
+            log = failed_start_log(m, ETCD_RESTORE=setting)
             assert 'no usable recovery point' in log and name.split('/')[0] in log, log
         shutil.rmtree(t.dir / 'store')
         (t.dir / 'store').mkdir()
@@ -112,22 +112,22 @@ def test_one_machine_without_its_mount(t):
     m1.start()
     wait_for(m1, 'pre-candidate')
     for setting in ('latest', 'ask'):
-        assert 'is starting a new, empty cluster' in refused(m2, ETCD_RESTORE=setting)
+        assert 'is starting a new, empty cluster' in failed_start_log(m2, ETCD_RESTORE=setting)
     lose([m1])
     m2.env = {'ETCD_RESTORE': 'latest'}
     m2.start()
     wait_for(m2, 'waiting for the others')
-    assert 'is restoring this cluster' in refused(m1)
+    assert 'is restoring this cluster' in failed_start_log(m1)
 
 
 def test_a_failed_restore_leaves_nothing(t):
     c, url, revision = lost_cluster(t)
     m = c.members[0]
     before = files(t.dir / 'store')
-    assert f'revision {revision}' in refused(m, ETCD_RESTORE=str(revision + 100))
+    assert f'revision {revision}' in failed_start_log(m, ETCD_RESTORE=str(revision + 100))
     for piece in (t.dir / 'store').glob('*/image/*/*.zst'):
         piece.write_bytes(piece.read_bytes()[:-9])
-    refused(m, ETCD_RESTORE='latest')
+    failed_start_log(m, ETCD_RESTORE='latest')
     assert utl(t, 'restore', url, '--name', 'm1', '--data-dir', m.data_dir, ok=False)[2] != 0
     assert not list(m.data_dir.parent.glob(m.data_dir.name + '*/member')) and not list(t.dir.glob('*.db'))
     assert files(t.dir / 'store') == before
@@ -150,13 +150,13 @@ def test_a_point_that_was_restored_before(t):
     wait_for_revision(t, url, put(c, 'a', '2'), life=1)
     lose([m])
     for point in (f'1:{when}', f'1:{revision}', '1:latest'):
-        log = refused(m, ETCD_RESTORE=point)
+        log = failed_start_log(m, ETCD_RESTORE=point)
         assert 'timeline 2 was already restored from it' in log and 'ETCD_RESTORE_ABANDON=2' in log, log
     for point in (when, str(revision)):
-        refused(m, ETCD_RESTORE=point)
+        failed_start_log(m, ETCD_RESTORE=point)
     origin, = (t.dir / 'store').glob('0002-*/origin')
     origin.rename(t.dir / 'origin')
-    refused(m, ETCD_RESTORE=f'1:{when}')
+    failed_start_log(m, ETCD_RESTORE=f'1:{when}')
     (t.dir / 'origin').rename(origin)
     settings = {'ETCD_RESTORE': f'1:{when}', 'ETCD_RESTORE_ABANDON': '2'}
     start(c, **settings)
@@ -164,7 +164,7 @@ def test_a_point_that_was_restored_before(t):
     assert get(c, 'a') == '1'
     wait_for_revision(t, url, put(c, 'a', '3'), life=2)
     lose([m])
-    assert 'timeline 3' in refused(m, **settings)  # the confirmation is valid once
+    assert 'timeline 3' in failed_start_log(m, **settings)  # the confirmation is valid once
 
 
 def test_a_drill_does_not_block_the_real_restore(t):
@@ -180,7 +180,7 @@ def test_a_drill_does_not_block_the_real_restore(t):
     until('production outlives the drill', lambda: newest(t, url)[0][1] > drill_end + 1)
     wait_for_revision(t, url, put(c, 'a', '2'))
     lose(c.members)
-    refused(c.members[0], ETCD_RESTORE='latest')
+    failed_start_log(c.members[0], ETCD_RESTORE='latest')
     start(c, ETCD_RESTORE='1:latest')
     assert get(c, 'a') == '2'
 
@@ -210,16 +210,16 @@ def test_the_old_cluster_uploads_to_a_later_timeline(t):
     assert get(new, 'a') == '2'
 
 
-def test_relative_times_are_refused(t):
+def test_relative_times_are_rejected(t):
     """Each machine would resolve them to another point."""
     c, _, _ = lost_cluster(t)
     for point in ('-1s', '10m', '1:-1s'):
-        assert '--restore: ' in refused(c.members[0], ETCD_RESTORE=point)
+        assert '--restore: ' in failed_start_log(c.members[0], ETCD_RESTORE=point)
 
 
 # ---- restoring twice ----
 
-def restore_by_hand(t, url, name, directory, *args):
+def restore_with_cairnutl(t, url, name, directory, *args):
     out = utl(t, 'restore', url, '--name', name, '--data-dir', t.dir / directory / name, *args)[0]
     return re.search(r'cluster id ([0-9a-f]+)', out)[1], int(re.search(r'revisions go on at (\d+)', out)[1])
 
@@ -229,7 +229,7 @@ def test_restore_twice(t):
     seen = []
     for directory, order in (('first', ('m1', 'm2', 'm3')), ('second', ('m3', 'm1', 'm2'))):
         (t.dir / directory).mkdir()
-        results = {restore_by_hand(t, url, name, directory) for name in order}
+        results = {restore_with_cairnutl(t, url, name, directory) for name in order}
         assert len(results) == 1, results
         cluster_id, first_revision = results.pop()
         seen.append((int(cluster_id, 16), first_revision))
@@ -267,7 +267,7 @@ def test_a_plan_that_another_restore_has_overtaken(t):
     m1.start()
     wait_for(m1, 'waiting for the others')
     (t.dir / 'other').mkdir()
-    cluster_id, first_revision = restore_by_hand(t, url, 'm1', 'other')
+    cluster_id, first_revision = restore_with_cairnutl(t, url, 'm1', 'other')
     m2.start()
     c.wait()
     now = identity(c)
@@ -283,7 +283,7 @@ def test_read_only_repository(t):
         chown(t.dir, m.user)
     (t.dir / 'store').chmod(0o500)
     t.at_end.append(lambda: (t.dir / 'store').chmod(0o700))
-    log = refused(m, ETCD_RESTORE='latest')
+    log = failed_start_log(m, ETCD_RESTORE='latest')
     assert 'cannot record the restore' in log and 'ETCD_RESTORE_START_REVISION' in log, log
     command = [*become, str(t.bin('cairnutl')), 'backup', 'restore', url, '--name', 'm1', '--data-dir', 'by-hand']
     _, err, rc = t.run(command, ok=False)
@@ -291,7 +291,7 @@ def test_read_only_repository(t):
     assert 'too low' in t.run([*command, '--start-revision', '1000'], ok=False)[1]
     out = t.run([*command, '--start-revision', '5000000000'])[0]
     assert 'revisions go on at 5000000000' in out and re.search(r'recovery point is \d+ s old', out), out
-    assert 'too low' in refused(m, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='1000')
+    assert 'too low' in failed_start_log(m, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='1000')
     start(c, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='7000000000')
     assert get(c, 'a') == '1' and identity(c)[1] == 7000000000
 
@@ -329,7 +329,7 @@ def test_clone_of_a_running_cluster(t):
     assert get(production, 'a') == '1'
     assert len(newest(t, url)) == 1 and not list((t.dir / 'store').glob('restore-*'))
     lose(staging.members)
-    log = refused(staging.members[0], ETCD_RESTORE_FROM=url)
+    log = failed_start_log(staging.members[0], ETCD_RESTORE_FROM=url)
     assert 'already holds a backup' in log and 'ETCD_RESTORE_ABANDON=1' in log, log
     start(staging, ETCD_RESTORE='latest')
     assert get(staging, 'a') == 'staging'
@@ -356,7 +356,7 @@ def test_rename_and_shrink_in_place(t):
     del c.members[1]
     m = c.members[0]
     m.name = 'renamed'
-    assert 'set ETCD_RESTORE_FROM' in refused(m, ETCD_RESTORE='latest')
+    assert 'set ETCD_RESTORE_FROM' in failed_start_log(m, ETCD_RESTORE='latest')
     start(c, ETCD_RESTORE_FROM=url + '/')
     assert get(c, 'a') == '1' and [m['name'] for m in c.json('member', 'list')['members']] == ['renamed']
     wait_for_revision(t, url, put(c, 'a', '2'), life=1)

@@ -14,7 +14,7 @@ from cairn_test import free_port, main  # noqa: E402
 from cluster import Cluster, Member  # noqa: E402
 
 
-class Cut:
+class FailingRelay:
     """A way to a member that breaks off for good when so many bytes of answers have gone over it."""
 
     def __init__(self, member, limit):
@@ -67,7 +67,7 @@ def fill(c):
         c.ctl('put', f'key-{i}', str(i) * 20_000)
 
 
-def test_beside_puts(t):
+def test_save_with_concurrent_puts(t):
     """It takes turns with them."""
     c = Cluster(t).start()
     fill(c)
@@ -83,7 +83,7 @@ def test_beside_puts(t):
         puts.wait()
 
 
-def test_one_is_taken(t):
+def test_endpoint_selection(t):
     c = Cluster(t).start()
     fill(c)
     leader = c.leader()
@@ -113,17 +113,17 @@ def test_one_is_taken(t):
     assert save(c, [learner.url, dead])[0] == [learner.url]
 
 
-def test_the_next_takes_over(t):
+def test_failover_to_the_next_endpoint(t):
     """The first breaks off in the middle: the file is the second's, from its start."""
     c = Cluster(t).start()
     fill(c)
     leader = c.leader()
     first, second = [m for m in c.members if m is not leader]
-    cut = Cut(first, 300_000)
+    cut = FailingRelay(first, 300_000)
     way = f'http://127.0.0.1:{cut.port}'
     taken, _, err, _ = save(c, [way, leader.url, second.url])
     assert taken == [way, second.url] and 'the next endpoint is asked, from the start' in err, err
-    cut = Cut(first, 300_000)
+    cut = FailingRelay(first, 300_000)
     _, out, err, rc = save(c, [f'http://127.0.0.1:{cut.port}', f'http://127.0.0.1:{free_port()}'], ok=False)
     assert (out, rc) == ('', 5) and 'Error: could not write snapshot: ' in err, err
 

@@ -78,7 +78,7 @@ class Certs:
                 self.path(f'{name}.key')]
 
 
-class Secure(Server):
+class TlsServer(Server):
     """A member on https://; certificates of the clients are those of `certs`."""
 
     def __init__(self, t, certs, *args, ca=True, **kw):
@@ -143,7 +143,7 @@ def certs_of(t):
 
 def session(t, ctl, client_certs):
     c = certs_of(t)
-    s = Secure(t, c, ca=client_certs).start()
+    s = TlsServer(t, c, ca=client_certs).start()
     flags = c.flags() if client_certs else ['--cacert', c.path('ca.crt')]
     for i in range(30):
         s.tool('put', f'/registry/p{i:02}', f'value {i}', ctl=ctl, flags=flags)
@@ -184,7 +184,7 @@ def test_session_cairnctl_client_certs(t):
 
 def test_trusted_ca_alone_is_mandatory(t):
     c = certs_of(t)
-    s = Secure(t, c, '--trusted-ca-file', c.path('ca.crt'), ca=False).start()
+    s = TlsServer(t, c, '--trusted-ca-file', c.path('ca.crt'), ca=False).start()
     s.tool('put', 'k', 'v')
     s.refuses('remote error: tls: certificate required', flags=['--cacert', c.path('ca.crt')])
     line = s.wait_line(REJECTED, "tls: client didn't provide a certificate")[0]
@@ -196,7 +196,7 @@ def test_wrong_certificates(t):
     c = certs_of(t)
     other = Certs(t, 'other').cert('client', 'mallory')
     c.cert('old', 'old', days=-1).cert('server-only', 'so', usage='serverAuth')
-    s = Secure(t, c).start()
+    s = TlsServer(t, c).start()
     ca = ['--cacert', c.path('ca.crt')]
     for flags, told, logged in (
             (ca + other.flags()[2:], 'unknown certificate authority',
@@ -214,7 +214,7 @@ def test_name_constraints_do_not_apply_to_the_common_name(t):
     c.openssl('req', '-x509', '-new', '-key', c.path('ca.key'), '-subj', '/CN=ca', '-out', c.path('ca.crt'),
               '-addext', 'nameConstraints=critical,permitted;DNS:localhost')
     c.server().cert('client', 'alice.smith').cert('outside', 'bob', 'DNS:bob.example')
-    s = Secure(t, c).start()
+    s = TlsServer(t, c).start()
     s.tool('put', 'k', 'v')
     s.refuses('', ctl='cairnctl', flags=c.flags('outside'))
     s.wait_line(REJECTED, 'not authorized to sign for this name')
@@ -224,7 +224,7 @@ def test_wrong_server(t):
     """The tool does not talk to a server whose certificate is another's or names somebody else."""
     c = certs_of(t)
     other = Certs(t, 'other')
-    s = Secure(t, c, ca=False).start()
+    s = TlsServer(t, c, ca=False).start()
     unknown = ('transport: authentication handshake failed: tls: failed to verify certificate: x509: '
                'certificate signed by unknown authority')
     s.refuses(unknown, flags=['--cacert', other.path('ca.crt')])
@@ -241,7 +241,7 @@ def test_wrong_server(t):
 
 def test_plain_and_tls_mixed_up(t):
     c = certs_of(t)
-    s = Secure(t, c, ca=False).start()
+    s = TlsServer(t, c, ca=False).start()
     s.refuses('error reading server preface', flags=[], url=s.url.replace('https', 'http'))
     s.wait_line(REJECTED, 'tls: first record does not look like a TLS handshake')
     with socket.create_connection(('127.0.0.1', s.client_port), HANG_S) as k:
@@ -257,7 +257,7 @@ def test_plain_and_tls_mixed_up(t):
 
 def test_http_and_https_on_one_port(t):
     c = certs_of(t)
-    s = Secure(t, c, ca=False)
+    s = TlsServer(t, c, ca=False)
     command = [x if x != s.url else f'{s.url},{s.url.replace("https", "http")}' for x in s.command()]
     s.command = lambda: command
     s.start()
@@ -275,7 +275,7 @@ def context(c, name=None):
     return x
 
 
-class Keeper:
+class OpenConnections:
     """Connections that must live through everything: one request each now and then."""
 
     def __init__(self, s, c, count):
@@ -284,7 +284,7 @@ class Keeper:
             socket.create_connection(('127.0.0.1', s.client_port), HANG_S), server_hostname='127.0.0.1')
             for _ in range(count)]
 
-    def ask(self):
+    def request(self):
         for k in self.conns:
             k.sendall(b'GET /version HTTP/1.1\r\nHost: x\r\n\r\n')
             text = b''
@@ -315,8 +315,8 @@ def wait_presented(s, c, serial):
 def test_reload_under_load(t):
     """New certificate, then SIGHUP with another, while clients write and old connections stay."""
     c = certs_of(t)
-    s = Secure(t, c).start()
-    keeper = Keeper(s, c, 5)
+    s = TlsServer(t, c).start()
+    keeper = OpenConnections(s, c, 5)
     stop, errors, count = threading.Event(), [], [0]
 
     def write():
@@ -337,7 +337,7 @@ def test_reload_under_load(t):
         if hangup:
             s.process.send_signal(signal.SIGHUP)
         wait_presented(s, c, c.serial('next'))
-        keeper.ask()
+        keeper.request()
     stop.set()
     for w in writers:
         w.join()
@@ -348,10 +348,10 @@ def test_reload_under_load(t):
     keeper.close()
 
 
-def test_bad_reload_is_refused(t):
+def test_invalid_reload_is_rejected(t):
     c = certs_of(t)
-    s = Secure(t, c).start()
-    keeper = Keeper(s, c, 2)
+    s = TlsServer(t, c).start()
+    keeper = OpenConnections(s, c, 2)
     serial = c.serial('server')
     good = pathlib.Path(c.path('server.crt')).read_bytes()
     msg = 'TLS files were not reloaded; the ones in use stay'
@@ -370,12 +370,12 @@ def test_bad_reload_is_refused(t):
     pathlib.Path(c.path('server.crt')).write_bytes(good)
     s.process.send_signal(signal.SIGHUP)
     s.wait_line('TLS files have not changed')
-    keeper.ask()
+    keeper.request()
     keeper.close()
     assert len(s.lines(msg)) == n + 1, s.log()
 
 
-def test_new_ca(t):
+def test_ca_rotation(t):
     """The CA file is reloaded: first both CAs, then only the new one; connections stay."""
     c = certs_of(t)
     new = Certs(t, 'new').cert('client', 'bob')
@@ -383,8 +383,8 @@ def test_new_ca(t):
     old_ca, new_ca = (pathlib.Path(x.path('ca.crt')).read_text() for x in (c, new))
     trusted = t.dir / 'trusted.crt'
     trusted.write_text(old_ca)
-    s = Secure(t, c, '--trusted-ca-file', str(trusted), ca=False).start()
-    keeper = Keeper(s, c, 2)
+    s = TlsServer(t, c, '--trusted-ca-file', str(trusted), ca=False).start()
+    keeper = OpenConnections(s, c, 2)
     s.refuses('unknown certificate authority', flags=flags)
     trusted.write_text(old_ca + new_ca)
     s.wait_line('reloaded TLS files; new connections use them')
@@ -394,14 +394,14 @@ def test_new_ca(t):
     s.wait_line('reloaded TLS files; new connections use them', count=2)
     s.tool('put', 'k', 'v', flags=flags)
     s.refuses('unknown certificate authority')
-    keeper.ask()
+    keeper.request()
     keeper.close()
 
 
 def test_revoked(t):
     c = certs_of(t).cert('second', 'bob')
     c.revoke(None, 'list')
-    s = Secure(t, c, '--client-crl-file', c.path('list')).start()
+    s = TlsServer(t, c, '--client-crl-file', c.path('list')).start()
     s.tool('put', 'k', 'v')
     c.revoke('client', 'list')
     s.wait_line('reloaded TLS files; new connections use them')
@@ -413,7 +413,7 @@ def test_revoked(t):
 
 def test_allowed_hostname(t):
     c = certs_of(t).cert('named', 'x', 'DNS:*.clients.example')
-    s = Secure(t, c, '--client-cert-allowed-hostname', 'other.example,a.clients.example').start()
+    s = TlsServer(t, c, '--client-cert-allowed-hostname', 'other.example,a.clients.example').start()
     s.refuses('remote error: tls: bad certificate')
     s.wait_line(REJECTED, 'client certificate authentication failed')
     s.tool('put', 'k', 'v', flags=c.flags('named'))
@@ -421,7 +421,7 @@ def test_allowed_hostname(t):
 
 def test_versions_and_suites(t):
     c = certs_of(t)
-    s = Secure(t, c, '--tls-min-version', 'TLS1.3', ca=False).start()
+    s = TlsServer(t, c, '--tls-min-version', 'TLS1.3', ca=False).start()
     x = context(c)
     x.maximum_version = ssl.TLSVersion.TLSv1_2
     try:
@@ -433,7 +433,7 @@ def test_versions_and_suites(t):
     s.wait_line(REJECTED, 'tls: client offered only unsupported versions: [303')
     s.tool('put', 'k', 'v', flags=['--cacert', c.path('ca.crt')])
     s.stop()
-    s = Secure(t, c, '--tls-max-version', 'TLS1.2', '--cipher-suites',
+    s = TlsServer(t, c, '--tls-max-version', 'TLS1.2', '--cipher-suites',
                'TLS_RSA_WITH_RC4_128_SHA,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256', ca=False,
                name='suites').start()
     raw = socket.create_connection(('127.0.0.1', s.client_port), HANG_S)
@@ -444,7 +444,7 @@ def test_versions_and_suites(t):
 
 def test_auto_tls(t):
     c = certs_of(t)
-    s = Secure(t, c, ca=False)
+    s = TlsServer(t, c, ca=False)
     s.args = ['--auto-tls', '--self-signed-cert-validity', '2']
     s.start()
     cert, key = (s.data_dir / 'fixtures' / 'client' / n for n in ('cert.pem', 'key.pem'))
@@ -465,7 +465,7 @@ def test_auto_tls(t):
     s.tool('get', 'k', flags=['--cacert', str(cert)])
 
 
-def by_file(s, security):
+def use_config_file(s, security):
     """The server takes everything from a file; security: what stands there beside names and addresses."""
     path, peer = s.t.dir / f'{s.name}.yml', f'http://127.0.0.1:{free_port()}'
     path.write_text(
@@ -482,7 +482,7 @@ def files(c):
 
 def test_config_file_and_environment(t):
     c = certs_of(t)
-    s = by_file(Secure(t, c), 'client-transport-security:\n' + files(c)).start()
+    s = use_config_file(TlsServer(t, c), 'client-transport-security:\n' + files(c)).start()
     flags = c.flags()
     env = {'ETCDCTL_CACERT': flags[1], 'ETCDCTL_CERT': flags[3], 'ETCDCTL_KEY': flags[5],
            'ETCDCTL_ENDPOINTS': s.url}
@@ -493,7 +493,7 @@ def test_config_file_and_environment(t):
 def test_config_file_merges(t):
     """Settings by reference close the door as well; a key that nobody knows is told."""
     c = certs_of(t)
-    s = by_file(Secure(t, c), 'x-tls: &tls\n' + files(c) + 'client-transport-security:\n  <<: *tls\n  alowed-cn: [x]\n')
+    s = use_config_file(TlsServer(t, c), 'x-tls: &tls\n' + files(c) + 'client-transport-security:\n  <<: *tls\n  alowed-cn: [x]\n')
     s.start()
     s.tool('put', 'k', 'v')
     s.refuses('certificate required', flags=['--cacert', c.path('ca.crt')])
@@ -504,7 +504,7 @@ def test_config_file_merges(t):
 def test_config_file_allowed_cn(t):
     """There is no flag for it."""
     c = certs_of(t).cert('second', 'second')
-    s = by_file(Secure(t, c), 'client-transport-security:\n' + files(c) + '  allowed-cn: [first, second]\n').start()
+    s = use_config_file(TlsServer(t, c), 'client-transport-security:\n' + files(c) + '  allowed-cn: [first, second]\n').start()
     s.refuses('remote error: tls: bad certificate')
     s.tool('put', 'k', 'v', flags=c.flags('second'))
 
@@ -513,7 +513,7 @@ def test_failover(t):
     """The first endpoint is dead, the second has a certificate of somebody else, the third answers."""
     c = certs_of(t)
     other = Certs(t, 'other').server()
-    good, bad = Secure(t, c, ca=False, name='good').start(), Secure(t, other, ca=False, name='bad').start()
+    good, bad = TlsServer(t, c, ca=False, name='good').start(), TlsServer(t, other, ca=False, name='bad').start()
     urls = f'https://127.0.0.1:{free_port()},{bad.url},{good.url}'
     for _ in range(6):
         good.tool('put', 'k', 'v', flags=['--cacert', c.path('ca.crt')], url=urls)
@@ -522,7 +522,7 @@ def test_failover(t):
     assert out == '', out
 
 
-class Member(Secure):
+class Member(TlsServer):
     """One of three, with TLS between members too; all take their certificates from one folder."""
 
     def __init__(self, t, certs, i, peers, args):
@@ -541,7 +541,7 @@ class Member(Secure):
                 '--initial-cluster', cluster, *self.args]
 
 
-def three(t, c, *args):
+def start_three(t, c, *args):
     shutil.copy(c.path('ca.crt'), t.dir / 'peer-ca.crt')
     peers = [free_port() for _ in range(3)]
     members = [Member(t, c, i, peers, args).start(wait=False) for i in range(3)]
@@ -555,11 +555,11 @@ def all_have(members, key, value):
         assert m.tool('get', key)[0] == f'{key}\n{value}\n'
 
 
-def test_three_members(t):
+def test_peer_certificate_rotation(t):
     """Peers over TLS; their certificate, then their CA are renewed while a client writes; what would cut
     them off is refused."""
     c = certs_of(t)
-    members = three(t, c)
+    members = start_three(t, c)
     members[0].tool('put', 'k', '0')
     all_have(members, 'k', '0')
     stop, errors = threading.Event(), []
@@ -604,7 +604,7 @@ def test_three_members(t):
 def test_peers_named_by_dns(t):
     """Dialling with a certificate that has names only: the listener asks a name server."""
     c = certs_of(t).cert('named', 'm', 'DNS:localhost')
-    members = three(t, c, '--peer-client-cert-file', c.path('named.crt'), '--peer-client-key-file',
+    members = start_three(t, c, '--peer-client-cert-file', c.path('named.crt'), '--peer-client-key-file',
                     c.path('named.key'), '--peer-cert-allowed-hostname', 'localhost')
     members[0].tool('put', 'k', 'v')
     all_have(members, 'k', 'v')
@@ -625,11 +625,11 @@ def test_a_rejected_peer_certificate_is_explained_to_the_dialer(t):
     assert 'input ends too early' not in dialer.log(), dialer.log()[-3000:]
 
 
-def test_peer_of_nobody(t):
+def test_untrusted_peers_are_rejected(t):
     """A wrong address in the certificate, another CA, plain text: closed, and told in the log."""
     c = certs_of(t).cert('far', 'far', 'IP:10.9.9.9')
     other = Certs(t, 'other').cert('client', 'mallory')
-    members = three(t, c)
+    members = start_three(t, c)
     told = 'rejected connection on peer endpoint'
     m = members[0]
 
@@ -693,7 +693,7 @@ def test_public_library(t):
         raise Skip('the library is built for a sanitizer')
     t.run(['cc', str(t.dir / 'lib.c'), '-I', str(pathlib.Path(__file__).resolve().parents[2] / 'include'),
            '-L', str(where), '-lcairnclient', f'-Wl,-rpath,{where}', '-o', str(t.dir / 'lib')])
-    s = Secure(t, c).start()
+    s = TlsServer(t, c).start()
 
     def put(*args):
         return t.run([str(t.dir / 'lib'), *args])[0].strip()
@@ -732,7 +732,7 @@ STARTS = (
 )
 
 
-def test_refused_starts(t):
+def test_invalid_tls_settings_fail_startup(t):
     """etcd's last line and text, and nothing in the data directory."""
     c = certs_of(t)
     names = {n: c.path(n) for n in ('server.crt', 'server.key', 'client.crt', 'client.key', 'ca.srl')}
@@ -743,7 +743,7 @@ def test_refused_starts(t):
         return text.replace('{url}', url)
 
     for i, (flags, msg, error) in enumerate(STARTS):
-        s = Secure(t, c, name=f's{i}')
+        s = TlsServer(t, c, name=f's{i}')
         s.binary = str(t.bin('etcd'))
         pair = ['--cert-file', c.path('server.crt'), '--key-file', c.path('server.key')]
         s.args = [fill(f, s.url) for f in (flags if flags[:1] != ['+'] else pair + flags[1:])]

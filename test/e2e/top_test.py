@@ -11,7 +11,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from auth_test import ALICE, ARGS, DENIED, EMPTY, ROOT, populate, refused  # noqa: E402
+from auth_test import ALICE, ARGS, DENIED, EMPTY, ROOT, populate, expect_error  # noqa: E402
 from cairn_test import HANG_S, main  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from login import login  # noqa: E402
@@ -19,7 +19,7 @@ from login import login  # noqa: E402
 KEYS = 500
 
 
-def look(s, **headers):
+def get_top(s, **headers):
     r = urllib.request.Request(f'{s.url}/v3/cairn/top', b'{"sizes": 8}', {'Content-Type': 'application/json', **headers})
     with urllib.request.urlopen(r, timeout=HANG_S) as answer:
         return json.load(answer)
@@ -44,12 +44,12 @@ def load(t, server, op, prefix, count):
 def test_counts_agree_with_the_load(t):
     s = t.server().start()
     load(t, s, 'fill', '/registry/pods/', KEYS // 50)
-    before = look(s)
+    before = get_top(s)
     want = {}
     for op, prefix, count in (('put', '/registry/pods/', 3000), ('mixed', '/registry/pods/', 2000), ('get', '/registry/pods/', 1500),
                               ('put', '/registry/events/', 700), ('txn', 'job', 400)):
         want[prefix] = want.get(prefix, 0) + load(t, s, op, prefix, count)
-    now = look(s)
+    now = get_top(s)
     prefixes = counts(before, now, 'prefixes', lambda r: base64.b64decode(r.get('prefix', '')).decode())
     assert prefixes == want, (prefixes, want)
     methods = counts(before, now, 'methods', lambda r: r['method'])
@@ -86,26 +86,26 @@ def test_command(t):
     assert rc != 0 and 'unknown command' in err, err
 
 
-def test_where_the_time_went(t):
+def test_latency_breakdown(t):
     """A disk that takes its time shows in LOG."""
     s = t.server()
     s.env = {'GOFAIL_FAILPOINTS': 'walBeforeSync=sleep(60)'}
     s.start()
     s.ctl('put', '/a/slow/key', 'v')
-    puts = [r for r in look(s)['slowest'] if r['method'] == 'KV/Put']
+    puts = [r for r in get_top(s)['slowest'] if r['method'] == 'KV/Put']
     assert [base64.b64decode(r['key']) for r in puts] == [b'/a/slow/key'], puts
     assert int(puts[0]['took_ns']) >= 60e6 and int(puts[0]['log_ns']) > int(puts[0]['took_ns']) / 2, puts
 
 
-def test_root_alone_may_know(t):
+def test_requires_root(t):
     s = t.server(args=ARGS).start()
     populate(s.ctl)
-    refused(s.ctl, EMPTY, 'top')
-    refused(s.ctl, DENIED, 'top', *ALICE)
+    expect_error(s.ctl, EMPTY, 'top')
+    expect_error(s.ctl, DENIED, 'top', *ALICE)
     s.ctl('put', 'a', 'b', *ALICE)
     got = json.loads(s.ctl('top', '--interval=100ms', '-w', 'json', *ROOT)[0])
     assert 'root' in [c['user'] for c in got['clients']], got
-    users = [c['client'].get('user', '') for c in look(s, Authorization=login(s.client_port, 'root', 'rpw'))['clients']]
+    users = [c['client'].get('user', '') for c in get_top(s, Authorization=login(s.client_port, 'root', 'rpw'))['clients']]
     assert {'', 'root', 'alice'} == set(users), users
 
 

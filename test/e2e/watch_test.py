@@ -253,7 +253,7 @@ def test_etcdctl_3_7(t):
     etcdctl(t, str(pathlib.Path(given) / 'etcd-3.7/bin/etcdctl'))
 
 
-def test_many(t):
+def test_many_watches_on_one_stream(t):
     """A thousand watches on one stream, each with its own key."""
     s = t.server().start()
     w = WatchStream(s.client_port)

@@ -11,7 +11,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void try_user(struct slice in)
+static void check_user(struct slice in)
 {
     struct auth_user u, again;
     struct buf one = BUF_INIT, two = BUF_INIT;
@@ -30,7 +30,7 @@ static void try_user(struct slice in)
     buf_deinit(&two);
 }
 
-static void try_role(struct slice in)
+static void check_role(struct slice in)
 {
     struct auth_role r, again;
     struct buf one = BUF_INIT, two = BUF_INIT;
@@ -55,7 +55,7 @@ static void try_role(struct slice in)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    try_user(slice_make(data, size));
-    try_role(slice_make(data, size));
+    check_user(slice_make(data, size));
+    check_role(slice_make(data, size));
     return 0;
 }

@@ -25,8 +25,8 @@ static struct jwt *hmac_jwt(void)
     if (j == NULL) {
         struct jwt_options o = {.method = jwt_method_find(SLICE_LIT("HS256")),
                                 .private_text = SECRET};
-        struct buf why = BUF_INIT;
-        if (jwt_create(&o, &why, &j) != 0) {
+        struct buf error = BUF_INIT;
+        if (jwt_create(&o, &error, &j) != 0) {
             abort();
         }
     }
@@ -36,11 +36,11 @@ static struct jwt *hmac_jwt(void)
 static void check_simple(struct slice in)
 {
     struct auth_tokens *t = NULL;
-    struct buf why = BUF_INIT, text = BUF_INIT;
+    struct buf error = BUF_INIT, text = BUF_INIT;
     struct auth_tokens_options o = {.spec = "simple"};
     struct auth_identity id;
     uint64_t index = 0;
-    if (auth_tokens_create(&o, &why, &t) != 0) {
+    if (auth_tokens_create(&o, &error, &t) != 0) {
         abort();
     }
     auth_tokens_enable(t);
@@ -67,17 +67,18 @@ static void check_claims(struct slice in)
     struct buf token = BUF_INIT, mac = BUF_INIT;
     struct jwt_key key = {.method = jwt_method_find(SLICE_LIT("HS256")), .secret = SECRET};
     struct jwt_claims a = {.user = BUF_INIT}, b = {.user = BUF_INIT};
-    base64_put(&token, SLICE_LIT("{\"alg\":\"HS256\"}"), JWT_BASE64);
+    base64_encode(&token, SLICE_LIT("{\"alg\":\"HS256\"}"), JWT_BASE64);
     buf_append_byte(&token, '.');
-    base64_put(&token, in, JWT_BASE64);
-    ensure(jwt_signature_make(&key, buf_slice(&token), &mac) == 0);
+    base64_encode(&token, in, JWT_BASE64);
+    ensure(jwt_signature_create(&key, buf_slice(&token), &mac) == 0);
     buf_append_byte(&token, '.');
-    base64_put(&token, buf_slice(&mac), JWT_BASE64);
+    base64_encode(&token, buf_slice(&mac), JWT_BASE64);
     int alone = jwt_claims_parse(in, &a);
     int whole = jwt_verify(hmac_jwt(), buf_slice(&token), &b);
     ensure((alone == 0) == (whole == 0));
     if (alone == 0) {
-        ensure(a.revision == b.revision && a.expiry_ms == b.expiry_ms && a.start_ms == b.start_ms);
+        ensure(a.revision == b.revision && a.expiry_ms == b.expiry_ms &&
+               a.not_before_ms == b.not_before_ms);
         ensure(slice_equal(buf_slice(&a.user), buf_slice(&b.user)));
     }
     buf_deinit(&token);

@@ -13,38 +13,38 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { CHANGE_BYTES = 3, SUM_BYTES = 2 + SHA256_BYTES };
+enum { CHANGE_BYTES = 3, CHECKSUM_BYTES = 2 + SHA256_BYTES };
 
 static struct cms_key *key;
 static struct rcbuf *good;
 
-static void begin(void)
+static void set_up(void)
 {
     struct certs_env env;
     struct cert cert;
-    struct cms_readers *readers;
-    struct buf why = BUF_INIT;
+    struct cms_recipients *recipients;
+    struct buf error = BUF_INIT;
     certs_env_make(&env);
     cert_make(&cert, &(struct certs_spec){.cn = "safe"}, NULL);
     certs_env_put(&env, "safe", &cert, NULL);
     good = rcbuf_from(SLICE_LIT("what was written"));
-    ensure(cms_readers_load(&env.fs->disk, "safe.crt", &readers, &why) == 0);
-    ensure(cms_key_load(&env.fs->disk, "safe.key", &key, &why) == 0);
-    ensure(cms_encrypt(readers, &good) == 0);
-    cms_readers_free(readers);
+    ensure(cms_recipients_load(&env.fs->disk, "safe.crt", &recipients, &error) == 0);
+    ensure(cms_key_load(&env.fs->disk, "safe.key", &key, &error) == 0);
+    ensure(cms_encrypt(recipients, &good) == 0);
+    cms_recipients_free(recipients);
     cert_free(&cert);
     certs_env_free(&env);
 }
 
-static struct rcbuf *with_sum(struct slice in)
+static struct rcbuf *with_checksum(struct slice in)
 {
     struct buf all = BUF_INIT;
-    uint8_t sum[SUM_BYTES] = {0x04, SHA256_BYTES};
+    uint8_t checksum[CHECKSUM_BYTES] = {0x04, SHA256_BYTES};
     struct sha256 *s = sha256_create();
     sha256_update(s, in.data, in.len);
-    sha256_finish(s, sum + 2);
+    sha256_finish(s, checksum + 2);
     buf_append_slice(&all, in);
-    buf_append_slice(&all, slice_make(sum, sizeof(sum)));
+    buf_append_slice(&all, slice_make(checksum, sizeof(checksum)));
     struct rcbuf *out = rcbuf_from(buf_slice(&all));
     buf_deinit(&all);
     return out;
@@ -52,21 +52,21 @@ static struct rcbuf *with_sum(struct slice in)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     if (key == NULL) {
-        begin();
+        set_up();
     }
     bool is_change = size > 0 && data[0] == 0xff;
     struct rcbuf *bare = rcbuf_from(is_change ? rcbuf_slice(good) : slice_make(data, size));
-    bare->len -= is_change ? SUM_BYTES : 0;
+    bare->len -= is_change ? CHECKSUM_BYTES : 0;
     for (size_t i = 1; is_change && i + CHANGE_BYTES <= size; i += CHANGE_BYTES) {
         bare->data[(data[i] | (size_t)data[i + 1] << 8) % bare->len] = data[i + 2];
     }
-    struct rcbuf *object = with_sum(rcbuf_slice(bare));
+    struct rcbuf *object = with_checksum(rcbuf_slice(bare));
     rcbuf_unref(bare);
-    int err = cms_decrypt(key, &object, &why);
-    ensure((err == 0) == (why.len == 0));
+    int err = cms_decrypt(key, &object, &error);
+    ensure((err == 0) == (error.len == 0));
     rcbuf_unref(object);
-    buf_deinit(&why);
+    buf_deinit(&error);
     return 0;
 }

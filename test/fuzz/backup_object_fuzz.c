@@ -3,14 +3,14 @@
  * An object of the log.  An input that begins with 0xff is its content, which gets a head and a
  * frame here, so that the fuzzer passes zstd.  Deps: backup_dep.
  */
-#include "backup/log.h"
+#include "backup/change_log.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static int on_record(void *arg, struct backend_rev rev, struct slice value)
 {
-    const struct backup_head *head = arg;
+    const struct backup_header *head = arg;
     ensure(rev.main > head->from && rev.main <= head->to);
     return value.len == 7 ? ERR_BUSY : 0;
 }
@@ -25,11 +25,11 @@ static int on_row(void *arg, unsigned bucket, struct slice key, struct slice val
 
 static void read_object(struct slice object)
 {
-    static struct backup_head head;
+    static struct backup_header head;
     struct slice content;
-    if (backup_head_read(object, &head, &content) == 0) {
-        (void)!backup_log_read(&head, content,
-                               &(struct backup_log_reader){on_record, on_row, &head});
+    if (backup_header_read(object, &head, &content) == 0) {
+        (void)!backup_segment_read(&head, content,
+                                   &(struct backup_segment_reader){on_record, on_row, &head});
     }
 }
 
@@ -39,13 +39,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         read_object(slice_make(data, size));
         return 0;
     }
-    static struct backup_head head;
+    static struct backup_header head;
     struct rcbuf *object;
-    struct backup_pack *p = backup_pack_create(1);
-    head = (struct backup_head){.kind = BACKUP_KIND_LOG, .from = 1, .to = 1000};
-    int err = backup_pack_add(p, slice_make(data + 1, size - 1));
-    ensure(err == 0 && backup_pack_finish(p, &head, &object) == 0);
-    backup_pack_destroy(p);
+    struct backup_packer *p = backup_packer_create(1);
+    head = (struct backup_header){.kind = BACKUP_KIND_LOG, .from = 1, .to = 1000};
+    int err = backup_packer_add(p, slice_make(data + 1, size - 1));
+    ensure(err == 0 && backup_packer_finish(p, &head, &object) == 0);
+    backup_packer_destroy(p);
     read_object(rcbuf_slice(object));
     rcbuf_unref(object);
     return 0;

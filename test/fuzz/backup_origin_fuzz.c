@@ -4,14 +4,14 @@
  * comes back the same.
  * Deps: backup_dep.
  */
-#include "backup/origin.h"
+#include "backup/timeline_origin.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct backup_birth all[2] = {{.life = {1, 7}}, {.life = {2, 8}}};
+    struct backup_lineage all[2] = {{.timeline = {1, 7}}, {.timeline = {2, 8}}};
     struct backup_origin again;
     struct buf text = BUF_INIT;
     uint64_t id;
@@ -20,7 +20,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         int err = backup_origin_parse(buf_slice(&text), &again);
         ensure(err == 0 && again.parent.number == all[1].origin.parent.number);
         ensure(again.member_id == all[1].origin.member_id);
-        (void)backup_birth_descends(all, 2, all[1].life, all[0].life);
+        (void)backup_lineage_descends(all, 2, all[1].timeline, all[0].timeline);
     }
     if (backup_about_parse(slice_make(data, size), &id) == 0) {
         ensure(id != 0);

@@ -4,7 +4,7 @@
  * makes may pass with a key.  An input that begins with 0xff is a seal, which gets a header here.
  * Deps: backup_dep.
  */
-#include "backup/pack.h"
+#include "backup/object_format.h"
 #include "backup/timeline.h"
 #include "base/err.h"
 
@@ -17,26 +17,26 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void verify(struct slice object)
 {
     static const struct backup_trust with_key = {.keys = {{7}}, .key_count = 1};
-    struct backup_end end = {.life = {1, 7}};
+    struct backup_timeline_info end = {.timeline = {1, 7}};
     struct backup_seal seal;
     ensure(backup_seal_verify(&with_key, NAME, object, &seal, NULL) != 0);
-    backup_end_origin_set(&end, &with_key, object);
+    backup_timeline_set_origin(&end, &with_key, object);
     ensure(!end.seal.is_accepted);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct backup_head head = {.kind = BACKUP_KIND_LOG, .from = 1, .to = 2};
+    static struct backup_header head = {.kind = BACKUP_KIND_LOG, .from = 1, .to = 2};
     struct rcbuf *object;
-    if (size == 0 || size > BACKUP_HEAD_BYTES_MAX / 2 || data[0] != 0xff) {
+    if (size == 0 || size > BACKUP_HEADER_BYTES_MAX / 2 || data[0] != 0xff) {
         verify(slice_make(data, size));
         return 0;
     }
-    struct backup_pack *p = backup_pack_create(1);
-    int err = backup_pack_finish(p, &head, &object);
+    struct backup_packer *p = backup_packer_create(1);
+    int err = backup_packer_finish(p, &head, &object);
     ensure(err == 0);
-    backup_pack_destroy(p);
-    (void)backup_pack_seal_insert(&object, slice_make(data + 1, size - 1));
+    backup_packer_destroy(p);
+    (void)backup_header_insert_seal(&object, slice_make(data + 1, size - 1));
     verify(rcbuf_slice(object));
     rcbuf_unref(object);
     return 0;

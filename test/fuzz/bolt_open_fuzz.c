@@ -26,14 +26,14 @@ static void walk(struct bolt_tx *tx, struct bolt_bucket *bucket, int depth)
     bolt_cursor_release(&c);
 }
 
-static int drop(void *arg, struct slice chunk)
+static int discard(void *arg, struct slice chunk)
 {
     (void)arg;
     (void)chunk;
     return 0;
 }
 
-static void look(struct bolt_db *db)
+static void read_all(struct bolt_db *db)
 {
     struct bolt_tx *tx;
     if (bolt_tx_begin(db, false, &tx) != 0) {
@@ -41,7 +41,7 @@ static void look(struct bolt_db *db)
     }
     (void)!bolt_check(tx, NULL, NULL);
     walk(tx, NULL, 0);
-    (void)!bolt_tx_write_to(tx, drop, NULL);
+    (void)!bolt_tx_write_to(tx, discard, NULL);
     bolt_tx_rollback(tx);
 }
 
@@ -117,14 +117,14 @@ static void compact(struct bolt_db *db, struct env_disk *e)
     bolt_db_close(to);
 }
 
-static bool are_wanted(void *arg, const struct bolt_index *named)
+static bool are_wanted(void *arg, const struct bolt_index_ref *named)
 {
     (void)arg;
     (void)named;
     return false;
 }
 
-static void find_free(struct bolt_db *db)
+static void rebuild_freelist(struct bolt_db *db)
 {
     struct bolt_scrub s;
     struct bolt_tx *tx;
@@ -162,21 +162,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct env_disk *e = sim_disk_env(d);
     struct bolt_db *db;
     write_file(e, data, size);
-    static const struct bolt_items later = {.bucket = "key", .are_wanted = are_wanted};
+    static const struct bolt_item_visitor deferred = {.bucket = "key", .wants_items = are_wanted};
     for (int i = 0; i < 3; i++) {
         struct bolt_options o = {.disk = e,
                                  .path = "db",
                                  .read_only = i == 0,
-                                 .items = i == 2 ? &later : NULL,
+                                 .items = i == 2 ? &deferred : NULL,
                                  .page_cache_bytes = 32768};
         if (bolt_db_open(&o, &db) == 0) {
-            look(db);
+            read_all(db);
             compact(db, e);
             if (i > 0) {
                 change(db, grow);
-                find_free(db);
+                rebuild_freelist(db);
                 change(db, shrink);
-                look(db);
+                read_all(db);
             }
             bolt_db_close(db);
         }

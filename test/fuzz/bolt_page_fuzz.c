@@ -37,9 +37,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t *page = malloc(size);
     memcpy(page, data, size);
     store_le64(page, ID);
-    struct why why;
+    struct bolt_error error;
     volatile size_t sum = 0;
-    if (page_validate(page, size, ID, HWM, &why) == 0) {
+    if (page_validate(page, size, ID, HWM, &error) == 0) {
         bool exact;
         sum = read_all(page);
         if (page_is_leaf(page)) {

@@ -14,7 +14,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "base/log.h"
-#include "net/server_private.h"
+#include "net/internal.h"
 #include "proxy/proxy.h"
 #include "sim/sim.h"
 
@@ -36,7 +36,7 @@ static const char *const ports[COST_PORTS] = {":2379", ":2479", ":2381", ":23790
 
 static struct {
     struct env *env;
-    struct assembly *member;
+    struct node *member;
     struct proxy *proxy;
     const struct env_net_ops *sim_net;
     struct {
@@ -53,7 +53,7 @@ static struct {
     struct buf input;
     size_t sent;
     size_t unread;
-    const struct http_shares *shares;
+    const struct client_quota_table *shares;
     struct cost_meter spent; /* by the server */
     size_t heap_before;
     uint64_t index_before;
@@ -63,7 +63,7 @@ static struct {
 
 static struct core *core_of_member(void)
 {
-    return driver_core(assembly_parts(world.member)->driver);
+    return driver_core(node_parts(world.member)->driver);
 }
 
 /* ---- TLS without encryption: the listener then serves HTTP and gRPC on one HTTP/2 connection ---- */
@@ -121,7 +121,7 @@ static struct net_tls *tls_create(void *arg, const char *peer)
 {
     (void)arg, (void)peer;
     static const struct net_tls_ops ops = {.feed = tls_feed,
-                                           .seal = tls_seal,
+                                           .encrypt = tls_seal,
                                            .shutdown = tls_shutdown,
                                            .is_ready = tls_is_ready,
                                            .alpn = tls_alpn,
@@ -168,7 +168,7 @@ static void propose(uint32_t which, struct slice body, struct buf *response)
     p.which = which;
     p.body = body;
     p.response = response;
-    driver_submit(assembly_parts(world.member)->driver, &p.req);
+    driver_submit(node_parts(world.member)->driver, &p.req);
     (void)sim_run_ready(sim_of(world.env));
     for (int i = 0; i < 1000 && p.req.user == NULL; i++) {
         sim_advance_ms(sim_of(world.env), 1);
@@ -216,8 +216,7 @@ static void fill_member(void)
 
 static void start_member(void)
 {
-    static const struct assembly_events events = {.on_serving = ignore_event,
-                                                  .on_ended = ignore_event};
+    static const struct node_events events = {.on_serving = ignore_event, .on_ended = ignore_event};
     static const struct net_tls_factory tls = {tls_create, NULL};
     static struct env_net_ops net_ops;
     char text[DRIVER_TEXT_BYTES];
@@ -227,7 +226,7 @@ static void start_member(void)
     net_ops = *world.sim_net;
     net_ops.listen = record_listener;
     world.env->net->ops = &net_ops;
-    const struct assembly_config config = {
+    const struct node_config config = {
         .env = world.env,
         .driver = {.name = "m",
                    .data_dir = "d",
@@ -254,14 +253,14 @@ static void start_member(void)
         .peer_urls = {{"http://0.0.0.0:2380"}, 1},
         .client_tls = &tls,
         .has_json_gateway = true,
-        .console = WEB_CONSOLE_READ,
+        .console = HTTPAPI_CONSOLE_READ,
         .events = &events,
     };
-    ensure(assembly_open(&config, &world.member, text) == 0);
-    ensure(assembly_listen(world.member, text) == 0);
-    assembly_start(world.member);
+    ensure(node_open(&config, &world.member, text) == 0);
+    ensure(node_listen(world.member, text) == 0);
+    node_start(world.member);
     sim_advance_ms(sim_of(world.env), 10000);
-    ensure(assembly_stage(world.member) == ASSEMBLY_SERVING);
+    ensure(node_stage(world.member) == NODE_SERVING);
     fill_member();
     sim_advance_ms(sim_of(world.env), 10000);
 }
@@ -285,7 +284,7 @@ static void start_proxy(void)
 
 const struct grpc_server *cost_grpc_server(void)
 {
-    return assembly_parts(world.member)->grpc;
+    return node_parts(world.member)->grpc;
 }
 
 struct slice cost_token(void)
@@ -356,17 +355,17 @@ static void require(const char *what, uint64_t used, uint64_t allowed)
 }
 
 /* A proxy's requests are charged by the member, too. */
-static uint64_t charged(enum http_share_kind kind)
+static uint64_t charged(enum client_quota_kind kind)
 {
-    const struct http_shares *member = world.listeners[COST_CLIENT].arg->server->shares;
-    return http_shares_used(client.shares, kind) +
-           (client.shares != member ? http_shares_used(member, kind) : 0);
+    const struct client_quota_table *member = world.listeners[COST_CLIENT].arg->server->quotas;
+    return client_quota_table_used(client.shares, kind) +
+           (client.shares != member ? client_quota_table_used(member, kind) : 0);
 }
 
 static void note_peaks(void)
 {
-    client.streams_peak = u64_max(client.streams_peak, charged(HTTP_SHARE_STREAMS));
-    client.unsent_peak = u64_max(client.unsent_peak, charged(HTTP_SHARE_UNSENT));
+    client.streams_peak = u64_max(client.streams_peak, charged(CLIENT_QUOTA_STREAMS));
+    client.unsent_peak = u64_max(client.unsent_peak, charged(CLIENT_QUOTA_UNSENT_BYTES));
 }
 
 static void check(void)
@@ -376,13 +375,13 @@ static void check(void)
     uint64_t volume = client.spent.volume + client.unsent_peak;
     bool has_written = core_applied_index(core_of_member()) != client.index_before;
     uint64_t base = HEAP_CONSTANT + (has_written ? HEAP_OF_DISK + 8 * volume : 0);
-    uint64_t bytes =
-        charged(HTTP_SHARE_BYTES) + charged(HTTP_SHARE_UNDER_WAY) + charged(HTTP_SHARE_UNSENT);
+    uint64_t bytes = charged(CLIENT_QUOTA_PARTIAL_BYTES) + charged(CLIENT_QUOTA_INFLIGHT_BYTES) +
+                     charged(CLIENT_QUOTA_UNSENT_BYTES);
     require("work", client.spent.work, WORK_CONSTANT + WORK_PER_BYTE * volume);
     require("retained memory", retained, base + HEAP_PER_BYTE * volume);
     require("memory that is not charged to the client", retained,
             base + HEAP_PER_CHARGED_BYTE * bytes + HEAP_PER_STREAM * client.streams_peak +
-                HEAP_PER_WATCH * charged(HTTP_SHARE_WATCHES));
+                HEAP_PER_WATCH * charged(CLIENT_QUOTA_WATCHES));
 }
 
 /* Only what the server does is metered, not how the input is made. */
@@ -418,7 +417,7 @@ void cost_begin(enum cost_port port, uint8_t options)
     buf_reserve(&client.input, PIECE_BYTES);
     client.options = options;
     client.conn.ops = &conn_ops;
-    client.shares = world.listeners[port].arg->server->shares;
+    client.shares = world.listeners[port].arg->server->quotas;
     client.index_before = core_applied_index(core_of_member());
     client.heap_before = __sanitizer_get_current_allocated_bytes();
     world.listeners[port].on_accept(world.listeners[port].arg, &client.conn);
@@ -459,7 +458,7 @@ void cost_end(void)
                       "input %zu, volume %" PRIu64 ", work %" PRIu64 ", streams %" PRIu64 "\n",
                       client.sent, client.spent.volume, client.spent.work, client.streams_peak);
     }
-    for (enum http_share_kind kind = HTTP_SHARE_STREAMS; kind < HTTP_SHARE_KINDS; kind++) {
-        require("charge after the disconnect", http_shares_used(client.shares, kind), 0);
+    for (enum client_quota_kind kind = CLIENT_QUOTA_STREAMS; kind < CLIENT_QUOTA_KINDS; kind++) {
+        require("charge after the disconnect", client_quota_table_used(client.shares, kind), 0);
     }
 }

@@ -9,7 +9,7 @@
  * Work        Comparisons executed, plus bytes copied or searched / 32. No clock is involved.
  * Findings    - Work exceeds a constant plus a multiple of the volume.
  *             - Retained heap exceeds a constant plus a multiple of the volume.
- *             - Retained heap exceeds what is charged to the client (http/share.h).
+ *             - Retained heap exceeds what is charged to the client (http/client_quota.h).
  *             Password hashing runs in libcrypt and is not counted. It is rate-limited instead.
  * Input       One byte of options, then records: selector, repeat count, length (one byte each), and
  *             that many bytes of a program. The program expands to the payload, so that a short input

@@ -5,24 +5,24 @@
  */
 #include "cost.h"
 
-enum place { IN_BODY_OR_QUERY, IN_HEADERS, IN_OPEN_BODY, RAW };
+enum placement { IN_BODY_OR_QUERY, IN_HEADERS, IN_OPEN_BODY, RAW };
 
 static void request_make(const struct cost_record *r, struct buf *out)
 {
     const char *path = cost_http_path(r->selector & 15u);
-    enum place place = (r->selector >> 4) & 3;
-    bool is_post = strncmp(path, "/v3/", 4) == 0 || place == IN_OPEN_BODY;
+    enum placement placement = (r->selector >> 4) & 3;
+    bool is_post = strncmp(path, "/v3/", 4) == 0 || placement == IN_OPEN_BODY;
     struct slice payload = buf_slice(&r->payload);
-    if (place == RAW) {
+    if (placement == RAW) {
         buf_append_slice(out, payload);
         return;
     }
-    struct slice body = is_post && place != IN_HEADERS ? payload : SLICE_NULL;
+    struct slice body = is_post && placement != IN_HEADERS ? payload : SLICE_NULL;
     buf_printf(out, "%s %s?", is_post ? "POST" : "GET", path);
-    buf_append_slice(out, !is_post && place == IN_BODY_OR_QUERY ? payload : SLICE_NULL);
+    buf_append_slice(out, !is_post && placement == IN_BODY_OR_QUERY ? payload : SLICE_NULL);
     buf_printf(out, " HTTP/1.1\r\nHost: m\r\nContent-Length: %zu\r\n",
-               place == IN_OPEN_BODY ? (size_t)1 << 30 : body.len);
-    buf_append_slice(out, place == IN_HEADERS ? payload : SLICE_NULL);
+               placement == IN_OPEN_BODY ? (size_t)1 << 30 : body.len);
+    buf_append_slice(out, placement == IN_HEADERS ? payload : SLICE_NULL);
     if (cost_token().len > 0) {
         buf_printf(out, "Authorization: %.*s\r\n", (int)cost_token().len,
                    (const char *)cost_token().data);

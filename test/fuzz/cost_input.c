@@ -118,13 +118,13 @@ bool cost_h2_request(uint32_t stream, const char *method, const char *path, cons
 static void frame_message(struct slice msg, bool is_gzip, struct buf *out)
 {
     buf_clear(out);
-    struct buf packed = BUF_INIT;
-    is_gzip = is_gzip && msg.len <= GRPC_GZIP_MAX && grpc_gzip(&packed, msg);
-    msg = is_gzip ? buf_slice(&packed) : msg;
+    struct buf compressed = BUF_INIT;
+    is_gzip = is_gzip && msg.len <= GRPC_GZIP_MAX && grpc_gzip(&compressed, msg);
+    msg = is_gzip ? buf_slice(&compressed) : msg;
     buf_append_byte(out, is_gzip);
     store_be32(buf_extend(out, 4), (uint32_t)msg.len);
     buf_append_slice(out, msg);
-    buf_deinit(&packed);
+    buf_deinit(&compressed);
 }
 
 /* A streaming method gets the repeated messages on one stream, the others one call each. */

@@ -17,17 +17,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice line;
     struct arena a;
     arena_init(&a, 0);
-    while (ctl_txn_line(&in, &line)) {
-        struct ctl_fail fail;
+    while (ctl_txn_next_line(&in, &line)) {
+        struct cli_failure fail;
         struct wire_compare compare;
         struct wire_op op;
-        ctl_fail_init(&fail);
+        cli_failure_init(&fail);
         int rc = ctl_txn_compare(line, &a, &compare, &fail);
         ensure((rc == 0) == (fail.text.len == 0));
         buf_clear(&fail.text);
         rc = ctl_txn_op(line, &a, &op, &fail);
         ensure(rc == 0 || fail.text.len > 0);
-        ctl_fail_deinit(&fail);
+        cli_failure_deinit(&fail);
     }
     arena_deinit(&a);
     return 0;

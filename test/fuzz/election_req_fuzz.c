@@ -14,11 +14,11 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_contest(struct slice in, struct arena *a)
+static void check_campaign(struct slice in, struct arena *a)
 {
-    struct contest_req r = {.lease = 0};
+    struct campaign_req r = {.lease = 0};
     V3electionpb__CampaignRequest m;
-    int err = contest_req_decode(in, &r);
+    int err = campaign_req_decode(in, &r);
     int pb_err = wire_pb_unpack(&v3electionpb__campaign_request__descriptor, in, a, &m.base);
     ensure(pb_err == ERR_LIMIT || (err == 0) == (pb_err == 0));
     if (err == 0 && pb_err == 0) {
@@ -27,7 +27,7 @@ static void check_contest(struct slice in, struct arena *a)
     }
 }
 
-static void check_leader(struct slice in, struct arena *a)
+static void check_proclaim(struct slice in, struct arena *a)
 {
     struct leader_req r = {.has_leader = false};
     V3electionpb__ProclaimRequest m;
@@ -49,8 +49,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice in = slice_make(data, size);
     struct arena a;
     arena_init(&a, 0);
-    check_contest(in, &a);
-    check_leader(in, &a);
+    check_campaign(in, &a);
+    check_proclaim(in, &a);
     arena_deinit(&a);
     return 0;
 }

@@ -35,22 +35,22 @@ static void run(struct slice in, size_t step, struct buf *got)
     grpc_deframer_deinit(&d);
 }
 
-static void texts(struct slice in)
+static void check_header_codecs(struct slice in)
 {
     struct buf out = BUF_INIT;
     uint64_t ns = 0;
     int err = grpc_timeout_parse(in, &ns, &out);
     ensure(err == 0 || out.len > 0);
     size_t bad_at = 0;
-    err = grpc_base64_take(&out, in, &bad_at);
+    err = grpc_base64_decode(&out, in, &bad_at);
     grpc_message_decode(&out, in);
     buf_clear(&out);
     grpc_message_encode(&out, in);
-    struct buf back = BUF_INIT;
-    grpc_message_decode(&back, buf_slice(&out));
-    ensure(slice_equal(buf_slice(&back), in));
+    struct buf decoded = BUF_INIT;
+    grpc_message_decode(&decoded, buf_slice(&out));
+    ensure(slice_equal(buf_slice(&decoded), in));
     buf_deinit(&out);
-    buf_deinit(&back);
+    buf_deinit(&decoded);
     (void)err;
 }
 
@@ -69,6 +69,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ensure(slice_equal(buf_slice(&whole), buf_slice(&split)));
     buf_deinit(&whole);
     buf_deinit(&split);
-    texts(in);
+    check_header_codecs(in);
     return 0;
 }

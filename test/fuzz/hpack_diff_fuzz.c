@@ -35,7 +35,7 @@ static void on_field(void *arg, const struct hpack_field *f)
 {
     struct run *r = arg;
     /* Only the RFC's static table lives long enough to be passed as constant. */
-    const struct h2_header header = {f->name, f->value, f->note == HPACK_NOTE_STANDARD};
+    const struct h2_header header = {f->name, f->value, f->tag == HPACK_TAG_STATIC};
     append_field(&r->fields, f->name, f->value);
     hpack_encode(&r->encoder, &r->encoded, &header, 1);
 }
@@ -93,7 +93,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rest = slice_skip(rest, 1);
         if (n == SET_BOUND) {
             uint32_t bound = (uint32_t)rest.data[0] * BOUND_UNIT;
-            hpack_encoder_bound(&r.encoder, bound);
+            hpack_encoder_set_table_size(&r.encoder, bound);
             ensure(nghttp2_hd_inflate_change_table_size(r.peer, bound) == 0);
             n = 1;
         } else {

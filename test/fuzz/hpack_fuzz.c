@@ -15,8 +15,8 @@ static void on_field(void *arg, const struct hpack_field *f)
     for (size_t i = 0; i < f->value.len; i++) {
         *sum += f->value.data[i];
     }
-    if (f->to_keep != NULL) {
-        *f->to_keep = 1;
+    if (f->tag_slot != NULL) {
+        *f->tag_slot = 1;
     }
 }
 

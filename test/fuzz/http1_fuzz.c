@@ -13,13 +13,13 @@
 struct fixture {
     struct h1_server *s;
     unsigned mode;
-    bool is_owed; /* an answer */
+    bool owes_response; /* an answer */
 };
 
-static void answer(struct fixture *f, struct slice body)
+static void respond(struct fixture *f, struct slice body)
 {
     struct h1_header h = {SLICE_LIT("X"), body};
-    f->is_owed = false;
+    f->owes_response = false;
     if (f->mode & 1) {
         h1_server_begin(f->s, 200, &h, 1);
         h1_server_write(f->s, body);
@@ -32,19 +32,19 @@ static void answer(struct fixture *f, struct slice body)
 static void on_request(void *arg, const struct h1_head *head)
 {
     struct fixture *f = arg;
-    f->is_owed = true;
+    f->owes_response = true;
     if ((f->mode & 8) && h1_head_has_token(head, "Connection", "upgrade")) {
-        f->is_owed = false;
+        f->owes_response = false;
         h1_server_upgrade(f->s, head->headers, head->count < 4 ? head->count : 4);
     } else if (f->mode & 2) {
-        answer(f, head->target);
+        respond(f, head->target);
     }
 }
 
 static void on_body(void *arg, struct slice bytes)
 {
     struct fixture *f = arg;
-    if (!f->is_owed) {
+    if (!f->owes_response) {
         h1_server_write(f->s, bytes); /* upgraded */
     } else if (f->mode & 4) {
         h1_server_body_pause(f->s);
@@ -54,8 +54,8 @@ static void on_body(void *arg, struct slice bytes)
 static void on_end(void *arg)
 {
     struct fixture *f = arg;
-    if (f->is_owed && !(f->mode & 16)) {
-        answer(f, SLICE_LIT("body"));
+    if (f->owes_response && !(f->mode & 16)) {
+        respond(f, SLICE_LIT("body"));
     }
 }
 
@@ -76,8 +76,8 @@ static void pump(struct fixture *f)
     if (f->mode & 4) {
         h1_server_body_resume(f->s);
     }
-    if (f->is_owed && (f->mode & 16) && h1_server_queued(f->s) == 0) {
-        answer(f, SLICE_LIT("late"));
+    if (f->owes_response && (f->mode & 16) && h1_server_queued(f->s) == 0) {
+        respond(f, SLICE_LIT("late"));
     }
 }
 

@@ -16,7 +16,7 @@
 
 #include "base/bytes.h"
 #include "hpack_diff.h"
-#include "http/h2_private.h"
+#include "http/h2_internal.h"
 
 enum {
     STREAMS = 16,
@@ -90,14 +90,14 @@ static void add_output(struct outcome *o, struct slice out)
     while (out.len > 0) {
         size_t len = load_be32(out.data) >> 8;
         uint8_t type = out.data[3];
-        const uint8_t *payload = out.data + H2_HEAD_BYTES;
+        const uint8_t *payload = out.data + H2_FRAME_HEADER_BYTES;
         o->is_reset |= type == H2_RST_STREAM;
         o->is_closed |= type == H2_GOAWAY;
         if ((type == H2_PING || type == H2_SETTINGS) && (out.data[4] & H2_FLAG_ACK) != 0) {
             buf_printf(&o->events, "ack %u ", type);
             buf_append_hex(&o->events, slice_make(payload, len));
         }
-        out = slice_skip(out, H2_HEAD_BYTES + len);
+        out = slice_skip(out, H2_FRAME_HEADER_BYTES + len);
     }
 }
 
@@ -327,13 +327,13 @@ static void respond(struct run *r, int32_t id)
 static void send_frame(struct run *r, struct h2_frame f, struct slice payload)
 {
     struct buf bytes = BUF_INIT;
-    (void)buf_extend(&bytes, H2_HEAD_BYTES);
+    (void)buf_extend(&bytes, H2_FRAME_HEADER_BYTES);
     if (f.type == H2_HEADERS && (f.flags & FLAG_VALID_REQUEST) != 0) {
         buf_append_slice(&bytes, SLICE_LIT("\x83\x86\x84\x01\x01h")); /* POST http / h */
     }
     buf_append_slice(&bytes, payload);
-    f.len = (uint32_t)(bytes.len - H2_HEAD_BYTES);
-    h2_put_head(bytes.data, f.len, f.type, f.flags, f.id);
+    f.len = (uint32_t)(bytes.len - H2_FRAME_HEADER_BYTES);
+    h2_put_frame_header(bytes.data, f.len, f.type, f.flags, f.id);
     if (r->session->block_id == 0) {
         outcome_clear(&r->ours);
         outcome_clear(&r->theirs);

@@ -4,7 +4,7 @@
  * lists.  Deps: member_dep, schema_dep, backend_dep.
  */
 #include "base/err.h"
-#include "membership/initial.h"
+#include "membership/initial_cluster.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -28,7 +28,7 @@ static void member_round_trip(struct slice in)
     member_deinit(&again);
 }
 
-static void others(struct slice in)
+static void check_other_records(struct slice in)
 {
     struct member_context c;
     struct raft_conf_state cs;
@@ -44,7 +44,7 @@ static void others(struct slice in)
     }
 }
 
-static void initial_cluster(struct slice in)
+static void check_initial_cluster(struct slice in)
 {
     char *text = mem_strndup(in.data, in.len);
     struct buf error = BUF_INIT;
@@ -65,7 +65,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice in = slice_make(data, size);
     member_round_trip(in);
-    others(in);
-    initial_cluster(in);
+    check_other_records(in);
+    check_initial_cluster(in);
     return 0;
 }

@@ -15,7 +15,7 @@ static void change_all(struct keyindex *x)
     struct keyindex_pos pos;
     int64_t main = INT64_MAX - 10;
     (void)keyindex_seek(x, SLICE_NULL, &pos);
-    for (uint32_t i = 0; pos.is_known; i++) {
+    for (uint32_t i = 0; pos.is_found; i++) {
         if (keyview_last(&pos.view)->main >= main) {
             (void)keyindex_next(x, &pos);
             continue;

@@ -10,7 +10,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* What is read is written as it will be read again. */
-static void members(struct slice in)
+static void check_members(struct slice in)
 {
     struct membership ms, again;
     struct buf a = BUF_INIT, b = BUF_INIT;
@@ -29,7 +29,7 @@ static void members(struct slice in)
 }
 
 /* /cairn/records, both ways. */
-static void records(struct slice in)
+static void check_records(struct slice in)
 {
     struct slice from, to, rest = in;
     struct buf out = BUF_INIT;
@@ -72,15 +72,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct member_versions v;
     struct member_hash h;
     struct membership ms;
-    members(in);
-    records(in);
+    check_members(in);
+    check_records(in);
     if (member_versions_parse(in, &v) == 0) {
         ensure(strlen(v.server) < sizeof(v.server) && strlen(v.cluster) < sizeof(v.cluster));
     }
-    if (member_hash_answer(status, in, &h) == 0) {
+    if (member_hash_response_parse(status, in, &h) == 0) {
         ensure(h.rev > 0);
     }
-    if (member_promote_answer(status, in, &ms) == 0) {
+    if (member_promote_response_parse(status, in, &ms) == 0) {
         membership_deinit(&ms);
     }
     return 0;

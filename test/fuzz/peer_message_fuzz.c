@@ -5,7 +5,7 @@
  */
 #include "peer/message.h"
 
-static void same(const struct raft_message *a, const struct raft_message *b)
+static void ensure_equal(const struct raft_message *a, const struct raft_message *b)
 {
     ensure(a->type == b->type && a->to == b->to && a->from == b->from && a->term == b->term);
     ensure(a->log_term == b->log_term && a->index == b->index && a->commit == b->commit);
@@ -19,15 +19,15 @@ static void same(const struct raft_message *a, const struct raft_message *b)
     ensure((a->snapshot == NULL) == (b->snapshot == NULL));
 }
 
-static void round_trip(struct peer_decoded *d, enum level level)
+static void round_trip(struct peer_decoded *d, enum compat_version version)
 {
     struct buf out = BUF_INIT;
     struct peer_decoded again;
     struct peer_snapshot_part part = {.meta = &d->snapshot.meta, .v2_json = d->v2_json};
     peer_decoded_init(&again);
-    peer_message_encode(&out, &d->m, d->m.snapshot != NULL ? &part : NULL, level_rules(level));
+    peer_message_encode(&out, &d->m, d->m.snapshot != NULL ? &part : NULL, compat_rules(version));
     ensure(peer_message_decode(buf_slice(&out), &again) == 0);
-    same(&d->m, &again.m);
+    ensure_equal(&d->m, &again.m);
     ensure(again.m.snapshot == NULL || again.snapshot.meta.index == d->snapshot.meta.index);
     peer_decoded_deinit(&again);
     buf_deinit(&out);
@@ -41,13 +41,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buf_append(&in, data, size);
     peer_decoded_init(&d);
     if (peer_message_decode(buf_slice(&in), &d) == 0) {
-        for (int level = LEVEL_3_5; level <= LEVEL_3_7; level++) {
-            round_trip(&d, (enum level)level);
+        for (int version = COMPAT_3_5; version <= COMPAT_3_7; version++) {
+            round_trip(&d, (enum compat_version)version);
         }
-        ensure(peer_decoded_own(&d, buf_slice(&in)) == 0);
+        ensure(peer_decoded_copy_data(&d, buf_slice(&in)) == 0);
         if (d.m.snapshot == NULL && in.len > 0) {
             memset(in.data, 0xee, in.len);
-            round_trip(&d, LEVEL_3_6);
+            round_trip(&d, COMPAT_3_6);
         }
     }
     peer_decoded_deinit(&d);

@@ -4,7 +4,7 @@
  * reach the handlers over the simulated network; nothing breaks, nothing leaks, bounds hold.  The
  * first byte chooses a head that passes the checks, so that bodies are reached.
  */
-#include "peer/pages.h"
+#include "peer/endpoints.h"
 #include "peer/peer.h"
 #include "net/server.h"
 #include "sim/sim.h"
@@ -55,7 +55,7 @@ static const struct peer_events events = {
     .on_removed = on_removed,
 };
 
-static void text(void *arg, struct buf *out)
+static void write_null(void *arg, struct buf *out)
 {
     (void)arg;
     buf_append_cstr(out, "null");
@@ -71,47 +71,48 @@ static void promote(void *arg, uint64_t id, struct slice token, struct peer_requ
 static void hash_kv(void *arg, int64_t rev, struct peer_request *r)
 {
     (void)arg;
-    peer_request_hash_kv(r, &(struct peer_hash_kv){.rev = rev, .compact_rev = -1});
+    peer_reply_hash_kv(r, &(struct peer_hash_kv){.rev = rev, .compact_rev = -1});
 }
 
 static void lease_renew(void *arg, int64_t id, struct peer_request *r)
 {
     (void)arg;
-    peer_request_lease_renew(r, id, 1);
+    peer_reply_lease_renew(r, id, 1);
 }
 
 static void lease_ttl(void *arg, int64_t id, bool wants_keys, struct peer_request *r)
 {
     (void)arg;
     (void)wants_keys;
-    peer_request_lease_ttl(r, &(struct peer_lease_ttl){.lease_id = id});
+    peer_reply_lease_ttl(r, &(struct peer_lease_ttl){.lease_id = id});
 }
 
 static void downgrade(void *arg, struct peer_request *r)
 {
     (void)arg;
-    peer_request_downgrade(r, false);
+    peer_reply_downgrade(r, false);
 }
 
 static bool backup(void *arg, struct slice body, struct buf *out)
 {
     (void)body;
-    text(arg, out);
+    write_null(arg, out);
     return true;
 }
 
-static void database(void *arg, const struct peer_wish *wish, struct peer_request *r)
+static void database(void *arg, const struct peer_resync_request *resync, struct peer_request *r)
 {
     (void)arg;
-    if (wish->id == 2) {
-        peer_request_promise(r);
+    if (resync->id == 2) {
+        peer_reply_accepted(r);
     } else {
-        peer_request_fail(r, wish->least > 0 ? ERR_GAP : ERR_RPC_MEMBER_NOT_FOUND);
+        peer_request_fail(r, resync->min_index > 0 ? ERR_GAP : ERR_RPC_MEMBER_NOT_FOUND);
     }
 }
 
-static const struct peer_pages pages = {
-    text, text, promote, hash_kv, lease_renew, lease_ttl, downgrade, backup, .database = database};
+static const struct peer_endpoints endpoints = {write_null, write_null,  promote,
+                                                hash_kv,    lease_renew, lease_ttl,
+                                                downgrade,  backup,      .database = database};
 
 static const char *const HEADS[] = {
     "",
@@ -172,7 +173,7 @@ static void write_all(struct env_conn *c, uint8_t choice, struct slice body)
     buf_deinit(&out);
 }
 
-static void talk(struct sim *sim, struct env *them, uint8_t choice, struct slice body)
+static void send_request(struct sim *sim, struct env *them, uint8_t choice, struct slice body)
 {
     struct env_conn *c;
     bool is_closed = false;
@@ -202,22 +203,22 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct sim *sim = sim_create(1);
     struct env *us = sim_host_env(sim_host_add(sim, "us"));
     struct env *them = sim_host_env(sim_host_add(sim, "them"));
-    struct strs urls = {NULL, 0}, their_urls = {NULL, 0};
+    struct strv urls = {NULL, 0}, their_urls = {NULL, 0};
     struct net_listener *listener;
     bool is_stopped = false;
     ensure(env_mkdir_all(us->disk, "/snap", 0700) == 0);
-    strs_add(&urls, SLICE_LIT("http://us:2380"));
-    strs_add(&their_urls, SLICE_LIT("http://them:1"));
+    strv_add(&urls, SLICE_LIT("http://us:2380"));
+    strv_add(&their_urls, SLICE_LIT("http://them:1"));
     struct peer_config config = {.env = us,
                                  .local_id = 1,
                                  .cluster_id = 0xc1,
-                                 .level = level_fixed(LEVEL_3_6),
+                                 .compat = compat_fixed(COMPAT_3_6),
                                  .urls = &urls,
                                  .snap_dir = "/snap",
                                  .election_ms = 1000,
                                  .events = &events,
-                                 .pages = &pages,
-                                 .has_plain_pages = true};
+                                 .endpoints = &endpoints,
+                                 .allows_insecure = true};
     struct peer_transport *t = peer_transport_create(&config);
     struct net_server_options so = {.env = us};
     struct net_listen_options lo = {.accept = NET_ACCEPT_HTTP, .has_plain = true};
@@ -225,7 +226,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     lo.handlers = peer_handlers(t, &lo.handler_count);
     ensure(net_server_listen(net, "us:2380", &lo, &listener) == 0);
     peer_add(t, 2, &their_urls);
-    talk(sim, them, data[0], slice_make(data + 1, size - 1));
+    send_request(sim, them, data[0], slice_make(data + 1, size - 1));
     peer_transport_check(t);
     peer_transport_stop(t);
     net_server_stop(net, 10, on_stopped, &is_stopped);
@@ -233,8 +234,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ensure(is_stopped);
     peer_transport_destroy(t);
     net_server_destroy(net);
-    strs_deinit(&urls);
-    strs_deinit(&their_urls);
+    strv_deinit(&urls);
+    strv_deinit(&their_urls);
     sim_destroy(sim);
     return 0;
 }

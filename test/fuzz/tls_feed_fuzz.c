@@ -15,7 +15,7 @@
 static struct certs_env files;
 static struct tls_context *contexts[2];
 
-static struct tls_context *make(const struct tls_config *conf)
+static struct tls_context *context_create(const struct tls_config *conf)
 {
     struct tls_context *c = NULL;
     struct buf error = BUF_INIT;
@@ -41,7 +41,7 @@ static void set_up(void)
                               .allowed_cns = {cns, 1}};
     for (int side = 0; side < 2; side++) {
         conf.side = side == 0 ? TLS_SERVER : TLS_CLIENT;
-        contexts[side] = make(&conf);
+        contexts[side] = context_create(&conf);
     }
     cert_free(&ca);
     cert_free(&one);

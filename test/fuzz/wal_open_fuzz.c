@@ -13,7 +13,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void read_beside(const struct wal_options *opts)
+static void read_without_opening(const struct wal_options *opts)
 {
     struct raft_snapshot_meta snap;
     struct wal_cursor cursor = {.seq = 0};
@@ -30,20 +30,20 @@ static void read_beside(const struct wal_options *opts)
 
 static void build(struct buf *out, const uint8_t *data, size_t size)
 {
-    uint32_t chain = 0;
+    uint32_t crc = 0;
     const struct wal_metadata m = {1, 2};
     struct buf meta = BUF_INIT;
     raftpb_metadata_encode(&meta, &m);
     wal_record_put_crc(out, 0);
-    wal_record_put(out, WAL_RECORD_METADATA, buf_slice(&meta), SLICE_NULL, &chain);
+    wal_record_put(out, WAL_RECORD_METADATA, buf_slice(&meta), SLICE_NULL, &crc);
     buf_deinit(&meta);
     while (size >= 2) {
         size_t n = data[1] < size - 2 ? data[1] : size - 2;
         enum wal_record_type type = (enum wal_record_type)(1 + data[0] % 6);
         if (type == WAL_RECORD_CRC) {
-            wal_record_put_crc(out, chain);
+            wal_record_put_crc(out, crc);
         } else {
-            wal_record_put(out, type, slice_make(data + 2, n), SLICE_NULL, &chain);
+            wal_record_put(out, type, slice_make(data + 2, n), SLICE_NULL, &crc);
         }
         data += 2 + n;
         size -= 2 + n;
@@ -53,7 +53,7 @@ static void build(struct buf *out, const uint8_t *data, size_t size)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct memfs *fs = memfs_create();
-    struct wal_detail detail;
+    struct wal_error_text detail;
     const struct wal_options opts = {
         .disk = &fs->disk, .dir = DIR, .segment_bytes = 4096, .detail = &detail};
     struct wal *w;
@@ -67,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } else {
         memfs_put(fs, SEGMENT, slice_make(data, size));
     }
-    read_beside(&opts);
+    read_without_opening(&opts);
     if (wal_recover(&opts, (struct raft_entry_id){0, 0}, &w, &c) == 0) {
         size_t count = c.count;
         const struct raft_entry e = {.term = 9, .index = count + 1, .data = SLICE_LIT("x")};

@@ -12,7 +12,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct flags f;
     struct buf error = BUF_INIT;
     flags_init(&f);
-    (void)!flags_file(&f, slice_make(data, size), &error);
+    (void)!flags_apply_file(&f, slice_make(data, size), &error);
     buf_deinit(&error);
     flags_deinit(&f);
     return 0;

@@ -9,7 +9,7 @@
  *
  * stream   BATCH (1) puts of new keys every INTERVAL_MS, whether the ones before are answered or
  * not mix      CLIENTS, each with one put, get or compare-and-swap at a time; the KEYS change every
- *          EPOCH_MS, so that operations without an answer burden the checker of few keys only
+ *          KEY_ROTATION_MS, so that operations without an answer burden the checker of few keys only
  * writers  CLIENTS, each with one put of a new key at a time
  *
  * Ends at SIGTERM, when what is under way has ended.  No limit of its own: the test has one.
@@ -30,8 +30,8 @@
 enum {
     ENDPOINTS_MAX = 16,
     CLIENTS_MAX = 64,
-    UNDER_WAY_MAX = 20000, /* operations of a stream without an answer */
-    EPOCH_MS = 1500,
+    IN_FLIGHT_MAX = 20000, /* operations of a stream without an answer */
+    KEY_ROTATION_MS = 1500,
     FAILED_PAUSE_MS = 20,
     PATH_LEN_MAX = 512,
 };
@@ -54,7 +54,7 @@ struct run {
     uint64_t interval_ms;
     uint64_t batch;
     uint64_t count; /* operations begun */
-    size_t under_way;
+    size_t in_flight;
     unsigned worker_count;
     unsigned key_count;
     bool has_writers; /* workers only put, and each key once */
@@ -62,7 +62,7 @@ struct run {
     struct worker workers[CLIENTS_MAX];
 };
 
-struct flying {
+struct pending_op {
     struct history_op op;
     struct run *run;
     struct worker *worker; /* NULL in a stream */
@@ -79,15 +79,15 @@ static void worker_next(struct worker *w);
 
 static void stop_maybe(struct run *r)
 {
-    if (r->is_stopping && r->under_way == 0) {
+    if (r->is_stopping && r->in_flight == 0) {
         os_loop_stop(r->env);
     }
 }
 
 static void on_message(void *arg, struct slice msg)
 {
-    struct flying *f = arg;
-    if (!history_answer(&f->op, msg)) {
+    struct pending_op *f = arg;
+    if (!history_parse_response(&f->op, msg)) {
         (void)fprintf(stderr, "an answer that is none\n");
         abort();
     }
@@ -102,19 +102,19 @@ static void worker_learn(struct worker *w, const struct history_op *op)
 
 static void on_done(void *arg, const struct client_status *status)
 {
-    struct flying *f = arg;
+    struct pending_op *f = arg;
     struct run *r = f->run;
     struct worker *w = f->worker;
     struct buf text = BUF_INIT, line = BUF_INIT;
-    bool is_ok = status->code == GRPC_OK && f->op.has_answer;
+    bool is_ok = status->code == GRPC_OK && f->op.has_response;
     f->op.return_us = now_us();
-    f->op.has_answer = is_ok;
+    f->op.has_response = is_ok;
     if (!is_ok) {
         client_status_text(status, &text);
     }
     history_line(&f->op, buf_slice(&text), &line);
     (void)fwrite(line.data, 1, line.len, stdout);
-    r->under_way--;
+    r->in_flight--;
     if (w != NULL && is_ok) {
         worker_learn(w, &f->op);
     }
@@ -128,23 +128,23 @@ static void on_done(void *arg, const struct client_status *status)
     stop_maybe(r);
 }
 
-static struct flying *flying_create(struct run *r, struct worker *w)
+static struct pending_op *pending_op_create(struct run *r, struct worker *w)
 {
-    struct flying *f = mem_zalloc(sizeof(*f));
+    struct pending_op *f = mem_zalloc(sizeof(*f));
     f->run = r;
     f->worker = w;
     f->op.client = w == NULL ? 0 : w->id;
     return f;
 }
 
-static void start(struct flying *f)
+static void start(struct pending_op *f)
 {
     struct run *r = f->run;
     struct buf body = BUF_INIT;
     history_request(&f->op, &body);
     f->op.call_us = now_us();
     r->count++;
-    r->under_way++;
+    r->in_flight++;
     struct client_call *call = client_call_start(
         r->client, &(struct client_call_options){.method = history_method(f->op.kind),
                                                  .body = buf_slice(&body),
@@ -160,7 +160,7 @@ static void start(struct flying *f)
     buf_deinit(&body);
 }
 
-static void put_new(struct flying *f)
+static void put_new(struct pending_op *f)
 {
     const struct run *r = f->run;
     f->op.kind = HISTORY_PUT;
@@ -178,8 +178,8 @@ static void on_tick(struct env_timer *t)
         return;
     }
     r->env->exec->ops->timer_start(r->env->exec, &r->tick, r->interval_ms);
-    for (uint64_t i = 0; i < r->batch && r->under_way < UNDER_WAY_MAX; i++) {
-        put_new(flying_create(r, NULL));
+    for (uint64_t i = 0; i < r->batch && r->in_flight < IN_FLIGHT_MAX; i++) {
+        put_new(pending_op_create(r, NULL));
     }
 }
 
@@ -197,16 +197,16 @@ static void worker_next(struct worker *w)
     if (r->is_stopping) {
         return;
     }
-    struct flying *f = flying_create(r, w);
+    struct pending_op *f = pending_op_create(r, w);
     struct history_op *op = &f->op;
     if (r->has_writers) {
         put_new(f);
         return;
     }
     unsigned key = (unsigned)prng_below(&r->prng, r->key_count);
-    uint64_t epoch = now_us() / 1000 / EPOCH_MS;
+    uint64_t key_set = now_us() / 1000 / KEY_ROTATION_MS;
     op->kind = (enum history_kind)prng_below(&r->prng, 3);
-    (void)snprintf(op->key, sizeof(op->key), "%s%" PRIu64 "/%u", r->prefix, epoch, key);
+    (void)snprintf(op->key, sizeof(op->key), "%s%" PRIu64 "/%u", r->prefix, key_set, key);
     if (op->kind != HISTORY_GET) {
         (void)snprintf(op->value, sizeof(op->value), "%u.%" PRIu64, w->id, r->count);
     }
@@ -248,7 +248,7 @@ static struct tls_context *make_tls(struct env *env, const char *dir,
     return context;
 }
 
-static size_t cut(char *text, struct slice *out)
+static size_t split_endpoints(char *text, struct slice *out)
 {
     size_t count = 0;
     char *rest = NULL;
@@ -259,9 +259,9 @@ static size_t cut(char *text, struct slice *out)
     return count;
 }
 
-static uint64_t number(int argc, char **argv, int at, uint64_t otherwise)
+static uint64_t arg_number(int argc, char **argv, int at, uint64_t fallback)
 {
-    return at < argc ? strtoull(argv[at], NULL, 10) : otherwise;
+    return at < argc ? strtoull(argv[at], NULL, 10) : fallback;
 }
 
 static void begin(struct run *r, int argc, char **argv)
@@ -275,11 +275,11 @@ static void begin(struct run *r, int argc, char **argv)
     }
     r->prefix = argv[1];
     r->tick.fire = on_tick;
-    r->interval_ms = number(argc, argv, 2, 5);
-    r->batch = number(argc, argv, 3, 1);
-    r->worker_count = is_mix ? (unsigned)number(argc, argv, 2, 5) : 0;
-    r->key_count = (unsigned)number(argc, argv, 3, 3);
-    prng_init(&r->prng, number(argc, argv, 4, 1));
+    r->interval_ms = arg_number(argc, argv, 2, 5);
+    r->batch = arg_number(argc, argv, 3, 1);
+    r->worker_count = is_mix ? (unsigned)arg_number(argc, argv, 2, 5) : 0;
+    r->key_count = (unsigned)arg_number(argc, argv, 3, 3);
+    prng_init(&r->prng, arg_number(argc, argv, 4, 1));
     if (r->worker_count > CLIENTS_MAX || r->key_count == 0 || r->interval_ms == 0) {
         exit(2);
     }
@@ -304,14 +304,14 @@ int main(int argc, char **argv)
     int at = 1;
     for (; at + 1 < argc && strncmp(argv[at], "--", 2) == 0; at += 2) {
         if (strcmp(argv[at], "--endpoints") == 0) {
-            conf.endpoint_count = cut(argv[at + 1], endpoints);
+            conf.endpoint_count = split_endpoints(argv[at + 1], endpoints);
         } else if (strcmp(argv[at], "--certs") == 0) {
             certs = argv[at + 1];
         } else if (strcmp(argv[at], "--timeout-ms") == 0) {
             r->timeout_ms = strtoull(argv[at + 1], NULL, 10);
         }
     }
-    if (os_env_create(&(struct os_options){.no_lanes = true}, &r->env) != 0) {
+    if (os_env_create(&(struct os_options){.no_workers = true}, &r->env) != 0) {
         return 1;
     }
     struct net_tls_profile source;

@@ -10,7 +10,7 @@
 
 enum { FIELD_COMPARE_VERSION = 4, FIELD_COMPARE_VALUE = 7 };
 
-static bool is_nothing(const char *text)
+static bool is_absent(const char *text)
 {
     return strcmp(text, "-") == 0;
 }
@@ -28,7 +28,7 @@ const char *history_method(enum history_kind kind)
 static void cas_request(const struct history_op *op, struct buf *out)
 {
     struct slice key = slice_cstr(op->key);
-    bool is_new = is_nothing(op->expected);
+    bool is_new = is_absent(op->expected);
     struct wire_compare compare = {
         .result = WIRE_EQUAL,
         .target = is_new ? WIRE_COMPARE_VERSION : WIRE_COMPARE_VALUE,
@@ -62,7 +62,7 @@ void history_request(const struct history_op *op, struct buf *out)
     }
 }
 
-static bool see(struct history_op *op, const struct wire_range_resp *r)
+static bool record_seen_value(struct history_op *op, const struct wire_range_resp *r)
 {
     if (r->kv_count > 1 || (r->kv_count == 1 && r->kvs[0].value.len >= HISTORY_TEXT_MAX)) {
         return false;
@@ -77,7 +77,7 @@ static bool see(struct history_op *op, const struct wire_range_resp *r)
     return true;
 }
 
-static bool put_answer(struct history_op *op, struct slice msg)
+static bool parse_put_response(struct history_op *op, struct slice msg)
 {
     struct wire_put_resp r;
     if (wire_put_resp_decode(msg, &r) != 0 || !r.has_header) {
@@ -87,24 +87,24 @@ static bool put_answer(struct history_op *op, struct slice msg)
     return true;
 }
 
-static bool get_answer(struct history_op *op, struct slice msg, struct arena *a)
+static bool parse_get_response(struct history_op *op, struct slice msg, struct arena *a)
 {
     struct wire_range_resp r;
-    if (wire_range_resp_decode(msg, a, &r) != 0 || !r.has_header || !see(op, &r)) {
+    if (wire_range_resp_decode(msg, a, &r) != 0 || !r.has_header || !record_seen_value(op, &r)) {
         return false;
     }
     op->revision = r.header.revision;
     return true;
 }
 
-static bool cas_answer(struct history_op *op, struct slice msg, struct arena *a)
+static bool parse_cas_response(struct history_op *op, struct slice msg, struct arena *a)
 {
     struct wire_txn_resp r;
     if (wire_txn_resp_decode(msg, a, &r) != 0 || !r.has_header || r.response_count != 1) {
         return false;
     }
     if (r.responses[0].kind != (r.succeeded ? WIRE_OP_PUT : WIRE_OP_RANGE) ||
-        (!r.succeeded && !see(op, &r.responses[0].range))) {
+        (!r.succeeded && !record_seen_value(op, &r.responses[0].range))) {
         return false;
     }
     op->revision = r.header.revision;
@@ -112,22 +112,22 @@ static bool cas_answer(struct history_op *op, struct slice msg, struct arena *a)
     return true;
 }
 
-bool history_answer(struct history_op *op, struct slice msg)
+bool history_parse_response(struct history_op *op, struct slice msg)
 {
     struct arena a;
     arena_init(&a, 0);
-    bool is_fine = false;
+    bool is_valid = false;
     switch (op->kind) {
-    case HISTORY_PUT: is_fine = put_answer(op, msg); break;
-    case HISTORY_GET: is_fine = get_answer(op, msg, &a); break;
-    case HISTORY_CAS: is_fine = cas_answer(op, msg, &a); break;
+    case HISTORY_PUT: is_valid = parse_put_response(op, msg); break;
+    case HISTORY_GET: is_valid = parse_get_response(op, msg, &a); break;
+    case HISTORY_CAS: is_valid = parse_cas_response(op, msg, &a); break;
     }
     arena_deinit(&a);
-    op->has_answer = op->has_answer || is_fine;
-    return is_fine;
+    op->has_response = op->has_response || is_valid;
+    return is_valid;
 }
 
-static const char *or_nothing(const char *text)
+static const char *or_absent(const char *text)
 {
     return text[0] == '\0' ? "-" : text;
 }
@@ -136,7 +136,7 @@ void history_line(const struct history_op *op, struct slice error, struct buf *o
 {
     static const char *const kinds[] = {"put", "get", "cas"};
     const char *outcome = "ok";
-    if (!op->has_answer) {
+    if (!op->has_response) {
         outcome = "unknown";
     } else if (op->kind == HISTORY_CAS && !op->has_matched) {
         outcome = "no";
@@ -145,6 +145,6 @@ void history_line(const struct history_op *op, struct slice error, struct buf *o
                "%u\t%" PRIu64 "\t%" PRIu64 "\t%s\t%s\t%s\t%s\t%s\t%" PRId64 "\t%s\t%" PRId64
                "\t%.*s\n",
                op->client, op->call_us, op->return_us, kinds[op->kind], op->key,
-               or_nothing(op->value), or_nothing(op->expected), outcome, op->revision,
-               or_nothing(op->seen), op->seen_version, (int)error.len, (const char *)error.data);
+               or_absent(op->value), or_absent(op->expected), outcome, op->revision,
+               or_absent(op->seen), op->seen_version, (int)error.len, (const char *)error.data);
 }

@@ -30,7 +30,7 @@ struct history_op {
     uint64_t call_us;
     uint64_t return_us;
     /* Of the answer: */
-    bool has_answer;
+    bool has_response;
     bool has_matched;
     int64_t revision;
     char seen[HISTORY_TEXT_MAX]; /* get, or a cas that did not match: "-" when it was not there */
@@ -40,7 +40,7 @@ struct history_op {
 const char *history_method(enum history_kind kind);
 void history_request(const struct history_op *op, struct buf *out);
 /* False: not an answer to this request; op is as before. */
-bool history_answer(struct history_op *op, struct slice msg);
+bool history_parse_response(struct history_op *op, struct slice msg);
 /* error: "" when there is an answer. */
 void history_line(const struct history_op *op, struct slice error, struct buf *out);
 

@@ -24,7 +24,7 @@ def wait_for(store, pattern):
     raise AssertionError(f'no {pattern} in {store}')
 
 
-def serve(t, tools, version, file, name):
+def restore_and_read(t, tools, version, file, name):
     """What the reference's server has of the keys, restored from this file."""
     s = t.server(name=f'{name}-{version}', binary=tools['etcd'])
     t.run([str(tools['etcdutl']), 'snapshot', 'restore', str(file), '--name', s.name, '--data-dir', str(s.data_dir),
@@ -42,7 +42,7 @@ def serve(t, tools, version, file, name):
     return out
 
 
-def test_restored_by_etcd(t):
+def test_etcd_restores_cairn_backups(t):
     if shutil.which('zstd') is None:
         raise Skip('zstd is not installed')
     store = t.dir / 'store'
@@ -74,10 +74,10 @@ def test_restored_by_etcd(t):
         image = t.dir / f'image-{version}.db'
         with open(image, 'wb') as f:
             subprocess.run(['zstd', '-dcq', *map(str, pieces)], stdout=f, check=True)
-        assert serve(t, tools, version, image, 'image') == in_image, version
+        assert restore_and_read(t, tools, version, image, 'image') == in_image, version
         point = t.dir / f'point-{version}.db'
         t.run([str(t.bin('cairnutl')), 'backup', 'get', str(point), f'file://{store}'])
-        assert serve(t, tools, version, point, 'point') == now, version
+        assert restore_and_read(t, tools, version, point, 'point') == now, version
 
 
 if __name__ == '__main__':

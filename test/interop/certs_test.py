@@ -12,7 +12,7 @@ sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE))
 import reference  # noqa: E402
 from cairn_test import HANG_S, Skip, main  # noqa: E402
-from twins import etcd_programs  # noqa: E402
+from server_pair import etcd_programs  # noqa: E402
 
 CASES = (r'plain|key-(secp256k1|ed25519|ed448|rsa1024)|signed-(ec|rsa)-sha1|root-signed-ec-sha1|self-issued-no-ids|'
          r'wrong-authority-id|issuer-other-case|name-(common-only-ip|dns-for-ip)|constraint-ip-(in|out)|usage-(client|server)|'
@@ -24,7 +24,7 @@ CASES = (r'plain|key-(secp256k1|ed25519|ed448|rsa1024)|signed-(ec|rsa)-sha1|root
 DIFFERENT = set(re.findall(r'^\w+ (\S+)$', (HERE.parent / 'data' / 'tls' / 'differences.txt').read_text(), re.M))
 
 
-def make(t):
+def generate_certs(t):
     """The generator's program and its files."""
     try:
         reference.go_build(HERE / 'certs', t.dir / 'certs', '.')
@@ -47,14 +47,14 @@ def unpack(t):
     return cases
 
 
-def test_verdicts_of_today(t):
-    make(t)
+def test_verification_matches_current_go(t):
+    generate_certs(t)
     test = t.build.joinpath('test', 'unit', 'tls', 'tls_verdict_test')
     out = t.run([str(test)], ok=False, env={'TLS_VERDICTS': str(t.dir)})
     assert out[2] == 0, out[0] + out[1]
 
 
-class Row:
+class ServerCase:
     """One program with one case's files."""
 
     def __init__(self, t, binary, name):
@@ -66,7 +66,7 @@ class Row:
                             str(self.files / 'ca')]
         self.server.data_dir = t.dir / f'{name}-{self.server.client_port}.etcd'
 
-    def ask(self, *args):
+    def request(self, *args):
         return self.t.run([str(self.t.dir / 'certs'), args[0], self.server.endpoint, *map(str, args[1:])])[0].strip()
 
     def ending(self):
@@ -79,8 +79,8 @@ class Row:
         self.server.start(wait=False)
         end = time.monotonic() + HANG_S
         while time.monotonic() < end and self.server.process.poll() is None:
-            out = {'dial': self.ask('dial', host, self.files / 'ca'),
-                   'show': self.ask('show', self.files / 'cert', self.files / 'key')}
+            out = {'dial': self.request('dial', host, self.files / 'ca'),
+                   'show': self.request('show', self.files / 'cert', self.files / 'key')}
             if 'connection refused' not in str(out):
                 self.server.kill()
                 return out
@@ -100,7 +100,7 @@ def expected(verdicts):
 
 
 def check(t, program, binary, name, verdicts):
-    row = Row(t, binary, name)
+    row = ServerCase(t, binary, name)
     why = next((verdicts[k] for k in ('pair', 'pool') if verdicts[k] != 'ok'), None)
     if why is not None:
         got = row.ending()
@@ -115,9 +115,9 @@ def check(t, program, binary, name, verdicts):
     return good
 
 
-def test_real_etcd(t):
+def test_servers_accept_and_reject_like_go(t):
     programs = {'etcd': etcd_programs(t, '3.7')['etcd'], 'cairn': t.bin('cairn')}
-    make(t)
+    generate_certs(t)
     cases = {n: v for n, v in unpack(t).items() if re.fullmatch(os.environ.get('CAIRN_CERTS', CASES), n)}
     assert cases
     bad = [(n, p) for n, v in cases.items() for p, binary in programs.items()

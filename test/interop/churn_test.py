@@ -52,7 +52,7 @@ def kill_rounds(t, client, server, seed):
             server.start()
 
 
-def big_put(server):
+def put_large_values(server):
     """What takes most of the file, among the rest."""
     for first in range(0, BIG_KEYS, 20):
         c = h2client.Client(server.client_port)  # it knows no windows: few puts a connection, each below one
@@ -64,7 +64,7 @@ def big_put(server):
 
 def shrink_rounds(t, client, server):
     """Most of the file goes, and the member is killed again and again while it gives the space back."""
-    big_put(server)
+    put_large_values(server)
     t.run(churn_command(t, client, server, 30, OPS // 2))  # lies behind it
     server.ctl('del', 'big/', '--prefix')
     server.ctl('compaction', str(server.json('get', 'x')['header']['revision']), '--physical')
@@ -111,7 +111,7 @@ def hand_over(t, client, binary):
     theirs.stop()
 
 
-def to_etcd(t, version):
+def hand_over_to_etcd(t, version):
     try:
         programs, client = reference.programs(t.build, version), reference.client(t.build)
     except reference.Missing as e:
@@ -120,15 +120,15 @@ def to_etcd(t, version):
 
 
 def test_churn_3_5(t):
-    to_etcd(t, '3.5')
+    hand_over_to_etcd(t, '3.5')
 
 
 def test_churn_3_6(t):
-    to_etcd(t, '3.6')
+    hand_over_to_etcd(t, '3.6')
 
 
 def test_churn_3_7(t):
-    to_etcd(t, '3.7')
+    hand_over_to_etcd(t, '3.7')
 
 
 def test_churn_older_cairn(t):

@@ -15,13 +15,13 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE))
 from cairn_test import HANG_S, free_port, main  # noqa: E402
-from twins import etcd_programs  # noqa: E402
+from server_pair import etcd_programs  # noqa: E402
 
 # Lines that say what was read: by them two programs are compared.
-TOLD = {'starting an etcd server', 'starting with client TLS', 'starting with peer TLS',
+CONFIG_LOG_MESSAGES = {'starting an etcd server', 'starting with client TLS', 'starting with peer TLS',
         'scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL',
         'scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL'}
-OWN = {'etcd-version', 'git-sha', 'go-version', 'go-os', 'go-arch', 'max-cpu-set', 'max-cpu-available', 'ts', 'caller',
+IGNORED_LOG_FIELDS = {'etcd-version', 'git-sha', 'go-version', 'go-os', 'go-arch', 'max-cpu-set', 'max-cpu-available', 'ts', 'caller',
        'stacktrace', 'downgrade-check-interval'}
 
 SECURE = 'client-transport-security:\n  cert-file: c.pem\n  key-file: c.key\n'
@@ -129,16 +129,16 @@ VALUES = {
 }
 
 
-def told(line):
+def logged_config(line):
     """What a line says of the configuration."""
     try:
         said = json.loads(line)
     except ValueError:
         return None
-    return {k: v for k, v in said.items() if k not in OWN} if said.get('msg') in TOLD else None
+    return {k: v for k, v in said.items() if k not in IGNORED_LOG_FIELDS} if said.get('msg') in CONFIG_LOG_MESSAGES else None
 
 
-def normal(text):
+def normalize_error(text):
     text = re.sub(r'\[signal SIG.*|goroutine .*', '', text)
     return re.sub(r'"ts":"[^"]*"', '', text)
 
@@ -185,9 +185,9 @@ def outcome(t, binary, given, args, env):
         p.wait(HANG_S)
     t.run(['rm', '-rf', str(t.dir / 'm.etcd')])
     if is_up:
-        said = [told(line) for line in lines]
+        said = [logged_config(line) for line in lines]
         return {f'{s["msg"]}: {k}': v for s in said if s is not None for k, v in s.items()}
-    return {'ended': rc, 'why': normal(last_error(lines))}
+    return {'ended': rc, 'why': normalize_error(last_error(lines))}
 
 
 def compare(t, rows):
@@ -204,15 +204,15 @@ def compare(t, rows):
     assert not different, '\n'.join(different)
 
 
-def base(t):
+def base_config(t):
     return {'name': 'm', 'data-dir': str(t.dir / 'm.etcd'),
             'listen-client-urls': f'http://127.0.0.1:{free_port()}', 'advertise-client-urls': 'http://127.0.0.1:7',
             'listen-peer-urls': f'http://127.0.0.1:{free_port()}', 'initial-advertise-peer-urls': 'http://127.0.0.1:8',
             'initial-cluster': 'm=http://127.0.0.1:8'}
 
 
-def test_files(t):
-    rows, all_given = [], base(t)
+def test_config_files_match_etcd(t):
+    rows, all_given = [], base_config(t)
     for i, text in enumerate(FILES):
         given = {k: v for k, v in all_given.items() if not text.startswith(k + ':')}
         if text.startswith('name:'):
@@ -225,9 +225,9 @@ def test_files(t):
     compare(t, [*rows, ('JSON', ['--config-file', str(path)], {})])
 
 
-def test_values(t):
+def test_flags_and_variables_match_etcd(t):
     """On the command line and in the environment."""
-    rows, all_given = [], base(t)
+    rows, all_given = [], base_config(t)
     for flag, values in VALUES.items():
         for value in values:
             given = [f'--{k}={v}' for k, v in all_given.items() if f'--{k}' != flag]

@@ -138,7 +138,7 @@ def run_generator(t, binary, pair, args):
     return p.wait(HANG_S), ''.join(text)
 
 
-class Shrink:
+class Shrinker:
     """Looks for a short list of requests that shows the difference of a log's last one again.
 
     What is left out is replaced by puts that bring new servers to the same revision.
@@ -204,7 +204,7 @@ class Shrink:
 def report(t, binary, pair, log, text):
     print(text)
     pair.drop()
-    shrink = Shrink(t, binary, pair, log)
+    shrink = Shrinker(t, binary, pair, log)
     lines = shrink.run()
     if lines is None:
         print('the difference does not show again on new servers')

@@ -12,7 +12,7 @@ sys.path.insert(0, str(HERE))
 import reference  # noqa: E402
 from cairn_test import HANG_S, Skip, free_port, main  # noqa: E402
 from cluster import Cluster  # noqa: E402
-from registry import FAILED, REGISTRY, member, rows, start_together, story  # noqa: E402
+from discovery_v3 import FAILED, REGISTRY, member, rows, start_together, discovery_log  # noqa: E402
 
 
 def programs(t):
@@ -38,7 +38,7 @@ def discovery_cluster(t, binary, tokens):
                '--discovery-cert', f'{c.certs}/client.crt', '--discovery-key', f'{c.certs}/client.key']
 
 
-def mixed(t, kind):
+def check_mixed_bootstrap(t, kind):
     binaries = programs(t)
     c, flags = discovery_cluster(t, binaries[kind], {'tk': 4})
     kinds = ['etcd', 'cairn', 'etcd', 'cairn']
@@ -59,15 +59,15 @@ def mixed(t, kind):
     assert len(hashes) == 1, hashes
 
 
-def test_half_and_half_through_etcd(t):
-    mixed(t, 'etcd')
+def test_mixed_cluster_bootstraps_through_etcd(t):
+    check_mixed_bootstrap(t, 'etcd')
 
 
-def test_half_and_half_through_cairn(t):
-    mixed(t, 'cairn')
+def test_mixed_cluster_bootstraps_through_cairn(t):
+    check_mixed_bootstrap(t, 'cairn')
 
 
-def both(t, say):
+def assert_same_logs(t, say):
     """say(kind, binary) -> a member's story with each program."""
     ours, theirs = (say(kind, binary) for kind, binary in sorted(programs(t).items()))
     assert ours == theirs, '\n'.join(['ours:', *sorted(set(ours) - set(theirs)),
@@ -75,7 +75,7 @@ def both(t, say):
     return ours
 
 
-def test_the_same_is_said_of_tokens(t):
+def test_token_logs_match_etcd(t):
     """One service, tokens of the same name in two of them would see each other: so one service a program."""
     def say(kind, binary):
         part = t.part(kind)
@@ -97,18 +97,18 @@ def test_the_same_is_said_of_tokens(t):
                              ['none', '--discovery-user', 'x', '--discovery-password', 'y']]:
             s = member(part, f'{token}{len(told)}', token, d.url, *args, binary=binary).start(wait=False)
             assert s.process.wait(HANG_S) == 1, s.log()
-            told += [f'-- {token}', *story(s, [s, d])]
+            told += [f'-- {token}', *discovery_log(s, [s, d])]
         for token in ('plus', 'a//./b/../plus'):
             d.ctl('put', f'{REGISTRY}/a/plus/_config/size', '1')
             s = member(part, f'good{len(told)}', token, d.url, binary=binary).start()
-            told += [f'-- {token}', *story(s, [s, d])]
+            told += [f'-- {token}', *discovery_log(s, [s, d])]
             s.kill()
         return told
-    told = '\n'.join(both(t, say))
+    told = '\n'.join(assert_same_logs(t, say))
     assert told.count(FAILED[0]) == 8 and 'cluster is full' in told and 'discovery joined' in told, told
 
 
-def test_the_same_is_said_while_waiting(t):
+def test_logs_while_waiting_for_peers_match_etcd(t):
     def say(kind, binary):
         part = t.part(kind)
         d = part.server(name='service', binary=programs(t)['cairn']).start()
@@ -127,8 +127,8 @@ def test_the_same_is_said_while_waiting(t):
         servers = [first, second, late, d]
         first.stop()
         first.start()
-        return [x for s in servers[:3] for x in (f'-- {s.name}', *story(s, servers))]
-    told = '\n'.join(both(t, say))
+        return [x for s in servers[:3] for x in (f'-- {s.name}', *discovery_log(s, servers))]
+    told = '\n'.join(assert_same_logs(t, say))
     assert 'discovery token is ignored' in told and 'found all needed peers' in told, told
 
 

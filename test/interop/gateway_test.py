@@ -16,16 +16,16 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE))
 from cairn_test import Skip, main  # noqa: E402
-from gateway_rows import PAGES, REQUESTS, STREAMS  # noqa: E402
+from gateway_cases import ENDPOINT_REQUESTS, REQUESTS, STREAMS  # noqa: E402
 from http_raw import Request, normal, request  # noqa: E402
-from twins import etcd_programs, two_servers  # noqa: E402
+from server_pair import etcd_programs, two_servers  # noqa: E402
 
 # Their order is Go's map order, their values are compared where they are not masked.
 IGNORED_HEADERS = {'date', 'content-length'}
 MASKED_KEYS = {'dbSize', 'dbSizeInUse', 'raftAppliedIndex', 'raftIndex', 'hash', 'token'}
 
 
-class Count:
+class Tally:
     def __init__(self, what):
         self.what, self.equal, self.failed, self.skipped = what, 0, [], 0
 
@@ -56,14 +56,14 @@ def masked(value, server):
     return value
 
 
-def same_text(line):
+def normalize_deadline_error(line):
     """What etcd says of a deadline depends on which of two threads is first."""
     return line.replace('stream terminated by RST_STREAM with error code: CANCEL',
                         'context deadline exceeded')
 
 
 def masked_body(a, server):
-    text = same_text(a.body.decode('utf-8', 'replace'))
+    text = normalize_deadline_error(a.body.decode('utf-8', 'replace'))
     try:
         return json.dumps(masked(json.loads(text), server), sort_keys=False)
     except ValueError:
@@ -71,7 +71,7 @@ def masked_body(a, server):
         return re.sub(r'\b3\.([567])\.\d+\b', r'3.\1.PATCH', normal(text))
 
 
-def shape(a, server):
+def comparable_response(a, server):
     """What is compared of an answer; whether its length is told counts, the length does not."""
     headers = sorted((k.title(), v.replace(str(server.client_port), 'PORT'))
                      for k, v in a.headers if k.lower() not in IGNORED_HEADERS)
@@ -90,7 +90,7 @@ def fill_in(text, server):
     return re.sub(r'\{(\w+)\}', lambda m: getattr(server, m.group(1), m.group(0)), text)
 
 
-def one(count, pair, row):
+def compare_request(count, pair, row):
     name, method, path, body, headers = row
     got = []
     for s in pair:
@@ -107,15 +107,15 @@ def one(count, pair, row):
                 s.key = answer['key']
         except ValueError:
             pass
-        got.append(shape(a, s))
+        got.append(comparable_response(a, s))
     count.add(f'{name}: {method} {path} {body[:120]!r} {headers}', *got)
 
 
 def requests(t, version):
     pair = twins(t, version)
-    count = Count(f'requests, {version}')
+    count = Tally(f'requests, {version}')
     for row in REQUESTS:
-        one(count, pair, row)
+        compare_request(count, pair, row)
     count.done()
 
 
@@ -136,7 +136,7 @@ def read_lines(r, s, until):
     kind, n = until
     out, events = [], []
     for line in r.lines():
-        value = masked(json.loads(same_text(line.decode())), s)
+        value = masked(json.loads(normalize_deadline_error(line.decode())), s)
         found = value.get('result', {}).get('events', [])
         if kind == 'events' and found:
             events += found
@@ -147,13 +147,13 @@ def read_lines(r, s, until):
     return (sorted(out) if kind == 'sorted' else out), events
 
 
-def stream_shape(s, path, body, headers, until):
+def comparable_stream(s, path, body, headers, until):
     """Head, and lines; they are all there are when the stream ends."""
     r = Request(s.client_port, 'POST', path, body.encode('latin1'), headers)
     try:
         head = r.head()
         if head.header('Content-Length') is not None:
-            return shape(r.whole(), s)
+            return comparable_response(r.whole(), s)
         lines = read_lines(r, s, until)
     finally:
         r.close()
@@ -163,12 +163,12 @@ def stream_shape(s, path, body, headers, until):
 
 def streams(t, version):
     pair = twins(t, version)
-    count = Count(f'streams, {version}')
+    count = Tally(f'streams, {version}')
     for name, prepare, path, body, headers, until in STREAMS:
         for row in prepare:
-            one(count, pair, ('prepare', 'POST', *row, ()))
+            compare_request(count, pair, ('prepare', 'POST', *row, ()))
         count.add(f'{name}: {path} {body!r} {headers}',
-                  *[stream_shape(s, path, body, headers, until) for s in pair])
+                  *[comparable_stream(s, path, body, headers, until) for s in pair])
     snapshots = []
     for s in pair:
         r = Request(s.client_port, 'POST', '/v3/maintenance/snapshot', b'{}')
@@ -194,11 +194,11 @@ def test_streams_3_7(t):
     streams(t, '3.7')
 
 
-def pages(t, version):
+def check_http_endpoints(t, version):
     pair = twins(t, version)
-    count = Count(f'pages, {version}')
-    for row in PAGES:
-        one(count, pair, row)
+    count = Tally(f'pages, {version}')
+    for row in ENDPOINT_REQUESTS:
+        compare_request(count, pair, row)
     keys = []
     for s in pair:
         answer = request(s.client_port, 'GET', '/debug/vars').json
@@ -209,21 +209,21 @@ def pages(t, version):
     count.done()
 
 
-def test_pages_3_5(t):
-    pages(t, '3.5')
+def test_http_endpoints_3_5(t):
+    check_http_endpoints(t, '3.5')
 
 
-def test_pages_3_6(t):
-    pages(t, '3.6')
+def test_http_endpoints_3_6(t):
+    check_http_endpoints(t, '3.6')
 
 
-def test_pages_3_7(t):
-    pages(t, '3.7')
+def test_http_endpoints_3_7(t):
+    check_http_endpoints(t, '3.7')
 
 
-def test_flags(t):
+def test_http_flags_match_etcd(t):
     """--cors, --host-whitelist, --enable-grpc-gateway, --enable-pprof, split and metrics URLs."""
-    count = Count('flags, 3.7')
+    count = Tally('flags, 3.7')
     pair = twins(t.part('a'), '3.7', '--cors', 'http://a.example:80,https://b.example:443',
                  '--host-whitelist', '127.0.0.1,good.example', '--enable-pprof')
     for host in ('127.0.0.1:1', 'good.example', 'good.example:99', 'bad.example', '[::1]:5', '[::1]',
@@ -231,19 +231,19 @@ def test_flags(t):
         for origin in ('http://a.example:80', 'https://b.example:443', 'http://c.example', None):
             for method, path in (('GET', '/version'), ('POST', '/v3/kv/range'), ('OPTIONS', '/x')):
                 headers = [('Host', host)] + ([('Origin', origin)] if origin else [])
-                one(count, pair, ('flags', method, path, '', headers))
+                compare_request(count, pair, ('flags', method, path, '', headers))
     pprof = [request(s.client_port, 'GET', '/debug/pprof/cmdline').body.split(b'\0')[3:4]
              for s in pair]
     count.add('/debug/pprof/cmdline', *pprof)
-    one(count, pair, ('pprof', 'GET', '/debug/pprof/nothing', '', ()))
+    compare_request(count, pair, ('pprof', 'GET', '/debug/pprof/nothing', '', ()))
     pair = twins(t.part('b'), '3.7', '--enable-grpc-gateway=false')
     for method, path in (('POST', '/v3/kv/range'), ('POST', '/v3'), ('GET', '/v3/'), ('GET', '/version'),
                          ('OPTIONS', '/v3/kv/range')):
-        one(count, pair, ('no gateway', method, path, '', ()))
+        compare_request(count, pair, ('no gateway', method, path, '', ()))
     count.done()
 
 
-def has_label(line):
+def mask_labels(line):
     line = re.sub(r'server_go_version="[^"]*"', 'server_go_version="X"', line)
     return re.sub(r'[0-9a-f]{14,16}|\b3\.\d+\.\d+\b', 'X', line)
 
@@ -268,16 +268,16 @@ def families(text):
         elif line.startswith('# TYPE '):
             out[name][0] = line.split(' ')[3]
         elif line and name:
-            out[name][2].add(has_label(line.rsplit(' ', 1)[0]))
+            out[name][2].add(mask_labels(line.rsplit(' ', 1)[0]))
     return out
 
 
 def metrics(t, version):
     pair = twins(t, version)
     for row in REQUESTS[:12]:
-        one(Count(''), pair, row)
+        compare_request(Tally(''), pair, row)
     ours, theirs = [families(request(s.client_port, 'GET', '/metrics').text) for s in pair]
-    count = Count(f'metrics, {version}')
+    count = Tally(f'metrics, {version}')
     for name in ('cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'):
         ours.pop(name, None)  # there once a busy machine has held up the loop
     for name in sorted(set(theirs) | set(ours)):

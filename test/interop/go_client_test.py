@@ -9,7 +9,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE))
 import reference  # noqa: E402
-import twin_checks  # noqa: E402
+import client_comparison  # noqa: E402
 from cairn_test import Skip  # noqa: E402
 
 
@@ -21,4 +21,4 @@ def command(t):
 
 
 if __name__ == '__main__':
-    twin_checks.main(command)
+    client_comparison.main(command)

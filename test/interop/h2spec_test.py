@@ -32,7 +32,7 @@ def run(t, server, *args):
     return int(passed), int(failed), re.findall(r'Actual: (.*)', report), report
 
 
-def test_plain(t):
+def test_conformance_without_tls(t):
     """Without TLS, HTTP/2 carries only gRPC, as in etcd. Each h2spec request gets a 415 response without a body at once, which
     RFC 9113 8.1 allows. Cases that need a response body or an open stream see that response instead, and test_tls covers them."""
     passed, failed, received, report = run(t, t.server(args=['--max-concurrent-streams=100']).start())
@@ -40,7 +40,7 @@ def test_plain(t):
     assert passed >= 130 and failed == len(early), report
 
 
-def test_tls(t):
+def test_conformance_with_tls(t):
     t.run([str(ROOT / 'tools' / 'certs.sh'), 'certs'])
     s = t.server()
     s.args = ['--listen-client-urls', f'{s.url},https://{s.endpoint}', '--max-concurrent-streams=100',

@@ -43,19 +43,19 @@ def check_mixed(t, version):
     assert c.ctl('alarm', 'list')[0] == ''
 
 
-def test_with_etcd_3_5(t):
+def test_hashkv_matches_etcd_3_5(t):
     check_mixed(t, '3.5')
 
 
-def test_with_etcd_3_6(t):
+def test_hashkv_matches_etcd_3_6(t):
     check_mixed(t, '3.6')
 
 
-def test_with_etcd_3_7(t):
+def test_hashkv_matches_etcd_3_7(t):
     check_mixed(t, '3.7')
 
 
-def test_with_an_older_cairn(t):
+def test_no_false_alarm_with_older_cairn(t):
     """Members compare hashes every second during an upgrade, also when the newest revision is compacted."""
     older = os.environ.get('CAIRN_OLDER')
     if older is None:

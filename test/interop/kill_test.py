@@ -16,7 +16,7 @@ from cairn_test import Skip, main  # noqa: E402
 ROUNDS = int(os.environ.get('KILL_ROUNDS', '20'))
 
 
-def test_kill_9(t):
+def test_acknowledged_writes_survive_kill_9(t):
     try:
         client = reference.client(t.build)
     except reference.Missing as e:

@@ -51,7 +51,7 @@ class Watcher(threading.Thread):
         raise AssertionError(f'{name}: version {version} was not watched')
 
 
-def pages(api):
+def list_paginated(api):
     """(names, resourceVersion)"""
     names, more, version = [], '', None
     while True:
@@ -64,7 +64,7 @@ def pages(api):
             return names, int(version)
 
 
-def changes(api, first, count, value):
+def modify_objects(api, first, count, value):
     """Updates, every fourth of an old version (a conflict), some deletes and creations.  The newest version."""
     newest = 0
     for i in range(first, first + count):
@@ -81,21 +81,21 @@ def changes(api, first, count, value):
     return newest
 
 
-def story(t, members, disturb, stores):
+def run_scenario(t, members, disturb, stores):
     api = ApiServer(t, members, args=['--etcd-compaction-interval', '2s'])
     for i in range(OBJECTS):
         api.ok('POST', f'{NS}/configmaps', config_map(i, 0))
     status, _ = api.call('POST', f'{NS}/configmaps', config_map(1, 0))
     assert status == 409, status
-    names, version = pages(api)
+    names, version = list_paginated(api)
     assert [n for n in names if n.startswith('cm-')] == [f'cm-{i:04}' for i in range(OBJECTS)], len(names)
     w = Watcher(api, version)
-    w.wait('first', changes(api, 0, 40, 'first'))
+    w.wait('first', modify_objects(api, 0, 40, 'first'))
     event = {'metadata': {'name': 'e1', 'namespace': 'default'}, 'involvedObject': {'namespace': 'default'},
              'reason': 'test'}
     api.ok('POST', f'{NS}/events', event)
     disturb()
-    newest = changes(api, 40, 40, 'second')
+    newest = modify_objects(api, 40, 40, 'second')
     w.wait('second', newest)
     modified = [(e['object']['metadata']['name'], e['object']['data']['v']) for e in w.events if e['type'] == 'MODIFIED']
     want = [(f'cm-{i:04}', 'first' if i < 40 else 'second') for i in range(80)]
@@ -124,16 +124,16 @@ def compact_key(stores):
     return value if value not in ('', '0') else None
 
 
-def test_one_member(t):
+def test_apiserver_survives_member_restart(t):
     s = t.server(args=['--snapshot-count=10000', '--watch-progress-notify-interval=5s']).start()
 
     def restart():
         s.stop()
         s.start()
-    story(t, [s], restart, s)
+    run_scenario(t, [s], restart, s)
 
 
-def test_three_members(t):
+def test_apiserver_survives_leader_kill(t):
     c = Cluster(t, args=['--snapshot-count=10000', '--watch-progress-notify-interval=5s']).start()
 
     def kill():
@@ -142,7 +142,7 @@ def test_three_members(t):
         time.sleep(3)
         leader.start()
         c.wait()
-    story(t, c.members, kill, c)
+    run_scenario(t, c.members, kill, c)
     c.assert_equal()
 
 
@@ -166,39 +166,39 @@ class Heartbeat(threading.Thread):
             time.sleep(0.1)
 
 
-def large(i, letter):
+def large_config_map(i, letter):
     return {'metadata': {'name': f'large-{i:04}'}, 'data': {'fill': letter * LARGE}}
 
 
-def is_room(api, call, path, body):
+def write_fits_quota(api, call, path, body):
     status, r = api.call(call, path, body)
     assert status < 300 or 'database space exceeded' in str(r), (status, r)
     return status < 300
 
 
-def test_a_greedy_client(t):
+def test_node_heartbeats_continue_at_quota(t):
     """Nobody looks at the store: what grows is refused, nodes go on, and there is room as soon as something is deleted."""
     s = t.server(args=['--quota-backend-bytes', str(QUOTA)]).start()
     api = ApiServer(t, [s], args=['--etcd-compaction-interval', '2s'])
     node, maps = Heartbeat(api), f'{NS}/configmaps'
     count = 0
-    while is_room(api, 'POST', maps, large(count, 'a')):
+    while write_fits_quota(api, 'POST', maps, large_config_map(count, 'a')):
         count += 1
         assert count * LARGE < QUOTA, 'it was never full'
     assert count * LARGE > QUOTA // 2, count
     for _ in range(10):
-        assert not is_room(api, 'POST', maps, large(count, 'a'))
+        assert not write_fits_quota(api, 'POST', maps, large_config_map(count, 'a'))
     beats = node.beats
     until('the node goes on', lambda: node.beats > beats + 20)
     assert not node.refused, node.refused[0]
     # Changes of large objects are versions of them until the next compaction, which must still be able to begin.
-    done = sum(is_room(api, 'PUT', f'{maps}/large-{i:04}', large(i, 'b')) for i in range(20))
+    done = sum(write_fits_quota(api, 'PUT', f'{maps}/large-{i:04}', large_config_map(i, 'b')) for i in range(20))
     beats = node.beats
     until('the node goes on again', lambda: node.beats > beats + 20)
     print(f'  {count} large objects, {done} of 20 changes; the node was refused {len(node.refused)} times')
     for i in range(count // 2):
         api.ok('DELETE', f'{maps}/large-{i:04}')
-    until('there is room', lambda: is_room(api, 'POST', maps, large(count, 'c')))
+    until('there is room', lambda: write_fits_quota(api, 'POST', maps, large_config_map(count, 'c')))
     node.is_over = True
     node.join(HANG_S)
     assert not s.json('alarm', 'list').get('alarms'), s.log()[-2000:]

@@ -13,7 +13,7 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE.parent / 'e2e'), str(HERE)]
-import revive_test  # noqa: E402
+import auto_restore_test  # noqa: E402
 from backup_test import wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
@@ -27,7 +27,7 @@ def pod(i):
     return {'metadata': {'name': f'pod-{i:04}'}, 'spec': {'containers': [{'name': 'c', 'image': 'i'}]}}
 
 
-class Writes(threading.Thread):
+class Writer(threading.Thread):
     """Objects come, change and go through one apiserver, whatever becomes of it."""
 
     def __init__(self, api, first):
@@ -72,7 +72,7 @@ def stored(c, resource):
     return {base64.b64decode(kv['key']).decode().removeprefix(under): str(kv['mod_revision']) for kv in kvs}
 
 
-def assert_right(c, informers):
+def assert_caches_match_store(c, informers):
     """Caches, and what controllers were told, are what is in the store."""
     want = {r: stored(c, r) for r in RESOURCES}
     assert all(len(v) >= OBJECTS // 2 for v in want.values()), want
@@ -88,17 +88,17 @@ def assert_right(c, informers):
             time.sleep(0.2)
 
 
-def story(t, c, save, bring_back):
+def run_scenario(t, c, save, bring_back):
     """save() makes sure that there is a backup; what is written behind it is lost, and its informers have to forget it."""
     apis = [ApiServer(t, c.members) for _ in range(2)]
     informers = [Informers(api) for api in apis]
-    writers = [Writes(api, i * OBJECTS) for i, api in enumerate(apis)]
+    writers = [Writer(api, i * OBJECTS) for i, api in enumerate(apis)]
     for w in writers:
         w.go_on(3 * OBJECTS)
     save()
     for w in writers:
         w.go_on()
-    revive_test.lose(c.members)
+    auto_restore_test.lose(c.members)
     apis[1].process.kill()  # the other one lives through the whole day
     apis[1].process.wait(HANG_S)
     bring_back()
@@ -109,13 +109,13 @@ def story(t, c, save, bring_back):
         print(f'  writes go on after {time.monotonic() - back:.1f} s')
     for w in writers:
         w.end()
-    assert_right(c, informers)
+    assert_caches_match_store(c, informers)
     assert c.json('get', 'x')['header']['revision'] > 10 ** 9
 
 
-def test_everything_is_lost(t):
+def test_informers_recover_after_automatic_restore(t):
     apiserver_program()
-    c, url = revive_test.cluster(t, is_tls=True)
+    c, url = auto_restore_test.cluster(t, is_tls=True)
     c.start()
 
     def bring_back():
@@ -123,10 +123,10 @@ def test_everything_is_lost(t):
             m.env = {'ETCD_RESTORE': 'latest'}
             m.start()
         c.wait()
-    story(t, c, lambda: wait_for_revision(t, url, c.json('get', 'x')['header']['revision']), bring_back)
+    run_scenario(t, c, lambda: wait_for_revision(t, url, c.json('get', 'x')['header']['revision']), bring_back)
 
 
-def test_snapshot_by_hand(t):
+def test_informers_recover_after_snapshot_restore(t):
     apiserver_program()
     c = Cluster(t, is_tls=True)
     c.start()
@@ -138,7 +138,7 @@ def test_snapshot_by_hand(t):
                    '--initial-cluster', c.initial_cluster(), '--initial-cluster-token', c.token,
                    '--initial-advertise-peer-urls', m.peer_url, '--bump-revision', '1000000000', '--mark-compacted'])
         c.start()
-    story(t, c, lambda: c.ctl('snapshot', 'save', 'snap.db', members=c.members[:1]), bring_back)
+    run_scenario(t, c, lambda: c.ctl('snapshot', 'save', 'snap.db', members=c.members[:1]), bring_back)
 
 
 if __name__ == '__main__':

@@ -97,7 +97,7 @@ class MixedMember(Member):
             return r.read().decode()
 
 
-class Mixed(Cluster):
+class MixedCluster(Cluster):
     """kinds: one letter a member, e etcd and c Cairn, as 'ece'.  how: 'dir' turns members of a cluster of
     etcds into Cairns on their directories; 'join' adds one after the other; 'new' starts all together
     (3.7 only: a new Cairn directory has that level)."""
@@ -227,7 +227,7 @@ class Mixed(Cluster):
         return self.t.run([str(self.client), '-endpoints', m.url, *certs, *args[1:], args[0]])[0]
 
     def storm(self, **kw):
-        return Storm(self, **kw)
+        return WriteLoad(self, **kw)
 
     def applied(self):
         """Everybody has applied everything; to be asked when nothing is written."""
@@ -270,13 +270,13 @@ class Mixed(Cluster):
         wait_for('one list of members on all peer ports', lambda: len(pages()) == 1)
 
 
-class Storm:
+class WriteLoad:
     """Writers that go on through everything, in the background."""
     numbers = itertools.count()
 
     def __init__(self, c, clients=8, pin=False, members=None):
         cmd = [str(c.client), '-endpoints', ','.join(m.url for m in members or c.members), '-clients',
-               str(clients), '-name', str(next(Storm.numbers))]
+               str(clients), '-name', str(next(WriteLoad.numbers))]
         if c.certs:
             cmd += ['-certs', str(c.certs)]
         self.process = subprocess.Popen([*cmd, *(['-pin'] if pin else []), 'storm'], stdin=subprocess.PIPE,
@@ -291,7 +291,7 @@ class Storm:
 
 
 @contextlib.contextmanager
-def under(storm, say):
+def under_load(storm, say):
     """What is done inside is done under load."""
     yield storm
     got = storm.end()

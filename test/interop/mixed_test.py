@@ -18,10 +18,10 @@ import traceback
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE))
-import mixed_rows as rows  # noqa: E402
-import mixed_special as special  # noqa: E402
+import mixed_shared_rows as rows  # noqa: E402
+import mixed_standalone_rows as special  # noqa: E402
 from cairn_test import ROOT, Skip, Test  # noqa: E402
-from mixed import Mixed  # noqa: E402
+from mixed import MixedCluster  # noqa: E402
 
 FIRST = [rows.row_1_ids, rows.row_2_status, rows.row_3_operations, rows.row_3_leases,
          rows.row_3_leases_led_by_cairn, rows.row_4_reads]
@@ -83,7 +83,7 @@ class Run:
             if c is None:
                 t = Test(self.build, f'mixed-{label.replace(" ", "-")}')
                 try:
-                    c = Mixed(t, version, **how)
+                    c = MixedCluster(t, version, **how)
                 except Skip as e:
                     self.one(label, 'start', lambda e=e: (_ for _ in ()).throw(e), 'programs')
                     return t.close(False)

@@ -15,24 +15,24 @@
 enum { LINE_BYTES = 4096, TEXT_BYTES = 64 };
 
 static struct env *env;
-static struct object_store *store;
+static struct objstore *store;
 
-static void on_done(struct object_call *c)
+static void on_done(struct objstore_call *c)
 {
     (void)c;
     os_loop_stop(env);
 }
 
-static const char *word(char **rest)
+static const char *next_token(char **rest)
 {
     const char *w = strsep(rest, " ");
     return w == NULL || strcmp(w, "-") == 0 ? "" : w;
 }
 
-static void print(const struct object_call *c)
+static void print_result(const struct objstore_call *c)
 {
     if (c->err != 0) {
-        printf("%s %s\n", err_name(c->err), c->why);
+        printf("%s %s\n", err_name(c->err), c->error);
         return;
     }
     printf("ok");
@@ -42,20 +42,20 @@ static void print(const struct object_call *c)
         printf(" %.*s", (int)c->bytes->len, (const char *)c->bytes->data);
     }
     for (size_t i = 0; i < c->count; i++) {
-        printf(" %s:%llu", c->names[i].name, (unsigned long long)c->names[i].bytes);
+        printf(" %s:%llu", c->entries[i].name, (unsigned long long)c->entries[i].bytes);
     }
-    printf("%s\n", c->is_more ? " ..." : "");
+    printf("%s\n", c->has_more ? " ..." : "");
 }
 
-static void put(const char *name, struct rcbuf *body, struct object_call *c)
+static void put(const char *name, struct rcbuf *body, struct objstore_call *c)
 {
-    object_put(store, name, body, c);
+    objstore_put(store, name, body, c);
     rcbuf_unref(body);
 }
 
-static bool begin(char *line, struct object_call *c)
+static bool start_command(char *line, struct objstore_call *c)
 {
-    const char *verb = word(&line), *name = word(&line);
+    const char *verb = next_token(&line), *name = next_token(&line);
     if (strcmp(verb, "put") == 0) {
         put(name, rcbuf_from(slice_cstr(line == NULL ? "" : line)), c);
     } else if (strcmp(verb, "fill") == 0) {
@@ -66,12 +66,12 @@ static bool begin(char *line, struct object_call *c)
         body->len = bytes;
         put(name, body, c);
     } else if (strcmp(verb, "get") == 0) {
-        object_get(store, name, c);
+        objstore_get(store, name, c);
     } else if (strcmp(verb, "remove") == 0) {
-        object_remove(store, name, c);
+        objstore_remove(store, name, c);
     } else if (strcmp(verb, "list") == 0) {
-        const char *after = word(&line);
-        object_list(store, name, after, strcmp(word(&line), "folders") == 0, c);
+        const char *after = next_token(&line);
+        objstore_list(store, name, after, strcmp(next_token(&line), "folders") == 0, c);
     } else {
         return false;
     }
@@ -80,8 +80,8 @@ static bool begin(char *line, struct object_call *c)
 
 int main(int argc, char **argv)
 {
-    struct object_options o = {.url = argc > 1 ? argv[1] : "", .variable = os_getenv};
-    struct buf why = BUF_INIT;
+    struct objstore_options o = {.url = argc > 1 ? argv[1] : "", .get_env = os_getenv};
+    struct buf error = BUF_INIT;
     char line[LINE_BYTES];
     if (os_env_create(NULL, &env) != 0) {
         return 1;
@@ -89,23 +89,23 @@ int main(int argc, char **argv)
     o.env = env;
     o.credentials_file = argc > 2 && argv[2][0] != '\0' ? argv[2] : NULL;
     o.ca_file = argc > 3 ? argv[3] : NULL;
-    if (object_open(&o, &store, &why) != 0) {
-        printf("%s\n", buf_cstr(&why));
+    if (objstore_open(&o, &store, &error) != 0) {
+        printf("%s\n", buf_cstr(&error));
         return 1;
     }
-    struct object_call c = {.on_done = on_done, .timeout_ms = 10000};
+    struct objstore_call c = {.on_done = on_done, .timeout_ms = 10000};
     while (fgets(line, sizeof(line), stdin) != NULL) {
         line[strcspn(line, "\n")] = '\0';
-        if (!begin(line, &c)) {
+        if (!start_command(line, &c)) {
             printf("what is \"%s\"?\n", line);
             return 1;
         }
         os_loop_run(env);
-        print(&c);
+        print_result(&c);
         (void)fflush(stdout);
     }
-    object_call_deinit(&c);
-    object_close(store);
+    objstore_call_deinit(&c);
+    objstore_close(store);
     os_env_destroy(env);
     return 0;
 }

@@ -84,14 +84,14 @@ class Load:
         print(f'   {len(self.acked)} of {self.tries} writes acknowledged, none lost', flush=True)
 
 
-def leads(r, name):
+def is_leader(r, name):
     out = r.admin(f'ETCDCTL_ENDPOINTS=https://10.0.0.{name[1]}:2379 cairnctl endpoint status -w json')[0]
     status = json.loads(out)[0]['Status']
     return status['leader'] == status['header']['member_id']
 
 
 def leader_last(r):
-    return sorted(MEMBERS, key=lambda name: leads(r, name))
+    return sorted(MEMBERS, key=lambda name: is_leader(r, name))
 
 
 def check(r, block):

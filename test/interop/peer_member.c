@@ -36,7 +36,7 @@ static void members(void *arg, struct buf *out)
 static void version(void *arg, struct buf *out)
 {
     const struct peer_node *n = arg;
-    const struct level_rules *rules = level_rules(n->o.level);
+    const struct compat_rules *rules = compat_rules(n->o.level);
     char text[SEMVER_TEXT_MAX];
     semver_format(rules->version, text);
     buf_printf(out, "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\"}", rules->server_version, text);
@@ -72,7 +72,7 @@ static void hash_kv(void *arg, int64_t rev, struct peer_request *r)
     peer_request_fail(r, ERR_RPC_FUTURE_REV);
 }
 
-static const struct peer_pages pages = {
+static const struct peer_endpoints handlers = {
     .members = members,
     .version = version,
     .promote = promote,
@@ -81,7 +81,7 @@ static const struct peer_pages pages = {
     .lease_ttl = lease_ttl,
 };
 
-struct watch {
+struct monitor {
     struct env *env;
     struct env_timer timer;
     struct peer_node *node;
@@ -90,9 +90,9 @@ struct watch {
     bool was_removed;
 };
 
-static void look(struct env_timer *t)
+static void on_poll_timer(struct env_timer *t)
 {
-    struct watch *w = container_of(t, struct watch, timer);
+    struct monitor *w = container_of(t, struct monitor, timer);
     if (w->node->leader != w->leader) {
         w->leader = w->node->leader;
         printf("leader %llx\n", (unsigned long long)w->leader);
@@ -101,7 +101,7 @@ static void look(struct env_timer *t)
         w->snapshots = w->node->snapshots_in;
         printf("snapshot %u\n", w->snapshots);
     }
-    if (w->node->told_removed > 0 && !w->was_removed) {
+    if (w->node->removal_reports > 0 && !w->was_removed) {
         w->was_removed = true;
         printf("removed\n");
     }
@@ -112,7 +112,7 @@ static void look(struct env_timer *t)
 static void on_signal(void *arg, int signo)
 {
     (void)signo;
-    struct watch *w = arg;
+    struct monitor *w = arg;
     peer_node_stop(w->node);
     os_loop_stop(w->env);
 }
@@ -129,11 +129,11 @@ static void peers_add(struct peer_node *n, int argc, char **argv)
 
 int main(int argc, char **argv)
 {
-    struct watch w = {.timer.fire = look};
+    struct monitor w = {.timer.fire = on_poll_timer};
     struct semver v;
-    enum level level;
+    enum compat_version level;
     if (argc < 6 || semver_parse(slice_cstr(argv[3]), &v) != 0 ||
-        level_from_version(v, &level) != 0 || os_env_create(NULL, &w.env) != 0) {
+        compat_from_semver(v, &level) != 0 || os_env_create(NULL, &w.env) != 0) {
         fprintf(stderr, "usage: peer_member ID CLUSTER LEVEL ADDR SNAP_DIR [PEER_ID=URL]...\n");
         return 2;
     }
@@ -148,7 +148,7 @@ int main(int argc, char **argv)
         .url = buf_cstr(&url),
         .snap_dir = argv[5],
         .heartbeat_ms = 100,
-        .pages = &pages,
+        .endpoints = &handlers,
         .on_apply = on_apply,
     };
     w.node = peer_node_create(&o, NULL);

@@ -100,20 +100,20 @@ def add(server, ctl, port, *args):
     return new, cluster, {m['ID']: m['peerURLs'][0] for m in found['members'] if m['ID'] != new}
 
 
-def is_whole(got):
+def is_complete_response(got):
     head, found, body = got.partition(b'\r\n\r\n')
     length = re.search(rb'(?i)content-length: (\d+)', head)
     return found and length and len(body) >= int(length.group(1))
 
 
-def raw(port, request):
+def raw_request(port, request):
     """What a peer port answers to these bytes: status, headers without Date, body."""
     with socket.create_connection(('127.0.0.1', port), timeout=HANG_S) as s:
         s.sendall(request)
         s.settimeout(3)
         got = b''
         try:
-            while not is_whole(got):
+            while not is_complete_response(got):
                 more = s.recv(65536)
                 if not more:
                     break
@@ -126,7 +126,7 @@ def raw(port, request):
     return lines[0], headers, body
 
 
-def joined(t, version):
+def join_etcd(t, version):
     p = programs(t, version)
     theirs = t.server(binary=p['etcd'], name='theirs').start()
     ctl = str(p['etcdctl'])
@@ -138,8 +138,8 @@ def joined(t, version):
     return theirs, ctl, node, port, cluster, peers
 
 
-def life(t, version):
-    theirs, ctl, node, port, cluster, peers = joined(t, version)
+def check_replication(t, version):
+    theirs, ctl, node, port, cluster, peers = join_etcd(t, version)
     other = list(peers)[0]
     assert node.leader() == other
     # Its log needs us now: two voters.
@@ -170,8 +170,8 @@ def life(t, version):
     node.stop()
 
 
-def removed(t, version):
-    theirs, ctl, node, port, cluster, peers = joined(t, version)
+def check_removal(t, version):
+    theirs, ctl, node, port, cluster, peers = join_etcd(t, version)
     time.sleep(5)  # etcd refuses changes until its peer was connected for that long
     theirs.ctl('member', 'remove', f'{node.id:x}', ctl=ctl)
     put(theirs, ctl, 100, 3)
@@ -182,7 +182,7 @@ def removed(t, version):
 
 
 SNAP = (5).to_bytes(8, 'big') + b'\x08\x08\x10\x01\x18' + b'x'
-REFUSALS = [
+INVALID_REQUESTS = [
     ('PUT', '/raft', {}), ('GET', '/raft', {}), ('POST', '/raft/stream/message/1', {}),
     ('GET', '/raft/snapshot', {}), ('POST', '/members', {}), ('GET', '/leases', {}),
     ('POST', '/version', {}), ('GET', '/members/promote/1', {}),
@@ -213,7 +213,7 @@ REFUSALS = [
 ]
 
 
-def refusal_request(cluster, method, path, to, body=b'', **headers):
+def build_request(cluster, method, path, to, body=b'', **headers):
     h = {'Host': 'x', 'X-Etcd-Cluster-ID': f'{cluster:x}', 'X-Server-Version': '3.6.0',
          'X-Min-Cluster-Version': '3.0.0', 'X-Raft-To': f'{to:x}', 'Connection': 'close'}
     h.update({k.replace('_', '-'): v for k, v in headers.items()})
@@ -224,14 +224,14 @@ def refusal_request(cluster, method, path, to, body=b'', **headers):
     return text.encode() + b'\r\n' + body
 
 
-def compare_refusals(cluster, sides, table=None):
+def compare_rejections(cluster, sides, table=None):
     """The table of peer-protocol 2.4: the same status, headers and body on both sides (port, id), versions
     masked."""
     different = []
-    for method, path, more in table or REFUSALS:
+    for method, path, more in table or INVALID_REQUESTS:
         got = []
         for port, to in sides:
-            status, headers, body = raw(port, refusal_request(cluster, method, path, to, **more))
+            status, headers, body = raw_request(port, build_request(cluster, method, path, to, **more))
             headers = [re.sub(r'(version:.*?)3\.\d+\.\d+', r'\1VERSION', h) for h in headers]
             # What Go's library says of bad protobuf is another thing in every release.
             if body.startswith(b'failed to decode raft message ('):
@@ -243,34 +243,34 @@ def compare_refusals(cluster, sides, table=None):
     assert not different, '\n' + '\n'.join(different)
 
 
-def refusals(t, version):
-    theirs, ctl, node, port, cluster, peers = joined(t, version)
-    compare_refusals(cluster, [(theirs.peer_port, list(peers)[0]), (port, node.id)])
+def check_rejections(t, version):
+    theirs, ctl, node, port, cluster, peers = join_etcd(t, version)
+    compare_rejections(cluster, [(theirs.peer_port, list(peers)[0]), (port, node.id)])
     node.stop()
 
 
-def test_life_3_5(t):
-    life(t, '3.5')
+def test_replicates_and_leads_3_5(t):
+    check_replication(t, '3.5')
 
 
-def test_life_3_6(t):
-    life(t, '3.6')
+def test_replicates_and_leads_3_6(t):
+    check_replication(t, '3.6')
 
 
-def test_life_3_7(t):
-    life(t, '3.7')
+def test_replicates_and_leads_3_7(t):
+    check_replication(t, '3.7')
 
 
-def test_removed_3_5(t):
-    removed(t, '3.5')
+def test_removed_member_gets_410_3_5(t):
+    check_removal(t, '3.5')
 
 
-def test_removed_3_7(t):
-    removed(t, '3.7')
+def test_removed_member_gets_410_3_7(t):
+    check_removal(t, '3.7')
 
 
-def test_refusals_3_6(t):
-    refusals(t, '3.6')
+def test_rejections_match_etcd_3_6(t):
+    check_rejections(t, '3.6')
 
 
 if __name__ == '__main__':

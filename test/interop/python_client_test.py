@@ -10,7 +10,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 LIB = HERE.parent / 'lib'
 sys.path.insert(0, str(LIB))
 sys.path.insert(0, str(HERE))
-import twin_checks  # noqa: E402
+import client_comparison  # noqa: E402
 from cairn_test import Skip  # noqa: E402
 
 INSTALL_S = 300
@@ -34,4 +34,4 @@ def command(t):
 
 
 if __name__ == '__main__':
-    twin_checks.main(command)
+    client_comparison.main(command)

@@ -14,7 +14,7 @@ from cluster import Cluster  # noqa: E402
 from lost_quorum import lose, recover, restore  # noqa: E402
 
 
-def goes_on(t, etcd, program):
+def check_recovery(t, etcd, program):
     c = Cluster(t, binary=str(etcd)).start()
     survivor, revision = lose(c)
     seen, made = recover(t, survivor.data_dir, t.dir / 'recovered.db')
@@ -25,19 +25,19 @@ def goes_on(t, etcd, program):
         m.stop()
 
 
-def test_what_etcd_has_left(t):
+def test_recovers_etcd_data_directory(t):
     for version in reference.VERSIONS:
         try:
             tools = reference.programs(t.build, version)
         except reference.Missing as e:
             raise Skip(str(e))
-        goes_on(t.part(version), tools['etcd'], tools['etcdutl'])
+        check_recovery(t.part(version), tools['etcd'], tools['etcdutl'])
 
 
-def test_what_an_older_cairn_has_left(t):
+def test_recovers_older_cairn_data_directory(t):
     if 'CAIRN_OLDER' not in os.environ:
         raise Skip('CAIRN_OLDER names no program')
-    goes_on(t, os.environ['CAIRN_OLDER'], 'cairnutl')
+    check_recovery(t, os.environ['CAIRN_OLDER'], 'cairnutl')
 
 
 if __name__ == '__main__':

@@ -37,7 +37,7 @@ def programs(build, version):
     return {name: bin_dir / name for name in PROGRAMS}
 
 
-def program_of(build, folder, name):
+def build_go_client(build, folder, name):
     """A client of ours in Go, built anew when its source is newer."""
     out = build / 'interop' / name
     out.parent.mkdir(parents=True, exist_ok=True)
@@ -48,8 +48,8 @@ def program_of(build, folder, name):
 
 
 def client(build):
-    return program_of(build, HERE / 'client', 'interop-client')
+    return build_go_client(build, HERE / 'client', 'interop-client')
 
 
 def kube_client(build):
-    return program_of(build, HERE / 'kube' / 'client', 'kube-client')
+    return build_go_client(build, HERE / 'kube' / 'client', 'kube-client')

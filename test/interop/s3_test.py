@@ -49,7 +49,7 @@ class Store:
             assert server.poll() is None and time.monotonic() < end, (t.dir / 's3.log').read_text()[-3000:]
         self.scheme = 'https' if tls else 'http'
 
-    def ask(self, *lines, bucket='backups', credentials=None, ca=''):
+    def request(self, *lines, bucket='backups', credentials=None, ca=''):
         url = f's3://{bucket}/prod?endpoint={self.scheme}://127.0.0.1:{self.port}'
         shell = self.t.build / 'test' / 'interop' / 'object_shell'
         r = subprocess.run([str(shell), url, str(credentials or self.credentials), *([ca] if ca else [])],
@@ -82,7 +82,7 @@ class RealStore(Store):
     def wait_ready(self):
         # SeaweedFS accepts one object, and then blocks for 15 s while it creates volumes.
         lines = ['put ready x', 'remove ready'] * 2
-        until('the server stores objects', lambda: self.ask(*lines) == ['ok'] * len(lines), 3 * HANG_S)
+        until('the server stores objects', lambda: self.request(*lines) == ['ok'] * len(lines), 3 * HANG_S)
         return self
 
 
@@ -120,8 +120,8 @@ def seaweedfs(t):
     return store.wait_ready()
 
 
-def check(store, **kw):
-    got = store.ask('list - - files', 'put log/1 hello world', 'put log/1 again', 'get log/1', 'get log/2',
+def check_operations(store, **kw):
+    got = store.request('list - - files', 'put log/1 hello world', 'put log/1 again', 'get log/1', 'get log/2',
                     'put image/x/1 a', 'put image/x/2 b', 'list - - files', 'list - - folders', 'list image - folders',
                     'list - image/x/1 files', 'list - image/ folders', 'fill image/y 5000000', 'get image/y',
                     'remove log/1', 'remove log/1', 'list - - files', **kw)
@@ -132,38 +132,38 @@ def check(store, **kw):
     assert got == want, got
 
 
-def test_objects_come_and_go(t):
+def test_put_get_list_remove(t):
     store = Store(t)
-    check(store)
-    check_pages(store)
+    check_operations(store)
+    check_pagination(store)
 
 
-def check_pages(store):
+def check_pagination(store):
     names = [f'put log/{i:06} x' for i in range(1010)]
-    assert store.ask(*names) == ['ok'] * len(names)
-    page = store.ask('list log - files')[0].split()
+    assert store.request(*names) == ['ok'] * len(names)
+    page = store.request('list log - files')[0].split()
     assert len(page) == 1002 and page[-1] == '...' and page[-2] == 'log/000999:1', page[-3:]
-    assert len(store.ask('list log log/000999 files')[0].split()) == 11
+    assert len(store.request('list log log/000999 files')[0].split()) == 11
 
 
-def test_refusals_say_what_to_do(t):
+def test_errors_are_actionable(t):
     store = Store(t)
-    line = store.ask('get x', bucket='nobodys')[0]
+    line = store.request('get x', bucket='nobodys')[0]
     assert line.startswith('ERR_NET ') and 'make the bucket' in line, line
     text = store.credentials.read_text().splitlines()
     secret = text[2].split(' = ')[1]
     wrong = t.dir / 'wrong'
     wrong.write_text('\n'.join([*text[:2], text[2][:-1] + ('a' if text[2][-1] != 'a' else 'b')]))
-    line = store.ask('get x', credentials=wrong)[0]
+    line = store.request('get x', credentials=wrong)[0]
     assert line.startswith('ERR_ACCESS ') and 'SignatureDoesNotMatch' in line and secret[:-1] not in line, line
 
 
-def test_over_tls(t):
+def test_operations_over_tls(t):
     certs = t.dir / 'certs'
     subprocess.run([str(ROOT / 'tools' / 'certs.sh'), str(certs), ''], check=True)
     store = Store(t, str(certs / 'server.crt'), str(certs / 'server.key'))
-    check(store, ca=str(certs / 'ca.crt'))
-    line = store.ask('get x')[0]  # by the system's CAs
+    check_operations(store, ca=str(certs / 'ca.crt'))
+    line = store.request('get x')[0]  # by the system's CAs
     assert line.startswith('ERR_NET ') and 'certificate' in line, line
 
 
@@ -192,22 +192,22 @@ def check_restore(t, store, parameters=''):
     assert int(got['header']['revision']) > int(revision)
 
 
-def test_a_cluster_is_lost_and_comes_back(t):
+def test_restore_after_data_loss(t):
     check_restore(t, Store(t))
 
 
 def test_minio(t):
     store = minio(t)
-    check(store)
-    check_pages(store)
+    check_operations(store)
+    check_pagination(store)
     check_restore(t, store, '&sse=aws:kms&sse-kms-key-id=backups')
     assert b'Server-Side-Encryption' in next((t.dir / 'minio/backups/cluster').glob('*/log/*/xl.meta')).read_bytes()
 
 
 def test_seaweedfs(t):
     store = seaweedfs(t)
-    check(store)
-    check_pages(store)
+    check_operations(store)
+    check_pagination(store)
     check_restore(t, store)
 
 

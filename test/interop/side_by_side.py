@@ -70,7 +70,7 @@ MASKS = [
 LOG_LINE = re.compile(r'^\{"level".*\n', re.M)
 NUMBER = re.compile(r'\b[0-9a-f]{4,8}\b|\d+')
 # Leases of ended sessions go when their time is over: how many are left depends on the moment.
-LEASES_LEFT = re.compile(r'^found \d+ leases\n(ID\n)+', re.M)
+LEASE_LIST = re.compile(r'^found \d+ leases\n(ID\n)+', re.M)
 TABLE = re.compile(r'[─┬┼┴]+|(?<=│) +| +(?=│)')
 ASCII_TABLE = re.compile(r'-{3,}|(?<=\|) +| +(?=\|)')
 
@@ -178,7 +178,7 @@ def read_list(path=HERE / 'commands.txt'):
     return out
 
 
-def help_shape(text):
+def help_outline(text):
     """Help without its descriptions: headings, names of commands and flags, types and defaults."""
     lines = []
     state = 'detail'
@@ -209,7 +209,7 @@ def help_shape(text):
     return '\n'.join(lines)
 
 
-def log_facts(match):
+def normalize_log_line(match):
     """Of a tool's JSON log line what the server has a say in."""
     try:
         line = json.loads(match.group(0))
@@ -224,7 +224,7 @@ def argv_of(side, program, words, uses_endpoint):
     return [w.encode('utf-8', 'surrogateescape') for w in argv + [side.fill_in(w) for w in words]]
 
 
-class Stream(threading.Thread):
+class PipeReader(threading.Thread):
     """Collects what comes out of a pipe, and when the last of it came."""
 
     def __init__(self, pipe):
@@ -237,9 +237,9 @@ class Stream(threading.Thread):
             self.data, self.at = self.data + piece, time.monotonic()
 
 
-def stay(p, row, side, env):
+def run_long_lived(p, row, side, env):
     """Feeds and watches a command that stays; runs the others meanwhile."""
-    streams = Stream(p.stdout), Stream(p.stderr)
+    streams = PipeReader(p.stdout), PipeReader(p.stderr)
     more = b'', b''
     try:
         p.stdin.write(row.stdin)
@@ -280,7 +280,7 @@ def execute(side, row):
     p = subprocess.Popen(argv, env=env, cwd=side.dir, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                          stderr=subprocess.PIPE)
     if row.interrupt_s:
-        return stay(p, row, side, env)
+        return run_long_lived(p, row, side, env)
     try:
         out, err = p.communicate(row.stdin, timeout=HANG_S)
     except subprocess.TimeoutExpired:
@@ -297,23 +297,23 @@ def lines_of(prefix, text):
     return ''.join(f'{prefix}|{line}\n' for line in text.split('\n')) if text else ''
 
 
-def view(side, row, result, keep_logs):
+def comparable_result(side, row, result, keep_logs):
     """The comparable form of a result.  keep_logs: both sides are one program, so its log counts too."""
     rc, out, err = result
     if '!' in row.marks:
         return f'rc {rc}\n'
     out, err = out.decode('utf-8', 'replace'), err.decode('utf-8', 'replace')
     # The tool's threads log in any order.
-    logs = sorted(log_facts(m) for m in LOG_LINE.finditer(err)) if keep_logs else []
+    logs = sorted(normalize_log_line(m) for m in LOG_LINE.finditer(err)) if keep_logs else []
     err = ''.join(logs) + LOG_LINE.sub('', err)
     out, err = side.mask(out), side.mask(err)
     if '?' in row.marks:
-        out, err = help_shape(out), help_shape(err)
+        out, err = help_outline(out), help_outline(err)
     if '%' in row.marks:
         err = ''
     if '~' in row.marks:
         out, err = NUMBER.sub('N', out), NUMBER.sub('N', err)
-    out = LEASES_LEFT.sub('found leases\n', out)
+    out = LEASE_LIST.sub('found leases\n', out)
     return f'rc {rc}\n' + lines_of(1, out) + lines_of(2, err)
 
 
@@ -323,5 +323,5 @@ POOL = concurrent.futures.ThreadPoolExecutor(2)
 def run_row(sides, row, keep_logs):
     """(views of both sides, exit status of the second, which is the reference)."""
     results = list(POOL.map(lambda s: execute(s, row), sides))
-    views = [view(s, row, r, keep_logs) for s, r in zip(sides, results)]
+    views = [comparable_result(s, row, r, keep_logs) for s, r in zip(sides, results)]
     return views, results[1][0]

@@ -22,7 +22,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE))
 import side_by_side  # noqa: E402
-from twins import etcd_programs, two_servers  # noqa: E402
+from server_pair import etcd_programs, two_servers  # noqa: E402
 from cairn_test import ROOT, Skip, Test  # noqa: E402
 
 PAIRS = ['etcdctl-3.5', 'etcdctl-3.6', 'etcdctl-3.7', 'etcdctl-3.4', 'debian', 'cairnctl-3.4',

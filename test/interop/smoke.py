@@ -13,13 +13,13 @@ sys.path.insert(0, str(HERE.parent / 'lib'))
 from cairn_test import main  # noqa: E402
 
 CTL = 'debian-etcdctl'
-OPS_A_TXN = 100
+OPS_PER_TXN = 100
 
 
 def fill(server, first, count):
     """count keys in transactions, every fifth updated, every seventh deleted."""
-    for start in range(first, first + count, OPS_A_TXN):
-        keys = range(start, min(start + OPS_A_TXN, first + count))
+    for start in range(first, first + count, OPS_PER_TXN):
+        keys = range(start, min(start + OPS_PER_TXN, first + count))
         ops = '\n'.join(f'put key{k:05d} value-{k}' for k in keys)
         server.ctl('txn', ctl=CTL, input=f'\n{ops}\n\n\n')
     for k in range(first, first + count, max(count // 10, 1)):
@@ -34,7 +34,7 @@ def state(server):
     return pairs['header']['revision'], pairs['kvs'], hashes['hash'], hashes['compact_revision']
 
 
-def leased(server):
+def put_with_lease(server):
     lease = server.ctl('lease', 'grant', '86400', ctl=CTL)[0].split()[1]
     server.ctl('put', 'leased', 'v', f'--lease={lease}', ctl=CTL)
 
@@ -48,7 +48,7 @@ def test_directory_of_3_4_both_ways(t):
     theirs = t.server(binary=t.bin('debian-etcd'))
     theirs.start()
     fill(theirs, 0, 500)
-    leased(theirs)
+    put_with_lease(theirs)
     compact(theirs)
     before = state(theirs)
     theirs.stop()
@@ -81,7 +81,7 @@ def restore(t, tool, file, server):
     server.start()
 
 
-def kept(server):
+def key_values(server):
     """Of a state what a restore keeps: the pairs."""
     return state(server)[1]
 
@@ -93,7 +93,7 @@ def test_snapshots_both_ways(t):
     for tool in ['cairnctl', 'cairnutl']:
         ours = t.server(name=f'by-{tool}')
         restore(t, t.bin(tool), 'theirs.db', ours)
-        assert kept(ours) == kept(theirs)
+        assert key_values(ours) == key_values(theirs)
         fill(ours, 300, 100)
     ours.ctl('snapshot', 'save', 'ours.db', ctl=CTL)
     status = [json.loads(t.run([str(p), 'snapshot', 'status', 'theirs.db', '-w', 'json'])[0])

@@ -42,7 +42,7 @@ class Load:
         assert not lost, lost
 
 
-def change_program(c, binary):
+def rolling_restart(c, binary):
     for m in c.members:
         m.stop()
         m.binary = binary
@@ -52,7 +52,7 @@ def change_program(c, binary):
         assert len(set(c.hashes())) == 1, (m.name, c.hashes())
 
 
-def roll(t, is_tls):
+def check_upgrade_and_rollback(t, is_tls):
     older = os.environ.get('CAIRN_OLDER')
     if older is None:
         raise Skip('CAIRN_OLDER names no program')
@@ -60,19 +60,19 @@ def roll(t, is_tls):
     today = str(t.bin('cairn'))
     for binary in (today, older, today):
         load = Load(c)
-        change_program(c, binary)
+        rolling_restart(c, binary)
         load.end()
 
 
-def test_upgrade_and_back(t):
-    roll(t, is_tls=False)
+def test_upgrade_and_rollback(t):
+    check_upgrade_and_rollback(t, is_tls=False)
 
 
-def test_upgrade_and_back_over_tls(t):
-    roll(t, is_tls=True)
+def test_upgrade_and_rollback_over_tls(t):
+    check_upgrade_and_rollback(t, is_tls=True)
 
 
-def test_uploaders_of_both_versions_take_turns(t):
+def test_both_versions_share_a_repository(t):
     """Each version restores what both wrote, with and without encryption."""
     older = os.environ.get('CAIRN_OLDER')
     if older is None:

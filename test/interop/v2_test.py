@@ -73,14 +73,14 @@ def check_directory(t, is_in_snapshot):
     return s, wal
 
 
-def test_keys_only_in_the_wal(t):
+def test_rejects_v2_keys_in_wal(t):
     s, wal = check_directory(t, is_in_snapshot=False)
     s.stop()
     start_as(s, t.bin('cairn'), [wal, SKIP_CHECK])
     assert s.ctl('get', 'a')[0] == 'a\nb\n' and 'which is discarded' in s.log()
 
 
-def test_keys_in_a_snapshot_until_they_are_deleted(t):
+def test_rejects_v2_keys_in_snapshot_until_deleted(t):
     s, wal = check_directory(t, is_in_snapshot=True)
     v2(s, 'DELETE', 'dir?recursive=true')
     s.stop()
@@ -91,7 +91,7 @@ def test_keys_in_a_snapshot_until_they_are_deleted(t):
     assert start_as(s, t.bin('cairn'), [wal]).ctl('get', 'a')[0] == 'a\nb\n'
 
 
-def test_keys_and_a_corrupt_snapshot(t):
+def test_rejects_v2_keys_despite_corrupt_snapshot(t):
     """etcd recovers the keys from an older snapshot, or from the start of the WAL."""
     s, wal = check_directory(t, is_in_snapshot=True)
     s.stop()
@@ -121,15 +121,15 @@ def check_join(t, by_snapshot):
     until('the learner serves', lambda: c.ctl('get', 'a', '--consistency=s', members=[joiner], ok=False)[0] == 'a\nb\n')
 
 
-def test_joining_by_log(t):
+def test_joiner_rejects_v2_keys_in_log(t):
     check_join(t, by_snapshot=False)
 
 
-def test_joining_by_snapshot(t):
+def test_joiner_rejects_v2_keys_in_snapshot(t):
     check_join(t, by_snapshot=True)
 
 
-def test_first_v2_write_in_a_mixed_cluster(t):
+def test_stops_at_first_v2_write_in_mixed_cluster(t):
     """Cairn stops, and etcd finds the key in Cairn's directory."""
     etcd = etcd_3_5(t)
     c = Cluster(t, binary=[etcd, etcd, None])

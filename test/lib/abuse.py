@@ -1,7 +1,7 @@
 """Clients that take much and give nothing back, of a dozen kinds; each goes on until its process is ended.
 
 Kinds are functions of a way to a member and a source of chance: they do their worst, and return when the member has
-hung up on them; then they come back.  Used beside an innocent client (innocent.py) by tests, `make swarm` and `make bench`."""
+hung up on them; then they come back.  Used beside an innocent client (well_behaved_client.py) by tests, `make swarm` and `make bench`."""
 import gzip
 import multiprocessing
 import os
@@ -19,7 +19,7 @@ WATCH = '/etcdserverpb.Watch/Watch'
 SNAPSHOT, HASH = ('/etcdserverpb.Maintenance/' + name for name in ('Snapshot', 'HashKV'))
 MANY = field(1, b'many/') + field(2, b'many0')
 BY_VALUE = MANY + b'\x18\x01' + b'\x28\x02\x30\x04'  # limit 1, DESCEND, VALUE
-AGAIN_S = 0.05
+RETRY_S = 0.05
 
 
 def put(key, value):
@@ -30,7 +30,7 @@ def fill(way, count):
     """Keys many/..., whose values are in no order."""
     p = way.peer()
     for at in range(0, count, 125):
-        p.ask(TXN, b''.join(field(2, field(2, put(b'many/%07d' % i, b'%07d' % (i * 7919 % count) * 10)))
+        p.request(TXN, b''.join(field(2, field(2, put(b'many/%07d' % i, b'%07d' % (i * 7919 % count) * 10)))
                             for i in range(at, min(at + 125, count))))
     p.close()
 
@@ -48,7 +48,7 @@ def open_streams(p, count, path=RANGE):
     return True
 
 
-def ask_many(p, count, path, body=b''):
+def send_many(p, count, path, body=b''):
     """Whole requests, without waiting for an answer."""
     head, data = h2.request(path, *p.headers), h2.message(body)
     for at in range(0, count, 1000):
@@ -83,31 +83,31 @@ def hold(peers, secs):
     """Silence, until one of them is closed."""
     end = time.monotonic() + secs
     while time.monotonic() < end and all(p.is_open() for p in peers):
-        time.sleep(AGAIN_S)
+        time.sleep(RETRY_S)
 
 
-def several(way, dice, most, **kw):
+def open_connections(way, dice, most, **kw):
     return [way.peer(**kw) for _ in range(dice.randint(1, most))]
 
 
 # ---- kinds ----
 
 def streams(way, dice):
-    peers = [p.drain() for p in several(way, dice, 4)]
+    peers = [p.drain() for p in open_connections(way, dice, 4)]
     for p in peers:
         open_streams(p, dice.choice((1000, 30_000, 95_000)))
     hold(peers, dice.uniform(1, 10))
     return peers
 
 
-def silence(way, dice):
-    conns = [way.bare() for _ in range(dice.randint(50, 400))]
+def silent_connections(way, dice):
+    conns = [way.raw_socket() for _ in range(dice.randint(50, 400))]
     time.sleep(dice.uniform(0.5, 3))
     return conns
 
 
 def half_puts(way, dice):
-    peers = [p.drain() for p in several(way, dice, 5)]
+    peers = [p.drain() for p in open_connections(way, dice, 5)]
     for _ in range(dice.randint(100, 1060)):
         for p in peers:
             half_put(p)
@@ -119,10 +119,10 @@ def large_writes(way, dice):
     """Whole ones, as fast as they are taken, whose answers nobody waits for.  They change nothing: the disk stays."""
     never = field(1, b'\x08\x03\x10\x02' + field(3, b'never') + b'\x30\x00')  # mod != 0
     body = never + field(2, field(2, put(b'never', bytes(1_500_000))))
-    peers = several(way, dice, 4)
+    peers = open_connections(way, dice, 4)
     for _ in range(dice.randint(10, 100)):
         for p in peers:
-            p.pass_on(TXN, body)
+            p.send_request(TXN, body)
     return peers
 
 
@@ -138,7 +138,7 @@ def small_frames(way, dice):
     return [p]
 
 
-def halves(way, dice):
+def incomplete_messages(way, dice):
     """Very many messages of which a byte is missing; then it comes, for one after the other."""
     p, count = way.peer().drain(), dice.choice((1000, 30_000))
     head = h2.request(PUT, *p.headers)
@@ -172,26 +172,26 @@ def watches(way, dice):
                         for e in ends))
     other = way.peer()
     for i in range(dice.randint(1, 200)):
-        other.ask(PUT, put(b'a', b'%d' % i))
+        other.request(PUT, put(b'a', b'%d' % i))
     return [p, other]
 
 
-def deaf_watchers(way, dice):
+def unread_watches(way, dice):
     """Which never read, and much to hear."""
     peers = [way.peer(is_wide=True, receive_buffer=4096) for _ in range(dice.randint(20, 100))]
     for p in peers:
         p.send(h2.frame(h2.DATA, 0, p.open(path=WATCH), h2.message(field(1, field(1, b'loud') + field(2, b'loue')))))
     writer = way.peer()
     for i in range(dice.randint(10, 100)):
-        writer.ask(PUT, put(b'loud%d' % (i % 10), bytes(100_000)))
+        writer.request(PUT, put(b'loud%d' % (i % 10), bytes(100_000)))
     return [*peers, writer]
 
 
-def deaf_gets(way, dice):
+def unread_gets(way, dice):
     """One after the other, whose answers are never taken: there is no window, or nobody reads the socket."""
     is_wide = dice.random() < 0.5
     p = way.peer(is_wide=is_wide, receive_buffer=4096 if is_wide else 0)
-    p.ask(PUT, put(b'mid', bytes(60_000)))
+    p.request(PUT, put(b'mid', bytes(60_000)))
     if not is_wide:
         p.drain()
     p.s.settimeout(2)
@@ -206,7 +206,7 @@ def deaf_gets(way, dice):
 
 def lists(way, dice):
     """Of all there is, on several connections at once."""
-    peers = several(way, dice, 8, is_wide=True)
+    peers = open_connections(way, dice, 8, is_wide=True)
     for _ in range(dice.randint(1, 5)):
         sids = [p.call(MANY) for p in peers]
         for p, sid in zip(peers, sids):
@@ -214,7 +214,7 @@ def lists(way, dice):
     return peers
 
 
-def pages(way, dice):
+def metrics_scrapes(way, dice):
     """The largest there is, thousands of times, without waiting for one."""
     if way.context:  # it speaks HTTP/2 only
         p = way.peer().drain()
@@ -222,7 +222,7 @@ def pages(way, dice):
             p.open(headers=h2.block((':method', 'GET'), (':scheme', 'https'), (':path', '/metrics'), (':authority', 'x')),
                    flags=h2.END_HEADERS | h2.END_STREAM)
         return [p]
-    c = way.bare()
+    c = way.raw_socket()
     c.settimeout(2)
     threading.Thread(target=h2.swallow, args=(c,), daemon=True).start()
     c.sendall(b'GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n' * dice.choice((10, 5000)))
@@ -232,18 +232,18 @@ def pages(way, dice):
 
 def snapshots(way, dice):
     """Of the whole database, which nobody reads."""
-    peers = [p.drain() for p in several(way, dice, 4)]
+    peers = [p.drain() for p in open_connections(way, dice, 4)]
     for p in peers:
-        ask_many(p, dice.randint(10, 1000), SNAPSHOT)
+        send_many(p, dice.randint(10, 1000), SNAPSHOT)
     hold(peers, dice.uniform(0.5, 5))
     return peers
 
 
 def hashes(way, dice):
     """Of all keys, again and again: more than requests may be under way."""
-    peers = [p.drain() for p in several(way, dice, 4)]
+    peers = [p.drain() for p in open_connections(way, dice, 4)]
     for p in peers:
-        ask_many(p, dice.choice((100, 30_000)), HASH)
+        send_many(p, dice.choice((100, 30_000)), HASH)
     hold(peers, dice.uniform(0.5, 5))
     return peers
 
@@ -251,7 +251,7 @@ def hashes(way, dice):
 def sorted_lists(way, dice):
     p = way.peer()
     for _ in range(dice.randint(1, 20)):
-        p.ask(RANGE, BY_VALUE)
+        p.request(RANGE, BY_VALUE)
     return [p]
 
 
@@ -259,26 +259,26 @@ def large_txns(way, dice):
     p = way.peer()
     compare = field(1, b'\x08\x03\x10\x02' + field(3, b'many/') + b'\x30\x00' + field(64, b'many0'))  # mod != 0
     for _ in range(dice.randint(1, 5)):
-        p.ask(TXN, field(2, field(1, BY_VALUE)) * 128 if dice.random() < 0.5 else
+        p.request(TXN, field(2, field(1, BY_VALUE)) * 128 if dice.random() < 0.5 else
               compare * 127 + field(2, field(1, MANY + b'\x48\x01')))
     return [p]
 
 
 def gzip_bombs(way, dice):
-    peers = [p.drain() for p in several(way, dice, 10)]
+    peers = [p.drain() for p in open_connections(way, dice, 10)]
     for p in peers:
         bombs(p, dice.randint(10, 200))
     hold(peers, dice.uniform(0.5, 3))
     return peers
 
 
-KINDS = {fn.__name__: fn for fn in (streams, silence, half_puts, large_writes, small_frames, halves, trickle, watches, deaf_watchers,
-                                    deaf_gets, lists, pages, snapshots, hashes, sorted_lists, large_txns, gzip_bombs)}
+KINDS = {fn.__name__: fn for fn in (streams, silent_connections, half_puts, large_writes, small_frames, incomplete_messages, trickle, watches, unread_watches,
+                                    unread_gets, lists, metrics_scrapes, snapshots, hashes, sorted_lists, large_txns, gzip_bombs)}
 
 
 # ---- in processes of their own ----
 
-def live(kind, way, seed):
+def run_client(kind, way, seed):
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     os.nice(19)  # a machine of its own: what it computes takes nothing from the members
     dice, parent = random.Random(seed), os.getppid()
@@ -291,7 +291,7 @@ def live(kind, way, seed):
             pass  # refused, or closed in the middle: right
         for p in peers:
             p.close()
-        time.sleep(AGAIN_S)
+        time.sleep(RETRY_S)
 
 
 class Abuse:
@@ -299,7 +299,7 @@ class Abuse:
 
     def __init__(self, clients):
         context = multiprocessing.get_context('fork')
-        self.processes = [context.Process(target=live, args=c, daemon=True) for c in clients]
+        self.processes = [context.Process(target=run_client, args=c, daemon=True) for c in clients]
 
     def __enter__(self):
         for p in self.processes:

@@ -29,7 +29,7 @@ class Browser:
         program = shutil.which('chromium') or shutil.which('google-chrome')
         if program is None:
             raise Skip('chromium is not installed')
-        self.complaints = []
+        self.console_errors = []
         self.number = 0
         self.rest = b''
         command_out, command_in = high_pipe()
@@ -73,9 +73,9 @@ class Browser:
         line, self.rest = self.rest.split(b'\0', 1)
         message = json.loads(line)
         if message.get('method') == 'Runtime.exceptionThrown':
-            self.complaints.append(message['params']['exceptionDetails'])
+            self.console_errors.append(message['params']['exceptionDetails'])
         elif message.get('method') == 'Log.entryAdded':
-            self.complaints.append(message['params']['entry'])
+            self.console_errors.append(message['params']['entry'])
         return message
 
     def size(self, width, height, scale=1, is_phone=False):
@@ -103,7 +103,7 @@ class Browser:
             if value:
                 return value
             time.sleep(0.05)
-        raise AssertionError(f'never: {script}\n{self.text()}\n{self.complaints}')
+        raise AssertionError(f'never: {script}\n{self.text()}\n{self.console_errors}')
 
     def wait_text(self, text, where='body'):
         return self.wait(f'document.querySelector({json.dumps(where)}).innerText.includes({json.dumps(text)})')
@@ -131,7 +131,7 @@ class Browser:
         self.call('Input.dispatchKeyEvent', type='keyDown', key=key, windowsVirtualKeyCode=code, **more)
         self.call('Input.dispatchKeyEvent', type='keyUp', key=key, windowsVirtualKeyCode=code)
 
-    def picture(self, path, is_whole=False):
+    def screenshot(self, path, is_whole=False):
         data = self.call('Page.captureScreenshot', format='png', captureBeyondViewport=is_whole)['data']
         with open(path, 'wb') as f:
             f.write(base64.b64decode(data))

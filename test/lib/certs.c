@@ -12,7 +12,7 @@ static void must(bool ok)
     ensure(ok);
 }
 
-static void take_bio(BIO *b, struct buf *out)
+static void drain_bio(BIO *b, struct buf *out)
 {
     char *data;
     long len = BIO_get_mem_data(b, &data);
@@ -59,10 +59,10 @@ void cert_make(struct cert *out, const struct certs_spec *spec, const struct cer
     must(X509_sign(x, issuer == NULL ? out->key : issuer->key, EVP_sha256()) > 0);
     BIO *b = BIO_new(BIO_s_mem());
     must(PEM_write_bio_X509(b, x) == 1);
-    take_bio(b, &out->pem);
+    drain_bio(b, &out->pem);
     b = BIO_new(BIO_s_mem());
     must(PEM_write_bio_PrivateKey(b, out->key, NULL, NULL, 0, NULL, NULL) == 1);
-    take_bio(b, &out->key_pem);
+    drain_bio(b, &out->key_pem);
 }
 
 void cert_free(struct cert *c)
@@ -89,7 +89,7 @@ void certs_crl(const struct cert *issuer, const struct cert *const *revoked, siz
     must(X509_CRL_sign(crl, issuer->key, EVP_sha256()) > 0);
     BIO *b = BIO_new(BIO_s_mem());
     must((is_pem ? PEM_write_bio_X509_CRL(b, crl) : i2d_X509_CRL_bio(b, crl)) == 1);
-    take_bio(b, out);
+    drain_bio(b, out);
     ASN1_TIME_free(now);
     X509_CRL_free(crl);
 }

@@ -43,7 +43,7 @@ static struct packet *packet_new(struct cf_member *m, const struct raft_message 
     struct cluster_fixture *f = m->fixture;
     struct packet *p = mem_zalloc(sizeof(*p));
     list_node_init(&p->node);
-    p->from = m->at;
+    p->from = m->slot;
     p->due_ms = now_ms(f) + 1 + (f->delay_max_ms > 1 ? prng_below(&f->prng, f->delay_max_ms) : 0);
     p->m = *msg;
     p->entries = mem_alloc_array(msg->entry_count, sizeof(*p->entries));
@@ -73,9 +73,9 @@ static void on_messages(void *arg, const struct raft_message *messages, size_t c
     struct cluster_fixture *f = m->fixture;
     for (size_t i = 0; i < count; i++) {
         bool is_lost = f->drop_per_1000 > 0 && prng_below(&f->prng, 1000) < f->drop_per_1000;
-        bool is_promise = messages[i].type == RAFT_MSG_APP_RESP && !messages[i].reject;
-        if (is_promise && messages[i].index > m->promised) {
-            m->promised = messages[i].index;
+        bool is_ack = messages[i].type == RAFT_MSG_APP_RESP && !messages[i].reject;
+        if (is_ack && messages[i].index > m->acked_index) {
+            m->acked_index = messages[i].index;
         }
         if (messages[i].type != RAFT_MSG_SNAP && !is_lost) {
             list_push_back(&f->packets, &packet_new(m, &messages[i])->node);
@@ -96,7 +96,7 @@ static void on_send_snapshot(void *arg, const struct driver_snapshot *s)
     int err = bolt_copy_read(tx, 0, buf_extend(&p->db, bytes), bytes);
     ensure(err == 0);
     backend_view_unpin(s->view);
-    m->snapshots++;
+    m->snapshots_sent++;
     list_push_back(&f->packets, &p->node);
 }
 
@@ -125,7 +125,7 @@ static void on_want_versions(void *arg)
 
 static void on_epoch_changed(void *arg)
 {
-    ((struct cf_member *)arg)->epochs++;
+    ((struct cf_member *)arg)->snapshots_installed++;
 }
 
 static void on_removed(void *arg)
@@ -138,10 +138,11 @@ unsigned cf_member_add(struct cluster_fixture *f)
     ensure(f->count < CF_MEMBERS_MAX);
     struct cf_member *m = &f->members[f->count];
     m->fixture = f;
-    m->at = f->count++;
-    (void)snprintf(m->name, sizeof(m->name), "m%u", m->at + 1);
-    (void)snprintf(m->peer_url, sizeof(m->peer_url), "http://127.0.0.1:%u", 2380 + 10 * m->at);
-    (void)snprintf(m->client_url, sizeof(m->client_url), "http://127.0.0.1:%u", 2379 + 10 * m->at);
+    m->slot = f->count++;
+    (void)snprintf(m->name, sizeof(m->name), "m%u", m->slot + 1);
+    (void)snprintf(m->peer_url, sizeof(m->peer_url), "http://127.0.0.1:%u", 2380 + 10 * m->slot);
+    (void)snprintf(m->client_url, sizeof(m->client_url), "http://127.0.0.1:%u",
+                   2379 + 10 * m->slot);
     m->host = sim_host_add(f->sim, m->name);
     m->env = *sim_host_env(m->host);
     m->disk = sim_host_disk(m->host);
@@ -172,11 +173,11 @@ unsigned cf_member_add(struct cluster_fixture *f)
         .on_messages = on_messages,
         .on_send_snapshot = on_send_snapshot,
         .on_want_versions = on_want_versions,
-        .on_epoch_changed = on_epoch_changed,
+        .on_db_replaced = on_epoch_changed,
         .on_removed = on_removed,
         .arg = m,
     };
-    return m->at;
+    return m->slot;
 }
 
 void cf_init(struct cluster_fixture *f, unsigned count, uint64_t seed)
@@ -218,7 +219,7 @@ void cf_join_begin(struct cluster_fixture *f, unsigned i, unsigned from,
         struct member copy;
         member_copy(&copy, &ms->members[k]);
         size_t n = strlen(f->initial);
-        bool is_new = strs_contains(&copy.peer_urls, f->members[i].peer_url);
+        bool is_new = strv_contains(&copy.peer_urls, f->members[i].peer_url);
         (void)snprintf(f->initial + n, sizeof(f->initial) - n, "%s%s=%s", k > 0 ? "," : "",
                        is_new ? f->members[i].name : copy.name, copy.peer_urls.items[0]);
         (void)membership_add(existing, &copy);
@@ -331,14 +332,14 @@ static void deliver_due(struct cluster_fixture *f)
     }
 }
 
-static void give_versions(struct cluster_fixture *f, struct cf_member *m)
+static void report_versions(struct cluster_fixture *f, struct cf_member *m)
 {
-    struct core_version v[CF_MEMBERS_MAX];
+    struct core_member_version v[CF_MEMBERS_MAX];
     size_t count = 0;
     for (unsigned i = 0; i < f->count; i++) {
-        if (i != m->at && is_reachable(f, m->at, i)) {
+        if (i != m->slot && is_reachable(f, m->slot, i)) {
             v[count].member_id = f->members[i].id;
-            const char *text = driver_level(f->members[i].driver)->rules->server_version;
+            const char *text = driver_compat_version(f->members[i].driver)->rules->server_version;
             int err = semver_parse(slice_cstr(text), &v[count++].version);
             ensure(err == 0);
         }
@@ -353,7 +354,7 @@ static void step(struct cluster_fixture *f)
     deliver_due(f);
     for (unsigned i = 0; i < f->count; i++) {
         if (f->members[i].wants_versions && f->members[i].driver != NULL) {
-            give_versions(f, &f->members[i]);
+            report_versions(f, &f->members[i]);
         }
     }
     (void)sim_run_ready(f->sim);
@@ -505,8 +506,8 @@ static bool has_leader(struct cluster_fixture *f)
 
 unsigned cf_wait_leader(struct cluster_fixture *f)
 {
-    bool is_led = cf_run_until(f, has_leader, RUN_MS);
-    ensure(is_led);
+    bool has_found_leader = cf_run_until(f, has_leader, RUN_MS);
+    ensure(has_found_leader);
     return cf_leader(f);
 }
 
@@ -551,7 +552,7 @@ static bool is_same(const struct core *a, const struct core *b)
     return is_equal;
 }
 
-static bool is_whole(struct cluster_fixture *f, unsigned i, struct mvcc_hash_value *h)
+static bool check_and_hash(struct cluster_fixture *f, unsigned i, struct mvcc_hash_value *h)
 {
     struct core *c = driver_core(f->members[i].driver);
     core_check(c);
@@ -560,12 +561,12 @@ static bool is_whole(struct cluster_fixture *f, unsigned i, struct mvcc_hash_val
     return cf_hash(f, i, 0, h) == 0;
 }
 
-int cf_equal(struct cluster_fixture *f, struct buf *why)
+int cf_equal(struct cluster_fixture *f, struct buf *error)
 {
     struct mvcc_hash_value first = {0}, h = {0};
     const struct core *one = NULL;
     if (!cf_run_until(f, has_leader, RUN_MS) || !cf_run_until(f, is_settled, RUN_MS)) {
-        buf_append_cstr(why, "the members do not come to the same index");
+        buf_append_cstr(error, "the members do not come to the same index");
         return ERR_TIMED_OUT;
     }
     for (unsigned i = 0; i < f->count; i++) {
@@ -573,10 +574,10 @@ int cf_equal(struct cluster_fixture *f, struct buf *why)
             continue;
         }
         const struct core *c = driver_core(f->members[i].driver);
-        bool is_ok = is_whole(f, i, &h);
+        bool is_ok = check_and_hash(f, i, &h);
         if (!is_ok || (one != NULL && (h.hash != first.hash || h.rev != first.rev ||
                                        h.compact_rev != first.compact_rev || !is_same(one, c)))) {
-            buf_printf(why, "member %u differs: hash %x at %lld, the first has %x at %lld", i,
+            buf_printf(error, "member %u differs: hash %x at %lld, the first has %x at %lld", i,
                        h.hash, (long long)h.rev, first.hash, (long long)first.rev);
             return ERR_MISMATCH;
         }
@@ -588,13 +589,13 @@ int cf_equal(struct cluster_fixture *f, struct buf *why)
 
 void cf_check_equal(struct cluster_fixture *f)
 {
-    struct buf why = BUF_INIT;
-    int err = cf_equal(f, &why);
+    struct buf error = BUF_INIT;
+    int err = cf_equal(f, &error);
     if (err != 0) {
-        (void)fprintf(stderr, "%s\n", buf_cstr(&why));
+        (void)fprintf(stderr, "%s\n", buf_cstr(&error));
     }
     ensure(err == 0);
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 /* ---- requests ---- */
@@ -616,7 +617,7 @@ void cf_submit(struct cluster_fixture *f, unsigned i, struct cf_request *q)
     driver_submit(f->members[i].driver, &q->req);
 }
 
-int cf_ask(struct cluster_fixture *f, unsigned i, struct cf_request *q)
+int cf_call(struct cluster_fixture *f, unsigned i, struct cf_request *q)
 {
     cf_submit(f, i, q);
     for (int k = 0; k < RUN_MS && !q->is_done; k++) {
@@ -649,7 +650,7 @@ int cf_propose(struct cluster_fixture *f, unsigned i, uint32_t which, struct sli
     cf_request_init(&q, CORE_PROPOSE);
     q.as.proposal.which = which;
     q.as.proposal.body = body;
-    return cf_ask(f, i, &q);
+    return cf_call(f, i, &q);
 }
 
 int cf_put(struct cluster_fixture *f, unsigned i, const char *key, const char *value)
@@ -672,7 +673,7 @@ int cf_get(struct cluster_fixture *f, unsigned i, const char *key, bool is_seria
     q.as.read.range = &range;
     q.as.read.plan = &plan;
     q.as.read.is_serializable = is_serializable;
-    int err = cf_ask(f, i, &q);
+    int err = cf_call(f, i, &q);
     if (err != 0) {
         return err;
     }
@@ -699,7 +700,7 @@ int cf_hash(struct cluster_fixture *f, unsigned i, int64_t rev, struct mvcc_hash
     struct cf_request q;
     cf_request_init(&q, CORE_HASH_KV);
     q.as.hash.rev = rev;
-    int err = cf_ask(f, i, &q);
+    int err = cf_call(f, i, &q);
     if (err == 0) {
         *out = q.as.hash.hash;
     }
@@ -710,20 +711,20 @@ int cf_conf(struct cluster_fixture *f, unsigned i, enum core_member_op op, uint6
             const char *url)
 {
     struct cf_request q;
-    struct strs urls = {0};
+    struct strv urls = {0};
     if (url != NULL) {
-        strs_add(&urls, slice_cstr(url));
+        strv_add(&urls, slice_cstr(url));
     }
     cf_request_init(&q, CORE_CONF_CHANGE);
     q.as.change.op = op;
     q.as.change.member_id = *id;
     q.as.change.peer_urls = &urls;
     q.as.change.unix_s = 1700000000 + (int64_t)(sim_now_ns(f->sim) / 1000000); /* no two the same */
-    int err = cf_ask(f, i, &q);
+    int err = cf_call(f, i, &q);
     if (err == 0) {
         *id = q.as.change.member_id;
     }
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     return err;
 }
 
@@ -732,5 +733,5 @@ int cf_transfer(struct cluster_fixture *f, unsigned i, uint64_t to)
     struct cf_request q;
     cf_request_init(&q, CORE_TRANSFER_LEADER);
     q.as.transfer.member_id = to;
-    return cf_ask(f, i, &q);
+    return cf_call(f, i, &q);
 }

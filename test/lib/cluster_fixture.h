@@ -27,12 +27,12 @@ struct cluster_fixture;
 
 struct cf_member {
     struct cluster_fixture *fixture;
-    unsigned at;
+    unsigned slot;
     struct sim_host *host;
     struct env env;
     struct sim_disk *disk;      /* the host's, or the test's own */
     struct env_disk *test_disk; /* used instead of disk when not NULL: then no cf_kill */
-    raft_index promised;        /* highest index that it has acknowledged to a leader */
+    raft_index acked_index;     /* highest index that it has acknowledged to a leader */
     struct driver *driver;      /* NULL: not running */
     struct driver_config config;
     char name[8];
@@ -44,8 +44,8 @@ struct cf_member {
     bool is_stopped;
     bool is_removed;
     bool wants_versions;
-    unsigned epochs;    /* snapshots installed */
-    unsigned snapshots; /* sent */
+    unsigned snapshots_installed; /* snapshots installed */
+    unsigned snapshots_sent;      /* sent */
     int fatal;
     char text[DRIVER_TEXT_BYTES];
 };
@@ -98,7 +98,7 @@ unsigned cf_wait_leader(struct cluster_fixture *f);
 /* Until all running members have applied the same index. */
 void cf_settle(struct cluster_fixture *f);
 /* Settled; equal HashKV, members, versions; invariants.  0, or why not. */
-int cf_equal(struct cluster_fixture *f, struct buf *why);
+int cf_equal(struct cluster_fixture *f, struct buf *error);
 void cf_check_equal(struct cluster_fixture *f);
 
 /* ---- requests ---- */
@@ -115,7 +115,7 @@ struct cf_request {
 void cf_request_init(struct cf_request *q, enum core_kind kind);
 void cf_submit(struct cluster_fixture *f, unsigned i, struct cf_request *q);
 /* Until it is answered, at most 60 s. */
-int cf_ask(struct cluster_fixture *f, unsigned i, struct cf_request *q);
+int cf_call(struct cluster_fixture *f, unsigned i, struct cf_request *q);
 void cf_put_begin(struct cluster_fixture *f, unsigned i, struct cf_request *q, const char *key,
                   const char *value);
 int cf_put(struct cluster_fixture *f, unsigned i, const char *key, const char *value);

@@ -11,13 +11,13 @@ import history
 from cairn_test import Skip
 from cluster import Cluster
 from h2client import field
-from nemesis import go_on, stop
+from nemesis import resume, stop
 
 HANG_S = 60
 HOLD_S = 2.0  # a fault lasts at least so long
 
 
-def seen_of(clients):
+def completed_ops(clients):
     return history.parse(clients.path.read_text().rpartition('\n')[0])
 
 
@@ -25,7 +25,7 @@ def wait_for_writes(clients, since, count=20, hang_s=HANG_S):
     """Until so many writes that were begun after `since` are acknowledged."""
     end = time.monotonic() + hang_s
     while time.monotonic() < end:
-        acks = [o for o in seen_of(clients) if o.call > since and o.outcome == 'ok']
+        acks = [o for o in completed_ops(clients) if o.call > since and o.outcome == 'ok']
         if len(acks) >= count:
             return
         time.sleep(0.1)
@@ -51,12 +51,12 @@ def restart(c, m):
     c.wait()
 
 
-def move(c, m):
+def transfer_leadership(c, m):
     to = next(o for o in c.members if o is not m)
     c.ctl('move-leader', f'{c.status([to])[to.url]["header"]["member_id"]:x}', members=[m])
 
 
-def unnoticed(c, what, rounds=1, writers=30):
+def writes_during(c, what, rounds=1, writers=30):
     """Writers that know all endpoints, while this is done to the leader.  (operations, those that failed)"""
     clients = history.Clients(c, ['writers', 'w/', writers], timeout_ms=10000)
     wait_for_writes(clients, 0)
@@ -77,7 +77,7 @@ def partitioned(c, network, seconds=3.0):
     begin = time.monotonic()
     time.sleep(seconds)
     end = time.monotonic()
-    network.mend(leader, 'p')
+    network.heal(leader, 'p')
     wait_for_writes_at(c, leader)
     ops = clients.stop()
     return ops, [o for o in ops if begin <= o.call <= end]
@@ -118,9 +118,9 @@ def watches_after_kill(c, count=20):
 
 def faults(network):
     """(name, of the leader, begin, end)"""
-    kinds = [('kill -9', lambda m: m.kill(), lambda m: m.start()), ('SIGSTOP', stop, go_on)]
+    kinds = [('kill -9', lambda m: m.kill(), lambda m: m.start()), ('SIGSTOP', stop, resume)]
     if network is not None:
-        kinds.append(('cut', network.cut, network.mend))
+        kinds.append(('cut', network.cut, network.heal))
     return [(f'{name} of {who}', who == 'the leader', begin, end)
             for name, begin, end in kinds for who in ('the leader', 'a follower')]
 
@@ -210,7 +210,7 @@ def make_leader(c, m, wanted):
     raise AssertionError('leadership does not move')
 
 
-def use_up(c, m, filler, count=40):
+def exhaust_disk(c, m, filler, count=40):
     """The log's own file and the database have room left, and what fails gives room back: big values use it up.
     True: the member has ended."""
     for i in range(count):
@@ -235,7 +235,7 @@ def full_disk(t, of_leader, binary=None):
         clients = history.Clients(c, ['stream', 'f/', 5])
         wait_for_writes(clients, 0)
         begin = time.monotonic()
-        c.had_ended = use_up(c, m, disk / 'filler')
+        c.had_ended = exhaust_disk(c, m, disk / 'filler')
         wait_for_writes(clients, time.monotonic())
         over = time.monotonic()
         (disk / 'filler').unlink()

@@ -26,9 +26,9 @@ struct backend {
     size_t cap;
     size_t refs;
     struct rows buckets[FAKE_BUCKETS];
-    unsigned cold_percent;
-    int64_t cold_main_max;
-    uint64_t cold_seed;
+    unsigned uncached_percent;
+    int64_t uncached_main_max;
+    uint64_t uncached_seed;
     int64_t view_max;
     int64_t leaf_revs;
 };
@@ -61,11 +61,11 @@ void fake_backend_destroy(struct backend *b)
     mem_free(b);
 }
 
-void fake_backend_cold_set(struct backend *b, unsigned percent, int64_t main_max, uint64_t seed)
+void fake_backend_uncached_set(struct backend *b, unsigned percent, int64_t main_max, uint64_t seed)
 {
-    b->cold_percent = percent;
-    b->cold_main_max = main_max;
-    b->cold_seed = seed;
+    b->uncached_percent = percent;
+    b->uncached_main_max = main_max;
+    b->uncached_seed = seed;
 }
 
 size_t fake_backend_record_count(const struct backend *b)
@@ -146,12 +146,12 @@ uint8_t *backend_record_add(struct backend *b, struct backend_rev rev, size_t le
     return r->bytes;
 }
 
-void backend_part_begin(struct backend *b)
+void backend_multistep_begin(struct backend *b)
 {
     (void)b; /* nothing is sealed here */
 }
 
-void backend_part_end(struct backend *b)
+void backend_multistep_end(struct backend *b)
 {
     (void)b;
 }
@@ -174,7 +174,7 @@ void fake_backend_leaf_set(struct backend *b, int64_t revs)
 size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_leaf *out,
                       size_t max)
 {
-    size_t n = rev.main > b->cold_main_max ? max : 0;
+    size_t n = rev.main > b->uncached_main_max ? max : 0;
     for (size_t i = 0; i < n; i++) {
         out[i] = (struct backend_leaf){
             .end = (rev.main / b->leaf_revs + 1 + (int64_t)i) * b->leaf_revs, .bytes = 4096};
@@ -246,11 +246,11 @@ void fake_backend_row_at(const struct backend *b, unsigned bucket, size_t i, str
 
 /* ---- reads ---- */
 
-static bool is_cold(const struct backend *b, struct backend_rev rev)
+static bool is_uncached(const struct backend *b, struct backend_rev rev)
 {
-    uint64_t h = ((uint64_t)rev.main * 1000003 + (uint64_t)rev.sub + b->cold_seed) *
+    uint64_t h = ((uint64_t)rev.main * 1000003 + (uint64_t)rev.sub + b->uncached_seed) *
                  UINT64_C(0x9e3779b97f4a7c15);
-    return rev.main <= b->cold_main_max && (h >> 33) % 100 < b->cold_percent;
+    return rev.main <= b->uncached_main_max && (h >> 33) % 100 < b->uncached_percent;
 }
 
 static int record_read(struct backend *b, struct backend_rev rev, struct backend_record *out)
@@ -267,11 +267,11 @@ static int record_read(struct backend *b, struct backend_rev rev, struct backend
 
 int backend_record_get(struct backend *b, struct backend_rev rev, struct backend_record *out)
 {
-    return is_cold(b, rev) ? ERR_COLD : record_read(b, rev, out);
+    return is_uncached(b, rev) ? ERR_COLD : record_read(b, rev, out);
 }
 
-void backend_records_warm(struct backend *b, const struct backend_rev *revs, size_t count,
-                          struct backend_record *out)
+void backend_record_multi_get(struct backend *b, const struct backend_rev *revs, size_t count,
+                              struct backend_record *out)
 {
     for (size_t i = 0; i < count; i++) {
         if (backend_record_get(b, revs[i], &out[i]) != 0) {
@@ -324,14 +324,14 @@ static struct record *history_from(const struct backend *b, struct backend_rev r
     return lo < b->len ? &b->records[lo] : NULL;
 }
 
-int64_t backend_tail_first(const struct backend *b)
+int64_t backend_buffer_first_rev(const struct backend *b)
 {
     const struct record *r = history_from(b, (struct backend_rev){b->view_max + 1, 0, false});
     return r == NULL ? INT64_MAX : r->rev.main;
 }
 
-bool backend_tail_next(const struct backend *b, struct backend_rev from, struct backend_rev *out,
-                       struct slice *value)
+bool backend_buffer_next(const struct backend *b, struct backend_rev from, struct backend_rev *out,
+                         struct slice *value)
 {
     const struct record *r = history_from(b, from);
     if (r != NULL) {

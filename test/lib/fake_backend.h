@@ -16,7 +16,8 @@ enum { FAKE_META = 1, FAKE_LEASE = 2, FAKE_BUCKETS = 3 };
 struct backend *fake_backend_create(void);
 void fake_backend_destroy(struct backend *b);
 /* percent of the records with main <= main_max are cold; which ones depends on seed. */
-void fake_backend_cold_set(struct backend *b, unsigned percent, int64_t main_max, uint64_t seed);
+void fake_backend_uncached_set(struct backend *b, unsigned percent, int64_t main_max,
+                               uint64_t seed);
 /* So many revisions are in a leaf (5), whether their records are there or not. */
 void fake_backend_leaf_set(struct backend *b, int64_t revs);
 /* History: records with main <= main_max are in the view, later ones in the tail. */

@@ -89,7 +89,7 @@ class Status(Exception):
         self.code, self.words = code, words
 
 
-class Gone(Exception):
+class ConnectionLost(Exception):
     """The connection broke: what was under way may have happened."""
 
 
@@ -121,7 +121,7 @@ class Client:
         try:
             self.sock = socket.create_connection(('127.0.0.1', port), timeout=timeout)
         except OSError as e:
-            raise Gone(str(e)) from e
+            raise ConnectionLost(str(e)) from e
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.next_id, self.streams, self.given = 1, {}, 0
         self.buffer = bytearray()
@@ -134,7 +134,7 @@ class Client:
             self.sock.sendall(data)
         except OSError as e:
             self.is_gone = True
-            raise Gone(str(e)) from e
+            raise ConnectionLost(str(e)) from e
 
     def open(self, path, body=None, end=True, headers=()):
         """The number of a new stream."""
@@ -157,10 +157,10 @@ class Client:
             got = self.sock.recv(READ_BYTES)
         except OSError as e:
             self.is_gone = True
-            raise Gone(str(e)) from e
+            raise ConnectionLost(str(e)) from e
         if not got:
             self.is_gone = True
-            raise Gone('the connection was closed')
+            raise ConnectionLost('the connection was closed')
         self.buffer += got
         at = 0
         while len(self.buffer) - at >= 9:
@@ -185,15 +185,15 @@ class Client:
         if kind == DATA:
             assert not flags & PADDED
             stream.feed(payload)
-            self.give(number, len(payload))
+            self.return_window(number, len(payload))
         elif kind == HEADERS:
-            self.take_fields(stream, bytes(payload))
+            self.on_headers(stream, bytes(payload))
         elif kind == RST:
             stream.status = stream.status or (14, f'reset with {int.from_bytes(payload, "big")}')
         if kind in (DATA, HEADERS) and flags & END_STREAM:
             stream.status = stream.status or (2, 'ended without a status')
 
-    def give(self, number, count):
+    def return_window(self, number, count):
         self.given += count
         if self.given > WINDOW_BYTES // 4:
             self.send(frame(WINDOW, 0, 0, struct.pack('>I', self.given)))
@@ -203,7 +203,7 @@ class Client:
         """More of a stream whose window is small."""
         self.send(frame(WINDOW, 0, number, struct.pack('>I', count)))
 
-    def take_fields(self, stream, block):
+    def on_headers(self, stream, block):
         f = literals(block)
         if GRPC_STATUS in f:
             words = urllib.parse.unquote(f.get(GRPC_MESSAGE, b'').decode())

@@ -80,9 +80,9 @@ class Peer:
         if wrap is not None:
             self.s = wrap(self.s)
         self.buf = b''
-        self.has_hung_up = False  # the other end, as far as was noticed
+        self.is_closed_by_server = False  # the other end, as far as was noticed
         self.next_id = 1
-        self.sending, self.room, self.conn_room = 0, 0, 65535
+        self.sending, self.room, self.conn_window = 0, 0, 65535
         if preface:
             self.send(preface)
         if hello:
@@ -94,11 +94,11 @@ class Peer:
             self.s.sendall(data)
             return True
         except (BrokenPipeError, ConnectionResetError):
-            self.has_hung_up = True
+            self.is_closed_by_server = True
             return False
 
     def is_open(self):
-        return not self.has_hung_up
+        return not self.is_closed_by_server
 
     def open(self, flags=END_HEADERS, path='/etcdserverpb.KV/Range', headers=None):
         sid, self.next_id = self.next_id, self.next_id + 2
@@ -110,7 +110,7 @@ class Peer:
         self.send(frame(DATA, END_STREAM, sid, message(body)))
         return sid
 
-    def pass_on(self, path, body):
+    def send_request(self, path, body):
         """A whole request that keeps its windows; nobody waits for its answer."""
         sid = self.open(path=path)
         self.push(sid, message(body), END_STREAM)
@@ -121,9 +121,9 @@ class Peer:
             self.wait_window(sid, len(data[at:at + 16_000]))
             self.send(frame(DATA, flags if at + 16_000 >= len(data) else 0, sid, data[at:at + 16_000]))
 
-    def ask(self, path, body):
+    def request(self, path, body):
         """The answer's message; the status must be OK, and everything keeps its windows."""
-        sid = self.pass_on(path, body)
+        sid = self.send_request(path, body)
         out = b''
         while True:
             kind, flags, st, payload = self.until(lambda k, fl, st, pl: st == sid and k in (DATA, HEADERS, RST))
@@ -146,7 +146,7 @@ class Peer:
                          self.buf[9:9 + n])
                     self.buf = self.buf[9 + n:]
                     if f[0] == WINDOW and f[2] == 0 and len(f[3]) == 4:
-                        self.conn_room += int.from_bytes(f[3], 'big')
+                        self.conn_window += int.from_bytes(f[3], 'big')
                     return f
             try:
                 more = self.s.recv(65536)
@@ -161,8 +161,8 @@ class Peer:
         if self.sending != sid:
             self.sending, self.room = sid, 65535
         self.room -= size
-        self.conn_room -= size
-        while self.room < 16384 or self.conn_room < 16384:
+        self.conn_window -= size
+        while self.room < 16384 or self.conn_window < 16384:
             f = self.read()
             assert f is not None and f[0] not in (RST, GOAWAY), f
             if f[0] == WINDOW:
@@ -175,7 +175,7 @@ class Peer:
         """Throws away what comes from here on."""
         def run():
             swallow(self.s)
-            self.has_hung_up = True
+            self.is_closed_by_server = True
         self.s.settimeout(None)
         threading.Thread(target=run, daemon=True).start()
         return self

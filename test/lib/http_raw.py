@@ -8,7 +8,7 @@ import socket
 from cairn_test import HANG_S
 
 
-class Answer:
+class Response:
     def __init__(self, status, headers, method):
         self.status, self.headers, self.method, self.body = status, headers, method, b''
 
@@ -82,7 +82,7 @@ class Request:
     def head(self):
         if self.answer is None:
             lines = self.until(b'\r\n\r\n').decode('latin1').split('\r\n')
-            self.answer = Answer(int(lines[0].split()[1]),
+            self.answer = Response(int(lines[0].split()[1]),
                                  [tuple(line.split(': ', 1)) if ': ' in line else
                                   (line.rstrip(':'), '') for line in lines[1:]], self.method)
         return self.answer

@@ -5,13 +5,13 @@ import random
 import time
 
 import grpc_client
-from grpc_client import HANG_S, Gone, Status
+from grpc_client import HANG_S, ConnectionLost, Status
 from h2client import field
 from watch_stream import fields
 
 KV, LEASE = '/etcdserverpb.KV/', '/etcdserverpb.Lease/'
 # What a member without a leader or under way to its end says: ask another, or again.
-PASSING = (4, 14)
+TRANSIENT_CODES = (4, 14)
 DROPPED = (2, 'raft proposal dropped')
 COMPACTED, FUTURE = (11, 'etcdserver: mvcc: required revision has been compacted'), \
     (11, 'etcdserver: mvcc: required revision is a future revision')
@@ -119,7 +119,7 @@ class Api:
             ports = self.endpoints()
             try:
                 self.client = grpc_client.Client(ports[self.at % len(ports)])
-            except Gone:
+            except ConnectionLost:
                 self.at += 1
                 assert time.monotonic() < end, 'no member answers'
                 time.sleep(0.02)
@@ -130,22 +130,22 @@ class Api:
             self.client.close()
             self.client, self.at = None, self.at + 1
 
-    def once(self, path, body):
+    def call_once(self, path, body):
         """Status, or Gone: it may have happened."""
         try:
             return self.connected().call(path, body)
-        except Gone:
+        except ConnectionLost:
             self.drop()
             raise
 
-    def again(self, path, body):
+    def call_with_retry(self, path, body):
         """Of what may be asked twice: until it is answered.  (answer, True when an answer was lost)"""
         end, was_lost = time.monotonic() + HANG_S, False
         while True:
             try:
-                return self.once(path, body), was_lost
-            except (Gone, Status) as e:
-                if isinstance(e, Status) and e.code not in PASSING and (e.code, e.words) != DROPPED:
+                return self.call_once(path, body), was_lost
+            except (ConnectionLost, Status) as e:
+                if isinstance(e, Status) and e.code not in TRANSIENT_CODES and (e.code, e.words) != DROPPED:
                     raise
                 assert time.monotonic() < end, e
                 was_lost = True
@@ -154,7 +154,7 @@ class Api:
                 time.sleep(0.02)
 
     def range(self, *a, **kw):
-        return Range(self.again(KV + 'Range', range_body(*a, **kw))[0])
+        return Range(self.call_with_retry(KV + 'Range', range_body(*a, **kw))[0])
 
     def list_stream(self, *a, **kw):
         """RangeStream, its messages made one answer."""
@@ -205,7 +205,7 @@ class Store:
             self.now[key] = kv
 
     def txn(self, body):
-        data, was_lost = self.api.again(KV + 'Txn', body)
+        data, was_lost = self.api.call_with_retry(KV + 'Txn', body)
         return Txn(data), was_lost
 
     def create(self, key, lease=0):
@@ -274,6 +274,6 @@ class Store:
 
     def lease(self, ttl):
         """As kube-apiserver asks for one: no id."""
-        f = dict(fields(self.api.again(LEASE + 'LeaseGrant', field(1, ttl))[0]))
+        f = dict(fields(self.api.call_with_retry(LEASE + 'LeaseGrant', field(1, ttl))[0]))
         assert f.get(3) == ttl and f.get(2), f
         return f[2]

@@ -10,7 +10,7 @@ import traceback
 import zlib
 
 import grpc_client
-from grpc_client import HANG_S, Gone
+from grpc_client import HANG_S, ConnectionLost
 from h2client import field
 from watch_stream import fields, signed
 
@@ -55,7 +55,7 @@ class Watch:
         self.number, self.key, self.end, self.ports, self.at = number, key, end, ports, number
         self.next_rev, self.bookmark, self.told = rev, 0, rev - 1
         self.out = open(path, 'w')
-        self.client, self.stream, self.asked = None, None, 0.0
+        self.client, self.stream, self.queries = None, None, 0.0
         self.counts = {'events': 0, 'bookmarks': 0, 'progress': 0, 'reconnects': -1, 'no leader': 0}
 
     def connect(self):
@@ -65,15 +65,15 @@ class Watch:
             self.client = grpc_client.Client(self.ports[self.at % len(self.ports)])
             self.stream = self.client.open(WATCH, create_body(self.key, self.end, self.next_rev), end=False,
                                            headers=HEADERS)
-        except Gone:
+        except ConnectionLost:
             self.client = None
             return False
         self.counts['reconnects'] += 1
         return True
 
-    def ask(self):
-        if self.client is not None and time.monotonic() - self.asked >= PROGRESS_S:
-            self.asked = time.monotonic()
+    def request(self):
+        if self.client is not None and time.monotonic() - self.queries >= PROGRESS_S:
+            self.queries = time.monotonic()
             self.client.more(self.stream, field(3, b''))
 
     def read(self):
@@ -85,7 +85,7 @@ class Watch:
         if s.status is not None:
             self.counts['no leader'] += s.status == (14, 'etcdserver: no leader')
             assert s.status[0] == 14, s.status
-            raise Gone(str(s.status))
+            raise ConnectionLost(str(s.status))
 
     def response(self, f):
         one = dict(f)
@@ -147,7 +147,7 @@ class Follower:
                 else:
                     self.tried(key.data, Watch.read)
             for w in self.made:
-                self.tried(w, Watch.ask)
+                self.tried(w, Watch.request)
             if self.wanted is not None and all(w.told >= self.wanted for w in self.made):
                 self.wanted = None
                 self.pipe.send(True)
@@ -158,7 +158,7 @@ class Follower:
     def tried(self, w, fn):
         try:
             fn(w)
-        except Gone:
+        except ConnectionLost:
             self.sel.unregister(w.client.sock)
             w.drop()
 
@@ -182,7 +182,7 @@ class Watches:
         p.start()
         self.groups.append((p, ours))
 
-    def ask(self, what):
+    def request(self, what):
         """The answer of each process."""
         for _, pipe in self.groups:
             pipe.send(what)
@@ -195,12 +195,12 @@ class Watches:
 
     def wait(self, rev):
         """Until all have been told everything up to it."""
-        self.ask(rev)
+        self.request(rev)
 
     def finish(self):
         """Counts of all of them together."""
         total = {}
-        for counts in (c for group in self.ask(None) for c in group):
+        for counts in (c for group in self.request(None) for c in group):
             for k, v in counts.items():
                 total[k] = total.get(k, 0) + v
         for p, _ in self.groups:

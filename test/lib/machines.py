@@ -113,7 +113,7 @@ class Machine:
                 raise Skip(f'no machine of its own here: {told.strip()}')
             told += line
         if site.has_systemd:
-            site.t.at_end.append(self.forget_group)
+            site.t.at_end.append(self.remove_cgroup)
             self.boot()
 
     def boot(self):
@@ -123,7 +123,7 @@ class Machine:
                 raise Skip('no systemd of its own for a machine here')
             time.sleep(0.1)
 
-    def forget_group(self):
+    def remove_cgroup(self):
         for path, _, _ in os.walk(self.group, topdown=False):
             until('its processes have ended', lambda p=path: 'populated 0' in pathlib.Path(p, 'cgroup.events').read_text())
             os.rmdir(path)

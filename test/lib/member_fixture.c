@@ -29,7 +29,7 @@ static void on_ended(void *arg)
     ((struct member_fixture *)arg)->is_stopped = true;
 }
 
-static const struct assembly_events events = {
+static const struct node_events events = {
     .on_serving = on_serving, .on_fatal = on_fatal, .on_ended = on_ended};
 
 void member_fixture_init(struct member_fixture *m, struct env_disk *disk)
@@ -55,7 +55,7 @@ void member_fixture_init(struct member_fixture *m, struct env_disk *disk)
         .max_wals = 5,
         .wal_segment_bytes = 1 << 20,
         .compaction_sleep_ms = 10,
-        .hashes_compactions = true,
+        .compact_hash_check = true,
         .pre_vote = true,
     };
 }
@@ -76,7 +76,7 @@ static bool is_up(void *arg)
 
 int mf_load(struct member_fixture *m)
 {
-    const struct assembly_config ac = {
+    const struct node_config ac = {
         .env = &m->env,
         .driver = m->config,
         .service = {.request_timeout_ms = REQUEST_TIMEOUT_MS, .bcrypt_cost = AUTH_BCRYPT_COST_MIN},
@@ -87,14 +87,14 @@ int mf_load(struct member_fixture *m)
         .arg = m,
     };
     m->is_ready = m->is_failed = m->is_stopped = false;
-    int err = assembly_open(&ac, &m->assembly, m->text);
+    int err = node_open(&ac, &m->assembly, m->text);
     if (err != 0) {
         m->assembly = NULL;
         return err;
     }
-    err = assembly_listen(m->assembly, m->text);
+    err = node_listen(m->assembly, m->text);
     ensure(err == 0); /* it is alone on its host */
-    m->driver = assembly_parts(m->assembly)->driver;
+    m->driver = node_parts(m->assembly)->driver;
     return 0;
 }
 
@@ -102,7 +102,7 @@ int mf_open(struct member_fixture *m)
 {
     int err = mf_load(m);
     if (err == 0) {
-        assembly_start(m->assembly);
+        node_start(m->assembly);
     }
     return err;
 }
@@ -129,9 +129,9 @@ static bool is_down(void *arg)
     return ((struct member_fixture *)arg)->is_stopped;
 }
 
-static bool run_down(struct member_fixture *m)
+static bool stop_and_wait(struct member_fixture *m)
 {
-    assembly_stop(m->assembly);
+    node_stop(m->assembly);
     return sim_run_until(sim_of(m->sim), is_down, m, RUN_MS);
 }
 
@@ -143,9 +143,9 @@ int mf_stop(struct member_fixture *m)
 
 void mf_die(struct member_fixture *m)
 {
-    bool is_down_now = run_down(m);
+    bool is_down_now = stop_and_wait(m);
     ensure(is_down_now);
-    assembly_destroy(m->assembly);
+    node_close(m->assembly);
     m->assembly = NULL;
     m->driver = NULL;
 }
@@ -157,7 +157,7 @@ void mf_wait_ms(struct member_fixture *m, uint64_t ms)
 
 /* ---- requests ---- */
 
-struct asked {
+struct pending_request {
     union {
         struct core_request req;
         union core_any_request as;
@@ -168,15 +168,16 @@ struct asked {
 
 static void on_reply(struct core_request *r)
 {
-    container_of(r, struct asked, req)->is_done = true;
+    container_of(r, struct pending_request, req)->is_done = true;
 }
 
-static bool is_answered(void *arg)
+static bool has_reply(void *arg)
 {
-    return ((struct asked *)arg)->is_done;
+    return ((struct pending_request *)arg)->is_done;
 }
 
-static void asked_init(struct asked *a, struct member_fixture *m, enum core_kind kind)
+static void pending_request_init(struct pending_request *a, struct member_fixture *m,
+                                 enum core_kind kind)
 {
     core_request_init(&a->req, kind);
     a->req.on_reply = on_reply;
@@ -185,12 +186,12 @@ static void asked_init(struct asked *a, struct member_fixture *m, enum core_kind
 }
 
 /* A failed member answers everything when it is stopped. */
-static int ask(struct asked *a)
+static int submit_and_wait(struct pending_request *a)
 {
     struct member_fixture *m = a->m;
     driver_submit(m->driver, &a->req);
-    if (!sim_run_until(sim_of(m->sim), is_answered, a, RUN_MS)) {
-        (void)run_down(m);
+    if (!sim_run_until(sim_of(m->sim), has_reply, a, RUN_MS)) {
+        (void)stop_and_wait(m);
         ensure(a->is_done);
         return ERR_CLOSED;
     }
@@ -199,16 +200,16 @@ static int ask(struct asked *a)
 
 int mf_propose(struct member_fixture *m, uint32_t which, struct slice body, struct buf *response)
 {
-    struct asked a;
+    struct pending_request a;
     if (m->is_failed) {
         return ERR_CLOSED;
     }
-    asked_init(&a, m, CORE_PROPOSE);
+    pending_request_init(&a, m, CORE_PROPOSE);
     a.as.proposal.which = which;
     a.as.proposal.body = body;
     a.as.proposal.quota_cost = which == WIRE_INTERNAL_PUT ? body.len : 0;
     a.as.proposal.response = response;
-    return ask(&a);
+    return submit_and_wait(&a);
 }
 
 int mf_put_lease(struct member_fixture *m, const char *key, const char *value, int64_t lease)
@@ -241,12 +242,12 @@ int mf_compact(struct member_fixture *m, int64_t rev, bool is_physical)
     struct buf body = BUF_INIT;
     struct wire_compaction_req c = {.revision = rev, .physical = is_physical};
     wire_compaction_req_encode(&body, &c);
-    struct asked a;
-    asked_init(&a, m, CORE_PROPOSE);
+    struct pending_request a;
+    pending_request_init(&a, m, CORE_PROPOSE);
     a.as.proposal.which = WIRE_INTERNAL_COMPACTION;
     a.as.proposal.body = buf_slice(&body);
     a.as.proposal.wants_physical = is_physical;
-    int err = m->is_failed ? ERR_CLOSED : ask(&a);
+    int err = m->is_failed ? ERR_CLOSED : submit_and_wait(&a);
     buf_deinit(&body);
     return err;
 }
@@ -274,25 +275,25 @@ int mf_alarm(struct member_fixture *m, int action, uint64_t member_id, int type)
 
 int mf_defrag(struct member_fixture *m)
 {
-    struct asked a;
-    asked_init(&a, m, CORE_DEFRAG);
-    return m->is_failed ? ERR_CLOSED : ask(&a);
+    struct pending_request a;
+    pending_request_init(&a, m, CORE_DEFRAG);
+    return m->is_failed ? ERR_CLOSED : submit_and_wait(&a);
 }
 
 int mf_set_quota(struct member_fixture *m, int64_t bytes)
 {
-    struct asked a;
-    asked_init(&a, m, CORE_SET_QUOTA);
+    struct pending_request a;
+    pending_request_init(&a, m, CORE_SET_QUOTA);
     a.as.quota.bytes = bytes;
-    return m->is_failed ? ERR_CLOSED : ask(&a);
+    return m->is_failed ? ERR_CLOSED : submit_and_wait(&a);
 }
 
 int mf_hash_kv(struct member_fixture *m, int64_t rev, struct mvcc_hash_value *out)
 {
-    struct asked a;
-    asked_init(&a, m, CORE_HASH_KV);
+    struct pending_request a;
+    pending_request_init(&a, m, CORE_HASH_KV);
     a.as.hash.rev = rev;
-    int err = m->is_failed ? ERR_CLOSED : ask(&a);
+    int err = m->is_failed ? ERR_CLOSED : submit_and_wait(&a);
     if (err == 0) {
         *out = a.as.hash.hash;
     }
@@ -300,20 +301,20 @@ int mf_hash_kv(struct member_fixture *m, int64_t rev, struct mvcc_hash_value *ou
 }
 
 /* The first part is durable and applied while the WAL stands still before the rest. */
-static void wal_slow(struct member_fixture *m, struct asked *first)
+static void stall_wal(struct member_fixture *m, struct pending_request *first)
 {
     uint64_t syncs = driver_stats(m->driver)->wal_syncs;
     while (driver_stats(m->driver)->wal_syncs == syncs && sim_step(sim_of(m->sim))) {
     }
-    sim_lane_hold(m->sim, ENV_LANE_LOG, true);
-    (void)sim_run_until(sim_of(m->sim), is_answered, first, RUN_MS);
+    sim_worker_hold(m->sim, ENV_THREAD_WAL, true);
+    (void)sim_run_until(sim_of(m->sim), has_reply, first, RUN_MS);
     mf_wait_ms(m, 250);
-    sim_lane_hold(m->sim, ENV_LANE_LOG, false);
+    sim_worker_hold(m->sim, ENV_THREAD_WAL, false);
 }
 
-static bool are_answered(void *arg)
+static bool all_have_replies(void *arg)
 {
-    const struct asked *a = arg;
+    const struct pending_request *a = arg;
     for (; a->m != NULL; a++) {
         if (!a->is_done) {
             return false;
@@ -326,7 +327,7 @@ int mf_put_burst(struct member_fixture *m, const char *prefix, const char *value
                  size_t *acked)
 {
     ensure(count <= MEMBER_BURST_MAX);
-    struct asked *a = mem_zalloc((count + 1) * sizeof(*a));
+    struct pending_request *a = mem_zalloc((count + 1) * sizeof(*a));
     int err = 0;
     *acked = 0;
     if (m->is_wal_slow) {
@@ -338,21 +339,21 @@ int mf_put_burst(struct member_fixture *m, const char *prefix, const char *value
         (void)snprintf(key, sizeof(key), "%s%zu", prefix, i);
         struct wire_put_req put = {.key = slice_cstr(key), .value = slice_cstr(value)};
         wire_put_req_encode(&body, &put);
-        asked_init(&a[i], m, CORE_PROPOSE);
+        pending_request_init(&a[i], m, CORE_PROPOSE);
         a[i].as.proposal.which = WIRE_INTERNAL_PUT;
         a[i].as.proposal.body = buf_slice(&body);
         driver_submit(m->driver, &a[i].req);
         buf_deinit(&body);
         /* The turn's end: the first part goes to the log lane alone. */
-        while (m->is_wal_slow && i == 0 && sim_lane_jobs(m->sim, ENV_LANE_LOG) == 0 &&
+        while (m->is_wal_slow && i == 0 && sim_worker_jobs(m->sim, ENV_THREAD_WAL) == 0 &&
                sim_step(sim_of(m->sim))) {
         }
     }
     if (m->is_wal_slow) {
-        wal_slow(m, &a[0]);
+        stall_wal(m, &a[0]);
     }
-    if (!sim_run_until(sim_of(m->sim), are_answered, a, RUN_MS)) {
-        (void)run_down(m);
+    if (!sim_run_until(sim_of(m->sim), all_have_replies, a, RUN_MS)) {
+        (void)stop_and_wait(m);
     }
     for (size_t i = 0; i < count && err == 0; i++) {
         ensure(a[i].is_done);
@@ -378,17 +379,17 @@ static int read_plan(struct member_fixture *m, struct mvcc_plan *plan, struct bu
             return 0;
         }
         if (err == ERR_COLD) {
-            struct mvcc_slice *slice;
-            err = mvcc_plan_slice(plan, 1 << 16, &slice);
+            struct mvcc_fragment *slice;
+            err = mvcc_plan_fragment(plan, 1 << 16, &slice);
             struct backend_view *v = backend_view_pin(core_backend(driver_core(m->driver)));
             if (err == 0) {
-                err = mvcc_slice_read(slice, v);
+                err = mvcc_fragment_read(slice, v);
             }
             if (err == 0) {
-                buf_append_slice(out, mvcc_slice_bytes(slice));
+                buf_append_slice(out, mvcc_fragment_bytes(slice));
                 err = ERR_AGAIN;
             }
-            mvcc_slice_destroy(slice);
+            mvcc_fragment_destroy(slice);
             backend_view_unpin(v);
         }
     }
@@ -398,12 +399,12 @@ static int read_plan(struct member_fixture *m, struct mvcc_plan *plan, struct bu
 static int range(struct member_fixture *m, const struct wire_range_req *req, struct buf *body,
                  int64_t *rev)
 {
-    struct asked a;
+    struct pending_request a;
     struct mvcc_plan plan;
-    asked_init(&a, m, CORE_RANGE);
+    pending_request_init(&a, m, CORE_RANGE);
     a.as.read.range = req;
     a.as.read.plan = &plan;
-    int err = m->is_failed ? ERR_CLOSED : ask(&a);
+    int err = m->is_failed ? ERR_CLOSED : submit_and_wait(&a);
     if (err != 0) {
         return err;
     }
@@ -457,8 +458,8 @@ int mf_dump(struct member_fixture *m, struct buf *out, int64_t *rev)
 
 static void on_problem(void *arg, const char *text)
 {
-    struct buf *why = arg;
-    buf_printf(why, "%s; ", text);
+    struct buf *error = arg;
+    buf_printf(error, "%s; ", text);
 }
 
 struct records {
@@ -480,12 +481,12 @@ static int next_record(void *arg, struct slice *key, struct slice *value)
     return err;
 }
 
-static int verify_view(struct member_fixture *m, struct backend_view *v, struct buf *why)
+static int verify_view(struct member_fixture *m, struct backend_view *v, struct buf *error)
 {
     struct bolt_tx *tx = backend_view_tx(v);
     struct core *core = driver_core(m->driver);
     struct bolt_bucket *bucket;
-    int err = bolt_check(tx, on_problem, why);
+    int err = bolt_check(tx, on_problem, error);
     if (err == 0) {
         err = bolt_bucket_open(tx, NULL, 0, slice_cstr("key"), &bucket);
     }
@@ -498,18 +499,18 @@ static int verify_view(struct member_fixture *m, struct backend_view *v, struct 
     bool is_equal = mvcc_check_records(core_store(core), &source);
     bolt_cursor_release(&r.cursor);
     if (!is_equal) {
-        buf_append_cstr(why, "the index differs from one rebuilt from the file");
+        buf_append_cstr(error, "the index differs from one rebuilt from the file");
         return ERR_MISMATCH;
     }
     return 0;
 }
 
 /* A view of all that the index knows: no compaction goes on, and none has removed records since. */
-static int view_at_rest(struct member_fixture *m, struct asked *a)
+static int pin_quiescent_view(struct member_fixture *m, struct pending_request *a)
 {
     for (int i = 0; i < VERIFY_TRIES && !m->is_failed; i++) {
-        asked_init(a, m, CORE_VIEW);
-        int err = ask(a);
+        pending_request_init(a, m, CORE_VIEW);
+        int err = submit_and_wait(a);
         if (err != 0) {
             return err;
         }
@@ -525,15 +526,15 @@ static int view_at_rest(struct member_fixture *m, struct asked *a)
     return m->is_failed ? ERR_CLOSED : ERR_TIMED_OUT;
 }
 
-int mf_verify(struct member_fixture *m, struct buf *why)
+int mf_verify(struct member_fixture *m, struct buf *error)
 {
-    struct asked a;
-    int err = view_at_rest(m, &a);
+    struct pending_request a;
+    int err = pin_quiescent_view(m, &a);
     if (err != 0) {
-        buf_printf(why, "no view: %s", err_text(err));
+        buf_printf(error, "no view: %s", err_text(err));
         return err;
     }
-    err = verify_view(m, a.as.view.view, why);
+    err = verify_view(m, a.as.view.view, error);
     backend_view_unpin(a.as.view.view);
     struct core *core = driver_core(m->driver);
     core_check(core);

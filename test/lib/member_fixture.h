@@ -25,7 +25,7 @@ enum { MEMBER_BURST_MAX = 64 };
 struct member_fixture {
     struct env *sim;             /* one host: clock, lanes, timers */
     struct env env;              /* the same with the disk of the test */
-    struct assembly *assembly;   /* NULL: not running */
+    struct node *assembly;       /* NULL: not running */
     struct driver *driver;       /* its own; NULL with it */
     struct driver_config config; /* may be changed before mf_start */
     bool is_wal_slow;            /* bursts: the log lane stands still for 250 ms behind them */
@@ -39,7 +39,7 @@ struct member_fixture {
 void member_fixture_init(struct member_fixture *m, struct env_disk *disk);
 void member_fixture_deinit(struct member_fixture *m);
 
-/* Reads the directory "d"; requests may wait until assembly_start(m.assembly). */
+/* Reads the directory "d"; requests may wait until node_start(m.assembly). */
 int mf_load(struct member_fixture *m);
 /* The same, and starts: nothing of the member has run yet, it has no leader. */
 int mf_open(struct member_fixture *m);
@@ -73,6 +73,6 @@ int mf_get(struct member_fixture *m, const char *key, int64_t rev, struct buf *o
 /* "key=value\n" of everything, appended; *rev the store's revision. */
 int mf_dump(struct member_fixture *m, struct buf *out, int64_t *rev);
 /* The file checks clean, the index equals the one rebuilt from it, invariants hold. */
-int mf_verify(struct member_fixture *m, struct buf *why);
+int mf_verify(struct member_fixture *m, struct buf *error);
 
 #endif

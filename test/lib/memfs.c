@@ -140,7 +140,7 @@ static void file_close(struct env_file *f)
     }
     ensure(n->open_count > 0);
     n->open_count--;
-    if (n->is_gone && n->open_count == 0) {
+    if (n->is_unlinked && n->open_count == 0) {
         file_of(f)->fs->space += n->bytes.len;
         node_free(n);
     }
@@ -191,7 +191,7 @@ static void node_remove(struct memfs *fs, struct memfs_node *n)
         }
     }
     if (n->open_count > 0) {
-        n->is_gone = true;
+        n->is_unlinked = true;
         return;
     }
     fs->space += n->bytes.len;
@@ -245,7 +245,7 @@ static int disk_mkdir(struct env_disk *d, const char *path, uint32_t mode)
 }
 
 /* Names below a directory that moves. */
-static void move_below(struct memfs *fs, const char *from, const char *to)
+static void rename_children(struct memfs *fs, const char *from, const char *to)
 {
     size_t n = strlen(from);
     for (size_t i = 0; i < fs->count; i++) {
@@ -278,7 +278,7 @@ static int disk_rename(struct env_disk *d, const char *from, const char *to)
     mem_free(n->path);
     n->path = mem_strdup(to);
     if (n->is_dir) {
-        move_below(fs, from, to);
+        rename_children(fs, from, to);
     }
     return 0;
 }
@@ -353,7 +353,7 @@ static const struct env_disk_ops DISK_OPS = {
     .stat = disk_stat,
     .list = disk_list,
     .sync_dir = disk_sync_dir,
-    .last_text = disk_last_text,
+    .last_error_text = disk_last_text,
 };
 
 /* ---- life ---- */

@@ -27,7 +27,7 @@ enum memfs_op {
 struct memfs_node {
     char *path;
     bool is_dir;
-    bool is_gone; /* unlinked, still open */
+    bool is_unlinked; /* unlinked, still open */
     unsigned open_count;
     uint32_t mode;
     void *lock_holder;

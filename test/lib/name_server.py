@@ -40,7 +40,7 @@ def enter():
         os.execvpe(command[0], [*command, sys.executable, *sys.argv], {**os.environ, OUTSIDE: namespaces()})
 
 
-def use_own_names():
+def redirect_resolver():
     """From here on names are asked of 127.0.0.1."""
     if OUTSIDE not in os.environ:
         raise Skip('a name server of its own needs root, util-linux, iproute2 and namespaces')
@@ -59,7 +59,7 @@ def wire_name(name):
     return b''.join(bytes([len(x)]) + x for x in labels) + b'\0'
 
 
-def question(packet):
+def parse_question(packet):
     """(name, type, the question as it came)."""
     at, labels = 12, []
     while packet[at]:
@@ -76,8 +76,8 @@ def data(kind, value):
 
 class NameServer:
     def __init__(self):
-        use_own_names()
-        self.records, self.asked = {}, []
+        redirect_resolver()
+        self.records, self.queries = {}, []
         names = self
 
         class Udp(socketserver.BaseRequestHandler):
@@ -97,8 +97,8 @@ class NameServer:
             threading.Thread(target=server.serve_forever, daemon=True).start()
 
     def answer(self, packet, size_max):
-        name, kind, asked = question(packet)
-        self.asked.append((name, TYPES.get(kind, str(kind))))
+        name, kind, asked = parse_question(packet)
+        self.queries.append((name, TYPES.get(kind, str(kind))))
         known = {n for n, _ in self.records}
         values = self.records.get((name, TYPES.get(kind)), [])
         code = OK if name in known else NAME_ERROR

@@ -7,7 +7,7 @@ def stop(m):
     m.process.send_signal(signal.SIGSTOP)
 
 
-def go_on(m):
+def resume(m):
     m.process.send_signal(signal.SIGCONT)
 
 
@@ -48,18 +48,18 @@ class Nemesis:
         elif fault == 'stop':
             stop(m)
             time.sleep(hold_s)
-            go_on(m)
+            resume(m)
         elif fault == 'move leader':
             self.move(self.rng.choice(self.cluster.members))
         elif fault == 'cut from one peer':
             other = self.rng.choice([o for o in self.cluster.members if o is not m])
             self.network.part(m, other)
             time.sleep(hold_s)
-            self.network.unite(m, other)
+            self.network.reconnect(m, other)
         else:
             self.network.cut(m, self.SIDES[fault])
             time.sleep(hold_s)
-            self.network.mend(m, self.SIDES[fault])
+            self.network.heal(m, self.SIDES[fault])
 
     def run(self, seconds, hold_s=(0.2, 2.5), rest_s=(0.2, 1.5)):
         end = time.monotonic() + seconds

@@ -76,7 +76,7 @@ class Network:
         for side in sides:
             ip('link', 'set', self.wire(m, side), 'down')
 
-    def mend(self, m, sides='pc'):
+    def heal(self, m, sides='pc'):
         for side in sides:
             ip('link', 'set', self.wire(m, side), 'up')
 
@@ -85,7 +85,7 @@ class Network:
         for m, other in ((a, b), (b, a)):
             ip('-n', self.name(m), 'route', 'add', 'blackhole', other.peer_host + '/32')
 
-    def unite(self, a, b):
+    def reconnect(self, a, b):
         for m, other in ((a, b), (b, a)):
             ip('-n', self.name(m), 'route', 'del', 'blackhole', other.peer_host + '/32')
 

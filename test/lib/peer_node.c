@@ -7,7 +7,7 @@
 
 static void drain(void *arg);
 
-static void want_drain(struct peer_node *n)
+static void schedule_drain(struct peer_node *n)
 {
     if (!n->is_deferred) {
         n->is_deferred = true;
@@ -22,7 +22,7 @@ int peer_node_step(struct peer_node *n, const struct raft_event *ev)
     }
     int err = raft_step(n->raft, ev);
     ensure(err != ERR_CORRUPT);
-    want_drain(n);
+    schedule_drain(n);
     return err;
 }
 
@@ -38,10 +38,10 @@ static uint64_t mix(uint64_t hash, struct slice data)
 
 void peer_node_peer_add(struct peer_node *n, uint64_t id, const char *url)
 {
-    struct strs urls = {NULL, 0};
-    strs_add(&urls, slice_cstr(url));
+    struct strv urls = {NULL, 0};
+    strv_add(&urls, slice_cstr(url));
     peer_add(n->transport, id, &urls);
-    strs_deinit(&urls);
+    strv_deinit(&urls);
 }
 
 static void conf_apply(struct peer_node *n, const struct raft_entry *e)
@@ -93,14 +93,14 @@ static void apply(struct peer_node *n, struct store_entries *entries)
 
 struct fake_db {
     struct peer_node *node;
-    uint64_t words[2];
+    uint64_t header[2];
     size_t bytes;
 };
 
 static uint8_t fake_byte(const struct fake_db *db, uint64_t at)
 {
-    const uint8_t *head = (const uint8_t *)db->words;
-    return at < sizeof(db->words) ? head[at] : (uint8_t)(at * 31 >> 3);
+    const uint8_t *head = (const uint8_t *)db->header;
+    return at < sizeof(db->header) ? head[at] : (uint8_t)(at * 31 >> 3);
 }
 
 static int fake_read(void *arg, uint64_t off, void *dst, size_t len)
@@ -121,9 +121,9 @@ static void fake_release(void *arg)
 static void snapshot_send(struct peer_node *n, const struct raft_message *m)
 {
     struct fake_db *db = mem_zalloc(sizeof(*db));
-    db->words[0] = n->hash;
-    db->words[1] = n->count;
-    db->bytes = n->o.snapshot_bytes > sizeof(db->words) ? n->o.snapshot_bytes : sizeof(db->words);
+    db->header[0] = n->hash;
+    db->header[1] = n->count;
+    db->bytes = n->o.snapshot_bytes > sizeof(db->header) ? n->o.snapshot_bytes : sizeof(db->header);
     struct peer_snapshot s = {
         .message = m,
         .meta = &n->app.meta,
@@ -138,7 +138,7 @@ static void snapshot_send(struct peer_node *n, const struct raft_message *m)
 
 static void db_check(const struct fake_db *db, struct slice content)
 {
-    for (size_t i = sizeof(db->words); i < content.len; i++) {
+    for (size_t i = sizeof(db->header); i < content.len; i++) {
         ensure(content.data[i] == fake_byte(db, i));
     }
 }
@@ -151,15 +151,15 @@ static int on_snapshot(void *arg, const struct peer_snapshot_in *in)
     raft_index index = in->message->snapshot->meta.index;
     n->snapshots_in++;
     int err = env_read_file(n->o.env->disk, in->path, 1u << 30, &content);
-    ensure(err == 0 && content.len >= sizeof(db.words));
-    memcpy(db.words, content.data, sizeof(db.words));
+    ensure(err == 0 && content.len >= sizeof(db.header));
+    memcpy(db.header, content.data, sizeof(db.header));
     db_check(&db, buf_slice(&content));
     buf_deinit(&content);
     err = peer_node_step(n, &(struct raft_event){.type = RAFT_EV_MESSAGE, .message = in->message});
     raft_index first = raft_log_first_index(n->raft);
     if (err == 0 && first == index + 1) {
-        n->hash = db.words[0];
-        n->count = db.words[1];
+        n->hash = db.header[0];
+        n->count = db.header[1];
     }
     return err;
 }
@@ -176,7 +176,7 @@ static void send_all(struct peer_node *n, const struct raft_message *messages, s
     }
 }
 
-static void log_reads_answer(struct peer_node *n, const struct raft_log_read *reads, size_t count)
+static void serve_log_reads(struct peer_node *n, const struct raft_log_read *reads, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         struct raft_event ev = {.type = RAFT_EV_ENTRIES_READ, .read = reads[i]};
@@ -185,7 +185,7 @@ static void log_reads_answer(struct peer_node *n, const struct raft_log_read *re
     }
 }
 
-static void store_write(struct peer_node *n, const struct raft_update *u)
+static void store_write(struct peer_node *n, const struct raft_ready *u)
 {
     n->store.hard = u->hard_changed ? u->hard : n->store.hard;
     if (u->snapshot != NULL) {
@@ -196,11 +196,11 @@ static void store_write(struct peer_node *n, const struct raft_update *u)
 }
 
 /* Updates die with the next step: what is needed later is copied. */
-static void update_take(struct peer_node *n)
+static void process_ready(struct peer_node *n)
 {
-    struct raft_update u;
+    struct raft_ready u;
     struct store_entries committed = {NULL, 0, 0};
-    raft_take(n->raft, &u);
+    raft_ready(n->raft, &u);
     n->leader = u.soft_changed ? u.leader : n->leader;
     send_all(n, u.messages, u.message_count);
     store_write(n, &u);
@@ -233,7 +233,7 @@ static void update_take(struct peer_node *n)
     if (u.needs_ack) {
         (void)peer_node_step(n, &(struct raft_event){.type = RAFT_EV_APPENDED, .ack = u.ack});
     }
-    log_reads_answer(n, reads, read_count);
+    serve_log_reads(n, reads, read_count);
     store_entries_deinit(&committed);
     mem_free(self);
     mem_free(reads);
@@ -243,8 +243,8 @@ static void drain(void *arg)
 {
     struct peer_node *n = arg;
     n->is_deferred = false;
-    while (!n->is_stopped && raft_has_update(n->raft)) {
-        update_take(n);
+    while (!n->is_stopped && raft_has_ready(n->raft)) {
+        process_ready(n);
     }
 }
 
@@ -294,7 +294,7 @@ static void on_active(void *arg, uint64_t id, bool is_active)
 
 static void on_removed(void *arg)
 {
-    ((struct peer_node *)arg)->told_removed++;
+    ((struct peer_node *)arg)->removal_reports++;
 }
 
 static const struct peer_events peer_node_events = {
@@ -358,25 +358,25 @@ struct peer_node *peer_node_create(const struct peer_node_options *o,
                                    const struct raft_conf_state *conf)
 {
     struct peer_node *n = mem_zalloc(sizeof(*n));
-    struct strs urls = {NULL, 0};
+    struct strv urls = {NULL, 0};
     n->o = *o;
     n->hash = UINT64_C(0xcbf29ce484222325);
-    strs_add(&urls, slice_cstr(o->url));
+    strv_add(&urls, slice_cstr(o->url));
     raft_make(n, conf);
     struct peer_config config = {
         .env = o->env,
         .local_id = o->id,
         .cluster_id = o->cluster_id,
-        .level = level_fixed(o->level),
+        .compat = compat_fixed(o->level),
         .urls = &urls,
         .snap_dir = o->snap_dir,
         .election_ms = 10 * o->heartbeat_ms,
         .events = &peer_node_events,
-        .pages = o->pages,
+        .endpoints = o->endpoints,
         .arg = n,
     };
     n->transport = peer_transport_create(&config);
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     listen(n);
     n->tick.fire = tick_fire;
     o->env->exec->ops->timer_start(o->env->exec, &n->tick, o->heartbeat_ms);

@@ -9,7 +9,7 @@
 #ifndef TEST_LIB_PEER_NODE_H
 #define TEST_LIB_PEER_NODE_H
 
-#include "peer/pages.h"
+#include "peer/endpoints.h"
 #include "peer/peer.h"
 #include "raft/raft.h"
 #include "net/server.h"
@@ -19,13 +19,13 @@ struct peer_node_options {
     struct env *env;
     uint64_t id;
     uint64_t cluster_id;
-    enum level level;
+    enum compat_version level;
     const char *listen; /* "m1:2380" */
     const char *url;    /* advertised */
     const char *snap_dir;
     uint32_t heartbeat_ms;
-    const struct peer_pages *pages; /* may be NULL */
-    size_t snapshot_bytes;          /* of the databases it sends */
+    const struct peer_endpoints *endpoints; /* may be NULL */
+    size_t snapshot_bytes;                  /* of the databases it sends */
     const struct raft_store *store; /* of its life before a crash, not compacted; NULL: none */
     /* Each entry once, in order. May be NULL. */
     void (*on_apply)(void *arg, const struct raft_entry *e);
@@ -46,7 +46,7 @@ struct peer_node {
     uint64_t leader;
     uint64_t removed[16];
     size_t removed_count;
-    unsigned unreachables, snapshots_ok, snapshots_failed, snapshots_in, told_removed,
+    unsigned unreachables, snapshots_ok, snapshots_failed, snapshots_in, removal_reports,
         active_reports, inactive_reports;
     bool is_deferred;
     bool is_stopped;

@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/prng.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 #include "test/lib/raft_store.h"
 
 enum {
@@ -36,7 +36,7 @@ struct write {
     struct store_entries entries;
     bool has_snapshot;
     struct raft_snapshot snapshot;
-    struct packet **after;
+    struct packet **send_after_sync;
     size_t after_count;
     bool needs_ack;
     struct raft_append_ack ack;
@@ -57,7 +57,7 @@ struct member {
 };
 
 /* What the whole cluster may know about an entry. */
-struct fact {
+struct applied_entry {
     raft_term term; /* of the applied entry; 0 = none yet */
     uint64_t content;
 };
@@ -72,7 +72,7 @@ struct cluster {
     struct packet *network[NETWORK_MAX];
     size_t network_count;
     uint64_t leaders[TERM_MAX];
-    struct fact applied[INDEX_MAX];
+    struct applied_entry applied[INDEX_MAX];
     raft_index committed_max; /* known by somebody */
     raft_index read_floor[READS_MAX];
     uint64_t next_read;
@@ -189,7 +189,7 @@ static void step(struct cluster *c, struct member *m, const struct raft_event *e
     }
 }
 
-static void check_reads(struct cluster *c, const struct raft_update *u)
+static void check_reads(struct cluster *c, const struct raft_ready *u)
 {
     for (size_t i = 0; i < u->read_count; i++) {
         uint64_t number = load_le64(u->reads[i].context.bytes);
@@ -197,7 +197,7 @@ static void check_reads(struct cluster *c, const struct raft_update *u)
     }
 }
 
-static void collect_write(struct cluster *c, struct member *m, const struct raft_update *u)
+static void collect_write(struct cluster *c, struct member *m, const struct raft_ready *u)
 {
     CLUSTER_ENSURE(c, u->must_sync || (u->entry_count == 0 && u->snapshot == NULL));
     struct write *w = &m->writes[m->write_count++];
@@ -210,17 +210,17 @@ static void collect_write(struct cluster *c, struct member *m, const struct raft
     if (w->has_snapshot) {
         w->snapshot = *u->snapshot;
     }
-    w->after = mem_alloc_array(u->messages_synced_count + 1, sizeof(*w->after));
+    w->send_after_sync = mem_alloc_array(u->messages_synced_count + 1, sizeof(*w->send_after_sync));
     for (size_t i = 0; i < u->messages_synced_count; i++) {
-        w->after[w->after_count++] = packet_create(&u->messages_synced[i]);
+        w->send_after_sync[w->after_count++] = packet_create(&u->messages_synced[i]);
     }
 }
 
 /* Takes the update of a member: writes and applications are queued, messages leave. */
 static void collect(struct cluster *c, struct member *m)
 {
-    struct raft_update u;
-    raft_take(m->raft, &u);
+    struct raft_ready u;
+    raft_ready(m->raft, &u);
     check_reads(c, &u);
     for (size_t i = 0; i < u.message_count; i++) {
         network_send(c, packet_create(&u.messages[i]));
@@ -240,9 +240,9 @@ static void collect(struct cluster *c, struct member *m)
 static void write_free(struct write *w)
 {
     for (size_t i = 0; i < w->after_count; i++) {
-        packet_destroy(w->after[i]);
+        packet_destroy(w->send_after_sync[i]);
     }
-    mem_free(w->after);
+    mem_free(w->send_after_sync);
     store_entries_deinit(&w->entries);
 }
 
@@ -263,7 +263,7 @@ static void complete_write(struct cluster *c, struct member *m)
     }
     raft_store_append(&m->store, w.entries.data, w.entries.len);
     for (size_t i = 0; i < w.after_count; i++) {
-        struct packet *p = w.after[i];
+        struct packet *p = w.send_after_sync[i];
         if (p->m.to != m->id) {
             network_send(c, packet_create(&p->m));
         } else {
@@ -290,10 +290,10 @@ static void apply_conf(struct cluster *c, struct member *m, const struct raft_en
 
 static void apply_one(struct cluster *c, struct member *m, const struct raft_entry *e)
 {
-    struct fact *f = &c->applied[e->index];
+    struct applied_entry *f = &c->applied[e->index];
     CLUSTER_ENSURE(c, e->index == m->app.meta.index + 1);
     CLUSTER_ENSURE(c, f->term == 0 || (f->term == e->term && f->content == content_of(e)));
-    *f = (struct fact){e->term, content_of(e)};
+    *f = (struct applied_entry){e->term, content_of(e)};
     if (e->type != RAFT_ENTRY_NORMAL) {
         apply_conf(c, m, e);
     }
@@ -456,40 +456,40 @@ static void crash(struct cluster *c, struct member *m)
     boot(c, m);
 }
 
-static void act(struct cluster *c, struct member *m, uint64_t die)
+static void random_action(struct cluster *c, struct member *m, uint64_t roll)
 {
-    if (die < 15) {
+    if (roll < 15) {
         step(c, m, &(struct raft_event){.type = RAFT_EV_TICK});
-    } else if (die < 50) {
+    } else if (roll < 50) {
         deliver(c);
-    } else if (die < 70) {
+    } else if (roll < 70) {
         complete_write(c, m);
-    } else if (die < 78) {
+    } else if (roll < 78) {
         apply(c, m);
-    } else if (die < 84) {
+    } else if (roll < 84) {
         propose_data(c, m);
-    } else if (die < 86) {
+    } else if (roll < 86) {
         propose_conf(c, m);
-    } else if (die < 89) {
+    } else if (roll < 89) {
         read_index(c, m);
-    } else if (die < 91) {
+    } else if (roll < 91) {
         serve_read(c, m);
-    } else if (die < 92) {
+    } else if (roll < 92) {
         compact(c, m);
-    } else if (die < 93) {
+    } else if (roll < 93) {
         step(c, m,
              &(struct raft_event){.type = RAFT_EV_UNREACHABLE,
                                   .member = 1 + prng_below(&c->prng, NODES)});
-    } else if (die < 94 && prng_chance(&c->prng, 1, 5)) {
+    } else if (roll < 94 && prng_chance(&c->prng, 1, 5)) {
         step(c, m,
              &(struct raft_event){.type = RAFT_EV_TRANSFER_LEADER,
                                   .member = 1 + prng_below(&c->prng, NODES)});
-    } else if (die < 95 && prng_chance(&c->prng, 1, 10)) {
-        bool is_told = prng_chance(&c->prng, 2, 3) != 0;
+    } else if (roll < 95 && prng_chance(&c->prng, 1, 10)) {
+        bool is_peer_down = prng_chance(&c->prng, 2, 3) != 0;
         step(c, m,
-             &(struct raft_event){.type = is_told ? RAFT_EV_GONE : RAFT_EV_FORGET_LEADER,
+             &(struct raft_event){.type = is_peer_down ? RAFT_EV_PEER_DOWN : RAFT_EV_FORGET_LEADER,
                                   .member = 1 + prng_below(&c->prng, NODES)});
-    } else if (die < 96 && prng_chance(&c->prng, 1, 10)) {
+    } else if (roll < 96 && prng_chance(&c->prng, 1, 10)) {
         crash(c, m);
     } else if (m->write_count < PIPE_MAX) {
         collect(c, m);
@@ -499,7 +499,7 @@ static void act(struct cluster *c, struct member *m, uint64_t die)
 void cluster_step(struct cluster *c)
 {
     c->steps++;
-    act(c, &c->members[prng_below(&c->prng, NODES)], prng_below(&c->prng, 100));
+    random_action(c, &c->members[prng_below(&c->prng, NODES)], prng_below(&c->prng, 100));
 }
 
 /* Everything that waits is done, in order. */
@@ -509,7 +509,7 @@ static void settle(struct cluster *c)
         worked = false;
         for (int i = 0; i < NODES; i++) {
             struct member *m = &c->members[i];
-            if (raft_has_update(m->raft) && m->write_count < PIPE_MAX) {
+            if (raft_has_ready(m->raft) && m->write_count < PIPE_MAX) {
                 collect(c, m);
                 worked = true;
             }
@@ -537,7 +537,7 @@ static struct member *leader(struct cluster *c)
 }
 
 /* All members of the leader's configuration have applied all of its log. */
-static bool is_whole(struct cluster *c, const struct member *lead)
+static bool is_fully_applied(struct cluster *c, const struct member *lead)
 {
     const struct raft_members *members = &lead->raft->tracker.members;
     for (uint32_t i = 0; i < members->count; i++) {
@@ -603,7 +603,7 @@ bool cluster_heals(struct cluster *c)
             propose_data(c, lead);
             settle(c);
         }
-        if (t > HEAL_TICKS_MAX / 2 && lead != NULL && is_whole(c, lead)) {
+        if (t > HEAL_TICKS_MAX / 2 && lead != NULL && is_fully_applied(c, lead)) {
             c->is_healing = false;
             return true;
         }

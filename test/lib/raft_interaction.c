@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "test/lib/raft_post.h"
+#include "test/lib/raft_envelope.h"
 #include "test/lib/raft_text.h"
 
 enum { NODES_MAX = 16 };
@@ -15,9 +15,9 @@ struct node {
     struct raft_store store;
     bool is_async;
     struct raft_snapshot latest; /* state after the last applied entry: what a follower would get */
-    struct post_queue append_work;
-    struct post_queue apply_work;
-    struct raft_hard_state taken_hard;
+    struct envelope_queue append_work;
+    struct envelope_queue apply_work;
+    struct raft_hard_state prev_hard;
     struct raft_log_read reads[NODES_MAX];
     size_t read_count;
     struct interaction *env;
@@ -26,7 +26,7 @@ struct node {
 struct interaction {
     struct node *nodes[NODES_MAX];
     size_t node_count;
-    struct post_queue network;
+    struct envelope_queue network;
     struct buf *out; /* of the running command */
     enum raft_text_level level;
 };
@@ -38,7 +38,7 @@ static bool is_quiet(const struct interaction *env)
     return env->level == TEXT_NONE;
 }
 
-PRINTF_LIKE(2, 3) static void say(struct interaction *env, const char *fmt, ...)
+PRINTF_LIKE(2, 3) static void emit(struct interaction *env, const char *fmt, ...)
 {
     va_list ap;
     va_start(ap, fmt);
@@ -54,23 +54,23 @@ static void on_trace(void *arg, const struct raft *r, const struct raft_trace_li
     struct buf text = BUF_INIT;
     enum raft_text_level level = (enum raft_text_level)raft_text_trace(&text, r, line);
     if (n->env->level <= level) {
-        say(n->env, "%s %s\n", text_level_name(level), buf_cstr(&text));
+        emit(n->env, "%s %s\n", text_level_name(level), buf_cstr(&text));
     }
     buf_deinit(&text);
 }
 
-static void say_post(struct interaction *env, const struct post *p)
+static void emit_message(struct interaction *env, const struct envelope *p)
 {
     struct buf text = BUF_INIT;
     text_message(&text, "", &p->t);
-    say(env, "%s\n", buf_cstr(&text));
+    emit(env, "%s\n", buf_cstr(&text));
     buf_deinit(&text);
 }
 
 typedef void (*node_fn)(struct interaction *env, struct node *n);
 
 /* Runs fn and indents what it says by two blanks. */
-static void say_indented(struct interaction *env, node_fn fn, struct node *n)
+static void emit_indented(struct interaction *env, node_fn fn, struct node *n)
 {
     struct buf inner = BUF_INIT;
     struct buf *outer = env->out;
@@ -80,7 +80,7 @@ static void say_indented(struct interaction *env, node_fn fn, struct node *n)
     char *rest = (char *)(uintptr_t)buf_cstr(&inner);
     for (char *line = strsep(&rest, "\n"); line != NULL; line = strsep(&rest, "\n")) {
         if (rest != NULL || *line != '\0') {
-            say(env, "  %s\n", line);
+            emit(env, "  %s\n", line);
         }
     }
     buf_deinit(&inner);
@@ -96,11 +96,11 @@ static void step(struct node *n, const struct raft_event *ev)
         buf_append_cstr(n->env->out, "raft proposal dropped");
     } else if (rv == ERR_DROPPED && ev->type == RAFT_EV_MESSAGE &&
                ev->message->type == RAFT_MSG_PROP) {
-        say(n->env, "raft proposal dropped\n");
+        emit(n->env, "raft proposal dropped\n");
     } else if (rv == ERR_NOT_FOUND) {
-        say(n->env, "raft: cannot step as peer not found\n");
+        emit(n->env, "raft: cannot step as peer not found\n");
     } else if (rv != 0 && rv != ERR_DROPPED) {
-        say(n->env, "error: %s\n", err_text(rv));
+        emit(n->env, "error: %s\n", err_text(rv));
     }
 }
 
@@ -167,7 +167,7 @@ static void boot_node(struct node *n)
                              .snapshot = n->latest};
     int rv = raft_create(&n->config, &boot, &n->raft);
     ensure(rv == 0);
-    n->taken_hard = n->store.hard;
+    n->prev_hard = n->store.hard;
     raft_check(n->raft);
 }
 
@@ -180,7 +180,7 @@ static void add_node(struct interaction *env, const struct node_options *o)
     n->config = o->config;
     n->config.id = env->node_count;
     n->config.apply_unstable = !o->is_async;
-    n->config.asks_unsynced = !o->has_durable_terms;
+    n->config.unsafe_early_vote_requests = !o->has_durable_terms;
     n->config.trace = on_trace;
     n->config.trace_arg = n;
     n->is_async = o->is_async;
@@ -256,15 +256,15 @@ struct ready {
     bool has_snapshot;
     struct raft_snapshot snapshot;
     struct store_entries committed;
-    struct post_queue messages;
-    struct post_queue self; /* to ourselves, after the write */
+    struct envelope_queue messages;
+    struct envelope_queue self; /* to ourselves, after the write */
     bool needs_ack;
     struct raft_append_ack ack;
     struct raft_read_state *reads;
     size_t read_count;
 };
 
-static struct post *append_message(const struct node *n, const struct raft_update *u)
+static struct envelope *append_message(const struct node *n, const struct raft_ready *u)
 {
     struct raft_message m = {.type = (enum raft_message_type)TEXT_MSG_STORAGE_APPEND,
                              .to = TEXT_APPEND_THREAD,
@@ -276,10 +276,10 @@ static struct post *append_message(const struct node *n, const struct raft_updat
         m.term = u->hard.term;
         m.commit = u->hard.commit;
     }
-    struct post *p = post_create(&m);
+    struct envelope *p = envelope_create(&m);
     p->t.vote = u->hard_changed ? u->hard.vote : 0;
     for (size_t i = 0; i < u->messages_synced_count; i++) {
-        post_respond(p, &u->messages_synced[i], NULL);
+        envelope_add_response(p, &u->messages_synced[i], NULL);
     }
     if (u->needs_ack) {
         m = (struct raft_message){.type = (enum raft_message_type)TEXT_MSG_STORAGE_APPEND_RESP,
@@ -289,58 +289,58 @@ static struct post *append_message(const struct node *n, const struct raft_updat
                                   .log_term = u->ack.last.term,
                                   .index = u->ack.last.index,
                                   .snapshot = u->snapshot};
-        post_respond(p, &m, &u->ack);
+        envelope_add_response(p, &m, &u->ack);
     }
     return p;
 }
 
-static struct post *apply_message(const struct node *n, const struct raft_update *u)
+static struct envelope *apply_message(const struct node *n, const struct raft_ready *u)
 {
     struct raft_message m = {.type = (enum raft_message_type)TEXT_MSG_STORAGE_APPLY,
                              .to = TEXT_APPLY_THREAD,
                              .from = n->config.id,
                              .entries = u->committed,
                              .entry_count = u->committed_count};
-    struct post *p = post_create(&m);
+    struct envelope *p = envelope_create(&m);
     m.type = (enum raft_message_type)TEXT_MSG_STORAGE_APPLY_RESP;
     m.to = n->config.id;
     m.from = TEXT_APPLY_THREAD;
-    post_respond(p, &m, NULL);
+    envelope_add_response(p, &m, NULL);
     return p;
 }
 
-static void take_messages(const struct node *n, const struct raft_update *u, struct ready *rd)
+static void take_messages(const struct node *n, const struct raft_ready *u, struct ready *rd)
 {
     for (size_t i = 0; i < u->message_count; i++) {
-        post_queue_push(&rd->messages, post_create(&u->messages[i]));
+        envelope_queue_push(&rd->messages, envelope_create(&u->messages[i]));
     }
     if (n->is_async) {
         if (u->has_append) {
-            post_queue_push(&rd->messages, append_message(n, u));
+            envelope_queue_push(&rd->messages, append_message(n, u));
         }
         if (u->committed_count > 0) {
-            post_queue_push(&rd->messages, apply_message(n, u));
+            envelope_queue_push(&rd->messages, apply_message(n, u));
         }
         return;
     }
     for (size_t i = 0; i < u->messages_synced_count; i++) {
         const struct raft_message *m = &u->messages_synced[i];
-        post_queue_push(m->to == n->config.id ? &rd->self : &rd->messages, post_create(m));
+        envelope_queue_push(m->to == n->config.id ? &rd->self : &rd->messages, envelope_create(m));
     }
 }
 
 static void take_ready(struct node *n, struct ready *rd)
 {
-    struct raft_update u;
-    raft_take(n->raft, &u);
+    struct raft_ready u;
+    raft_ready(n->raft, &u);
     rd->soft_changed = u.soft_changed;
     rd->role = u.role;
     rd->leader = u.leader;
     /* etcd's flag leaves snapshots out. */
     rd->must_sync =
-        u.entry_count > 0 || u.hard.term != n->taken_hard.term || u.hard.vote != n->taken_hard.vote;
+        u.entry_count > 0 || u.hard.term != n->prev_hard.term || u.hard.vote != n->prev_hard.vote;
     ensure(u.must_sync == (rd->must_sync || u.snapshot != NULL));
-    n->taken_hard = u.hard;
+    n->prev_hard = u.hard;
     rd->hard_changed = u.hard_changed;
     rd->hard = u.hard;
     rd->needs_ack = u.needs_ack;
@@ -407,14 +407,14 @@ static void text_ready(struct buf *out, const struct ready *rd)
     }
 }
 
-static void say_ready(struct interaction *env, const struct ready *rd)
+static void emit_ready(struct interaction *env, const struct ready *rd)
 {
     struct buf text = BUF_INIT;
     text_ready(&text, rd);
     if (text.len == 0) {
-        say(env, "<empty Ready>");
+        emit(env, "<empty Ready>");
     } else {
-        say(env, "Ready MustSync=%s:\n%s", rd->must_sync ? "true" : "false", buf_cstr(&text));
+        emit(env, "Ready MustSync=%s:\n%s", rd->must_sync ? "true" : "false", buf_cstr(&text));
     }
     buf_deinit(&text);
 }
@@ -423,9 +423,9 @@ static void say_ready(struct interaction *env, const struct ready *rd)
 static void advance(struct node *n, struct ready *rd)
 {
     while (rd->self.len > 0) {
-        struct post *p = post_queue_take(&rd->self, 0);
+        struct envelope *p = envelope_queue_take(&rd->self, 0);
         step(n, &(struct raft_event){.type = RAFT_EV_MESSAGE, .message = &p->t.m});
-        post_destroy(p);
+        envelope_destroy(p);
     }
     if (rd->needs_ack) {
         step(n, &(struct raft_event){.type = RAFT_EV_APPENDED, .ack = rd->ack});
@@ -441,17 +441,20 @@ static void process_ready(struct interaction *env, struct node *n)
     struct ready *rd = mem_zalloc(sizeof(*rd));
     take_ready(n, rd);
     raft_check(n->raft);
-    say_ready(env, rd);
+    emit_ready(env, rd);
     if (!n->is_async) {
         write_storage(n, rd->hard_changed ? &rd->hard : NULL,
                       rd->has_snapshot ? &rd->snapshot : NULL, rd->entries.data, rd->entries.len);
         apply_entries(n, rd->committed.data, rd->committed.len);
     }
     while (rd->messages.len > 0) {
-        struct post *p = post_queue_take(&rd->messages, 0);
+        struct envelope *p = envelope_queue_take(&rd->messages, 0);
         bool to_append = p->t.m.to == TEXT_APPEND_THREAD;
         bool to_apply = p->t.m.to == TEXT_APPLY_THREAD;
-        post_queue_push(to_append ? &n->append_work : to_apply ? &n->apply_work : &env->network, p);
+        envelope_queue_push(to_append  ? &n->append_work
+                            : to_apply ? &n->apply_work
+                                       : &env->network,
+                            p);
     }
     if (!n->is_async) {
         advance(n, rd);
@@ -463,53 +466,53 @@ static void process_ready(struct interaction *env, struct node *n)
 }
 
 /* Says the responses of storage work and puts them on the network. */
-static void respond(struct interaction *env, struct post *work)
+static void respond(struct interaction *env, struct envelope *work)
 {
-    say(env, "Responses:\n");
+    emit(env, "Responses:\n");
     for (size_t i = 0; i < work->t.response_count; i++) {
-        struct post *p = post_create(&work->responses[i].t.m);
+        struct envelope *p = envelope_create(&work->responses[i].t.m);
         p->ack = work->responses[i].ack;
-        say_post(env, p);
-        post_queue_push(&env->network, p);
+        emit_message(env, p);
+        envelope_queue_push(&env->network, p);
     }
 }
 
-static void say_work(struct interaction *env, struct post *work)
+static void emit_work(struct interaction *env, struct envelope *work)
 {
     size_t responses = work->t.response_count;
     work->t.response_count = 0;
-    say(env, "Processing:\n");
-    say_post(env, work);
+    emit(env, "Processing:\n");
+    emit_message(env, work);
     work->t.response_count = responses;
 }
 
 static void process_append(struct interaction *env, struct node *n)
 {
     if (n->append_work.len == 0) {
-        say(env, "no append work to perform");
+        emit(env, "no append work to perform");
         return;
     }
-    struct post *work = post_queue_take(&n->append_work, 0);
+    struct envelope *work = envelope_queue_take(&n->append_work, 0);
     const struct raft_message *m = &work->t.m;
     struct raft_hard_state hard = {m->term, work->t.vote, m->commit};
-    say_work(env, work);
+    emit_work(env, work);
     write_storage(n, raft_hard_state_is_empty(&hard) ? NULL : &hard, m->snapshot, m->entries,
                   m->entry_count);
     respond(env, work);
-    post_destroy(work);
+    envelope_destroy(work);
 }
 
 static void process_apply(struct interaction *env, struct node *n)
 {
     if (n->apply_work.len == 0) {
-        say(env, "no apply work to perform");
+        emit(env, "no apply work to perform");
         return;
     }
-    struct post *work = post_queue_take(&n->apply_work, 0);
-    say_work(env, work);
+    struct envelope *work = envelope_queue_take(&n->apply_work, 0);
+    emit_work(env, work);
     apply_entries(n, work->t.m.entries, work->t.m.entry_count);
     respond(env, work);
-    post_destroy(work);
+    envelope_destroy(work);
 }
 
 static void process_log_reads(struct interaction *env, struct node *n)
@@ -520,8 +523,8 @@ static void process_log_reads(struct interaction *env, struct node *n)
         n->read_count--;
         memmove(&n->reads[0], &n->reads[1], n->read_count * sizeof(n->reads[0]));
         ev.entries = raft_store_read(&n->store, ev.read.lo, ev.read.hi, &ev.entry_count);
-        say(env, "read [%" PRIu64 ", %" PRIu64 ") for %" PRIx64 ": %zu entries\n", ev.read.lo,
-            ev.read.hi, ev.read.to, ev.entry_count);
+        emit(env, "read [%" PRIu64 ", %" PRIu64 ") for %" PRIx64 ": %zu entries\n", ev.read.lo,
+             ev.read.hi, ev.read.to, ev.entry_count);
         step(n, &ev);
     }
 }
@@ -533,7 +536,7 @@ static bool is_local(const struct raft_message *m)
     return m->from == m->to || m->from == TEXT_APPEND_THREAD || m->from == TEXT_APPLY_THREAD;
 }
 
-static void deliver_post(struct interaction *env, const struct post *p)
+static void deliver_one(struct interaction *env, const struct envelope *p)
 {
     struct node *n = env->nodes[p->t.m.to - 1];
     const struct raft_message *m = &p->t.m;
@@ -550,26 +553,26 @@ static void deliver_post(struct interaction *env, const struct post *p)
 /* Delivers or drops what waits for a member now, not what that leads to; returns how many. */
 static size_t deliver(struct interaction *env, uint64_t to, int type, bool drop)
 {
-    struct post_queue *due = mem_zalloc(sizeof(*due));
+    struct envelope_queue *due = mem_zalloc(sizeof(*due));
     size_t n = 0;
     for (size_t i = 0; i < env->network.len;) {
         const struct raft_message *m = &env->network.items[i]->t.m;
         if (m->to == to && !(drop && is_local(m)) && (type < 0 || (int)m->type == type)) {
-            post_queue_push(due, post_queue_take(&env->network, i));
+            envelope_queue_push(due, envelope_queue_take(&env->network, i));
         } else {
             i++;
         }
     }
     for (; due->len > 0; n++) {
-        struct post *p = post_queue_take(due, 0);
+        struct envelope *p = envelope_queue_take(due, 0);
         if (drop) {
-            say(env, "dropped: ");
+            emit(env, "dropped: ");
         }
-        say_post(env, p);
+        emit_message(env, p);
         if (!drop) {
-            deliver_post(env, p);
+            deliver_one(env, p);
         }
-        post_destroy(p);
+        envelope_destroy(p);
     }
     mem_free(due);
     return n;
@@ -580,7 +583,7 @@ static void deliver_all(struct interaction *env, struct node *n)
     deliver(env, n->config.id, -1, false);
 }
 
-static bool has_post_for(const struct interaction *env, uint64_t to)
+static bool has_message_for(const struct interaction *env, uint64_t to)
 {
     for (size_t i = 0; i < env->network.len; i++) {
         if (env->network.items[i]->t.m.to == to) {
@@ -606,7 +609,7 @@ static void cmd_deliver(struct interaction *env, const struct script_cmd *cmd)
         }
     }
     if (n == 0) {
-        say(env, "no messages\n");
+        emit(env, "no messages\n");
     }
 }
 
@@ -642,8 +645,8 @@ static void for_nodes(struct interaction *env, const struct script_cmd *cmd, con
     size_t n = named_nodes(env, cmd, nodes);
     for (size_t i = 0; i < n; i++) {
         if (n > 1) {
-            say(env, "> %" PRIu64 " %s\n", nodes[i]->config.id, title);
-            say_indented(env, fn, nodes[i]);
+            emit(env, "> %" PRIu64 " %s\n", nodes[i]->config.id, title);
+            emit_indented(env, fn, nodes[i]);
         } else {
             fn(env, nodes[i]);
         }
@@ -654,16 +657,16 @@ static bool stabilize_ready(struct interaction *env, struct node **nodes, size_t
 {
     bool worked = false;
     for (size_t i = 0; i < n; i++) {
-        if (raft_has_update(nodes[i]->raft)) {
-            say(env, "> %" PRIu64 " handling Ready\n", nodes[i]->config.id);
-            say_indented(env, process_ready, nodes[i]);
+        if (raft_has_ready(nodes[i]->raft)) {
+            emit(env, "> %" PRIu64 " handling Ready\n", nodes[i]->config.id);
+            emit_indented(env, process_ready, nodes[i]);
             worked = true;
         }
     }
     for (size_t i = 0; i < n; i++) {
-        if (has_post_for(env, nodes[i]->config.id)) {
-            say(env, "> %" PRIu64 " receiving messages\n", nodes[i]->config.id);
-            say_indented(env, deliver_all, nodes[i]);
+        if (has_message_for(env, nodes[i]->config.id)) {
+            emit(env, "> %" PRIu64 " receiving messages\n", nodes[i]->config.id);
+            emit_indented(env, deliver_all, nodes[i]);
             worked = true;
         }
     }
@@ -674,14 +677,14 @@ static bool stabilize_work(struct interaction *env, struct node **nodes, size_t 
 {
     bool worked = false;
     for (size_t i = 0; i < n; i++) {
-        struct post_queue *work = is_apply ? &nodes[i]->apply_work : &nodes[i]->append_work;
+        struct envelope_queue *work = is_apply ? &nodes[i]->apply_work : &nodes[i]->append_work;
         if (work->len > 0) {
-            say(env, "> %" PRIu64 " processing %s thread\n", nodes[i]->config.id,
-                is_apply ? "apply" : "append");
+            emit(env, "> %" PRIu64 " processing %s thread\n", nodes[i]->config.id,
+                 is_apply ? "apply" : "append");
             worked = true;
         }
         while (work->len > 0) {
-            say_indented(env, is_apply ? process_apply : process_append, nodes[i]);
+            emit_indented(env, is_apply ? process_apply : process_append, nodes[i]);
         }
     }
     return worked;
@@ -692,8 +695,8 @@ static bool stabilize_reads(struct interaction *env, struct node **nodes, size_t
     bool worked = false;
     for (size_t i = 0; i < n; i++) {
         if (nodes[i]->read_count > 0) {
-            say(env, "> %" PRIu64 " reading the log\n", nodes[i]->config.id);
-            say_indented(env, process_log_reads, nodes[i]);
+            emit(env, "> %" PRIu64 " reading the log\n", nodes[i]->config.id);
+            emit_indented(env, process_log_reads, nodes[i]);
             worked = true;
         }
     }
@@ -734,11 +737,11 @@ static void cmd_raft_log(struct interaction *env, struct node *n)
     const struct raft_store *s = &n->store;
     struct buf text = BUF_INIT;
     if (s->entries.len == 0) {
-        say(env, "log is empty: first index=%" PRIu64 ", last index=%" PRIu64, s->base.index + 1,
-            s->base.index);
+        emit(env, "log is empty: first index=%" PRIu64 ", last index=%" PRIu64, s->base.index + 1,
+             s->base.index);
     }
     text_entries(&text, s->entries.data, s->entries.len);
-    say(env, "%s", buf_cstr(&text));
+    emit(env, "%s", buf_cstr(&text));
     buf_deinit(&text);
 }
 
@@ -759,8 +762,9 @@ static void cmd_raft_state(struct interaction *env)
         struct raft_status st;
         raft_status(r, &st);
         bool is_voter = raft_members_is_voter(&r->tracker.members, st.id);
-        say(env, "%" PRIu64 ": %s %s Term:%" PRIu64 " Lead:%" PRIu64 "\n", st.id,
-            raft_text_role(st.role), is_voter ? "(Voter)" : "(Non-Voter)", st.hard.term, st.leader);
+        emit(env, "%" PRIu64 ": %s %s Term:%" PRIu64 " Lead:%" PRIu64 "\n", st.id,
+             raft_text_role(st.role), is_voter ? "(Voter)" : "(Non-Voter)", st.hard.term,
+             st.leader);
     }
 }
 
@@ -772,7 +776,7 @@ static void cmd_status(struct interaction *env, struct node *n)
     if (st.role == RAFT_LEADER) {
         text_members(&text, &n->raft->tracker.members);
     }
-    say(env, "%s", buf_cstr(&text));
+    emit(env, "%s", buf_cstr(&text));
     buf_deinit(&text);
 }
 
@@ -830,12 +834,12 @@ static void cmd_send_snapshot(struct interaction *env, const struct script_cmd *
                              .from = from->config.id,
                              .to = node_at(env, cmd->args[1].key)->config.id,
                              .snapshot = &from->latest};
-    struct post *p = post_create(&m);
+    struct envelope *p = envelope_create(&m);
     struct buf text = BUF_INIT;
     text_message(&text, "", &p->t);
-    say(env, "%s", buf_cstr(&text));
+    emit(env, "%s", buf_cstr(&text));
     buf_deinit(&text);
-    post_queue_push(&env->network, p);
+    envelope_queue_push(&env->network, p);
 }
 
 static void cmd_read_index(struct interaction *env, const struct script_cmd *cmd)
@@ -850,8 +854,8 @@ static void cmd_read_index(struct interaction *env, const struct script_cmd *cmd
 /* What was handed out but not written is gone, and so is all that waits for it. */
 static void cmd_crash(struct node *n)
 {
-    post_queue_deinit(&n->append_work);
-    post_queue_deinit(&n->apply_work);
+    envelope_queue_deinit(&n->append_work);
+    envelope_queue_deinit(&n->apply_work);
     n->read_count = 0;
     raft_destroy(n->raft);
     boot_node(n);
@@ -967,12 +971,12 @@ void interaction_destroy(struct interaction *env)
 {
     for (size_t i = 0; i < env->node_count; i++) {
         struct node *n = env->nodes[i];
-        post_queue_deinit(&n->append_work);
-        post_queue_deinit(&n->apply_work);
+        envelope_queue_deinit(&n->append_work);
+        envelope_queue_deinit(&n->apply_work);
         raft_store_deinit(&n->store);
         raft_destroy(n->raft);
         mem_free(n);
     }
-    post_queue_deinit(&env->network);
+    envelope_queue_deinit(&env->network);
     mem_free(env);
 }

@@ -11,7 +11,7 @@
  *   crash <id>                    restart from what is durable
  * Both forms of etcd's Ready are made of the one update that raft gives out: with
  * async-storage-writes=true as it is, else written and acknowledged at once.  durable-terms=true:
- * as members run, see raft_config.asks_unsynced.
+ * as members run, see raft_config.unsafe_early_vote_requests.
  */
 #ifndef TEST_LIB_RAFT_INTERACTION_H
 #define TEST_LIB_RAFT_INTERACTION_H

@@ -9,7 +9,7 @@
 enum { VOTERS_MAX = 2 * RAFT_MEMBERS_MAX };
 
 /* What is known about each voter: an index, or 1 = no and 2 = yes; 0 = nothing. */
-struct known {
+struct voter_inputs {
     uint64_t ids[VOTERS_MAX];
     uint64_t values[VOTERS_MAX];
     size_t count;
@@ -21,10 +21,10 @@ struct quorum_case {
     bool is_joint;
     uint64_t inputs[VOTERS_MAX];
     size_t input_count;
-    struct known known;
+    struct voter_inputs known;
 };
 
-static uint64_t lookup(const struct known *k, uint64_t id)
+static uint64_t lookup(const struct voter_inputs *k, uint64_t id)
 {
     for (size_t i = 0; i < k->count; i++) {
         if (k->ids[i] == id) {
@@ -76,7 +76,7 @@ static void parse_case(const struct script_cmd *cmd, struct quorum_case *c, uint
 
 static void assign_inputs(struct quorum_case *c, const uint64_t *order, size_t order_count)
 {
-    struct known *k = &c->known;
+    struct voter_inputs *k = &c->known;
     for (size_t i = 0; i < order_count; i++) {
         bool is_new = true;
         for (size_t j = 0; j < k->count; j++) {
@@ -99,7 +99,7 @@ static void print_index(struct buf *out, raft_index index)
     }
 }
 
-static size_t bar_length(const struct known *k, uint64_t id)
+static size_t bar_length(const struct voter_inputs *k, uint64_t id)
 {
     size_t smaller = 0;
     for (size_t i = 0; i < k->count; i++) {
@@ -118,7 +118,7 @@ static void print_repeated(struct buf *out, char c, size_t n)
 /* The acknowledged indexes as bars. */
 static void describe(struct buf *out, const struct quorum_case *c)
 {
-    const struct known *k = &c->known;
+    const struct voter_inputs *k = &c->known;
     struct raft_ids all = c->cfg;
     for (uint32_t i = 0; i < c->cfgj.count; i++) {
         raft_ids_add(&all, c->cfgj.ids[i]);
@@ -151,7 +151,7 @@ static void check_same(struct buf *out, raft_index index, raft_index other, cons
 static void check_overlays(struct buf *out, const struct quorum_case *c, raft_index index)
 {
     for (size_t i = 0; i < c->known.count; i++) {
-        struct known lower = c->known;
+        struct voter_inputs lower = c->known;
         if (index > lower.values[i] && lower.values[i] > 0) {
             lower.values[i]--;
             check_same(out, index, quorum_majority_committed(&c->cfg, acked, &lower), "overlay");
@@ -164,7 +164,7 @@ static void check_overlays(struct buf *out, const struct quorum_case *c, raft_in
 static void run_committed(struct buf *out, const struct quorum_case *c)
 {
     const struct raft_ids none = {0};
-    const struct known *k = &c->known;
+    const struct voter_inputs *k = &c->known;
     raft_index index = quorum_joint_committed(&c->cfg, &c->cfgj, acked, k);
     describe(out, c);
     if (c->is_joint) {

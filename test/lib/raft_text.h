@@ -7,7 +7,7 @@
 
 #include "base/buf.h"
 #include "raft/quorum.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 #include "raft/text.h"
 #include "raft/trace.h"
 

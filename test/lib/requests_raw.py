@@ -56,7 +56,7 @@ class Caller(Client):
         super().__init__(port)
         self.headers = [('token', token)] if token else []
 
-    def ask(self, path, body=b''):
+    def request(self, path, body=b''):
         return self.call(path, body, self.headers)
 
     def start(self, path, body):
@@ -85,27 +85,27 @@ class Caller(Client):
 
     def fill(self, prefix, count, value=b'v'):
         for first in range(0, count, 128):
-            self.ask(KV + 'Txn', txn(success=[op_put(b'%s%06d' % (prefix, i), value)
+            self.request(KV + 'Txn', txn(success=[op_put(b'%s%06d' % (prefix, i), value)
                                               for i in range(first, min(count, first + 128))]))
 
     def add_user(self, name, *permissions):
         """The password is the name.  permissions: (type, key, end)."""
-        self.ask(AUTH + 'UserAdd', message((1, name), (2, name)))
-        self.ask(AUTH + 'RoleAdd', message((1, name)))
-        self.ask(AUTH + 'UserGrantRole', message((1, name), (2, name)))
+        self.request(AUTH + 'UserAdd', message((1, name), (2, name)))
+        self.request(AUTH + 'RoleAdd', message((1, name)))
+        self.request(AUTH + 'UserGrantRole', message((1, name), (2, name)))
         for kind, key, end in permissions:
-            self.ask(AUTH + 'RoleGrantPermission', message((1, name), (2, message((1, kind), (2, key), (3, end)))))
+            self.request(AUTH + 'RoleGrantPermission', message((1, name), (2, message((1, kind), (2, key), (3, end)))))
 
     def enable_auth(self):
         self.add_user(b'root')
-        self.ask(AUTH + 'AuthEnable')
+        self.request(AUTH + 'AuthEnable')
 
     def login(self, name):
-        return dict(fields(self.ask(AUTH + 'Authenticate', message((1, name), (2, name)))))[2].decode()
+        return dict(fields(self.request(AUTH + 'Authenticate', message((1, name), (2, name)))))[2].decode()
 
     def log_position(self):
         """(term, index) of the member's Raft log."""
-        status = dict(fields(self.ask('/etcdserverpb.Maintenance/Status')))
+        status = dict(fields(self.request('/etcdserverpb.Maintenance/Status')))
         return status[6], status[5]
 
 

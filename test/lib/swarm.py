@@ -1,11 +1,11 @@
-"""Members of a cluster, greedy clients (abuse.py) beside an innocent one (innocent.py), and what must hold."""
+"""Members of a cluster, greedy clients (abuse.py) beside an innocent one (well_behaved_client.py), and what must hold."""
 import random
 import time
 
 from abuse import KINDS, Abuse, fill
 from cluster import Cluster
-from innocent import Innocent
-from way import Way, with_users
+from well_behaved_client import WellBehavedClient
+from endpoint import Endpoint, enable_auth
 
 HOW = ('plain', 'users', 'certificates')
 KEYS = 10_000
@@ -16,11 +16,11 @@ def cluster_of(t, size, how, keys=KEYS, **kw):
     c = Cluster(t, size, is_tls=how == 'certificates', **kw).start()
     leader = c.leader()
     if how == 'users':
-        with_users(c.ctl)
+        enable_auth(c.ctl)
         flags = c.flags
         c.flags = lambda members=None: [*flags(members), '--user', 'root:root']
         c.wait()  # all members know of it
-    c.ways = [Way(m.client_port, certs=c.certs, user='root' if how == 'users' else '')
+    c.ways = [Endpoint(m.client_port, certs=c.certs, user='root' if how == 'users' else '')
               for m in sorted(c.members, key=lambda m: m is not leader)]
     fill(c.ways[0], keys)
     return c
@@ -30,14 +30,14 @@ def terms(c):
     return {s['raftTerm'] for s in c.status().values()}
 
 
-class Beside:
+class AbuseRun:
     """with Beside(cluster, kinds, seed) as b: time passes.  Then nobody has lost anything, and the leader leads."""
 
     def __init__(self, c, kinds, seed):
         dice = random.Random(seed)
         self.c, self.term, self.leader = c, terms(c), c.leader()
         self.abuse = Abuse([(k, c.ways[0] if i % 2 == 0 else dice.choice(c.ways), f'{seed}/{i}') for i, k in enumerate(kinds)])
-        self.innocent = Innocent(c.ways[0])
+        self.innocent = WellBehavedClient(c.ways[0])
 
     def __enter__(self):
         self.abuse.__enter__()
@@ -48,9 +48,9 @@ class Beside:
         self.innocent.__exit__()
         self.abuse.__exit__()
         if kind is None:
-            self.judge()
+            self.verify()
 
-    def judge(self):
+    def verify(self):
         assert not self.innocent.wrong, self.innocent.wrong
         assert self.innocent.times, 'nothing was asked'
         now = terms(self.c)
@@ -67,7 +67,7 @@ def random_kinds(count, seed):
 
 def quiet(c, secs):
     """What the innocent client has when it is alone."""
-    with Innocent(c.ways[0]) as i:
+    with WellBehavedClient(c.ways[0]) as i:
         time.sleep(secs)
     assert not i.wrong, i.wrong
     return i

@@ -6,7 +6,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import ROOT, main  # noqa: E402
-from throwaway import APT, Root  # noqa: E402
+from overlay_root import APT, Root  # noqa: E402
 
 OUT = ROOT / 'build/deb'
 # A member of the installed package, as its user, in a network of its own.
@@ -24,7 +24,7 @@ def built(t):
     return root
 
 
-def newer(root):
+def build_next_version(root):
     """The same packages, a version on, and with another default in the settings."""
     root.run(f'''set -e; cd {OUT}; mkdir next
 for p in cairn cairn-client cairn-etcd-compat; do
@@ -51,7 +51,7 @@ def test_packages(t):
 
     # Upgraded: what was said in the settings stays.
     root.run('sed -i "s/^#ETCD_NAME=.*/ETCD_NAME=mine/" /etc/default/cairn')
-    newer(root)
+    build_next_version(root)
     root.run(f'cd {OUT}/next && dpkg --force-confold -i cairn.deb cairn-client.deb')
     assert '+next' in root.run("dpkg-query -W cairn")[0]
     root.run('grep -qx ETCD_NAME=mine /etc/default/cairn')

@@ -15,14 +15,14 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, ROOT, Skip, free_port, main  # noqa: E402
-from throwaway import Root  # noqa: E402
+from overlay_root import Root  # noqa: E402
 
 BUILD_S = HANG_S * 15
 PROGRAMS = ('cairn', 'cairnctl', 'cairnutl')
 made = {}  # the static programs of this run
 
 
-def sources(folder):
+def copy_sources(folder):
     """The tree without what was built in it."""
     names = subprocess.run(['git', 'ls-files', '-z', '-c', '-o', '--exclude-standard'], cwd=ROOT, capture_output=True,
                            check=True).stdout.decode().split('\0')
@@ -35,7 +35,7 @@ def sources(folder):
 def built(t, name):
     """The folder of make dist in a copy of the tree; nothing compiled before is taken."""
     tree = t.dir / name / 'tree'
-    sources(tree)
+    copy_sources(tree)
     env = {**os.environ, 'CCACHE_DISABLE': '1', 'SOURCE_DATE_EPOCH': '1700000000', 'MAKEFLAGS': ''}
     r = subprocess.run(['sh', '-c', 'tools/dist.sh out && tools/image.py out'], cwd=tree, env=env, timeout=BUILD_S,
                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
@@ -84,7 +84,7 @@ def run_image(t, path):
     assert t.run([*in_root, '/usr/bin/etcd', '--version'])[0].startswith('etcd Version: 3.7')
 
 
-def first_steps(runner=''):
+def smoke_script(runner=''):
     """In the folder of the programs: a member, a client that writes and reads, a look at the file."""
     url, peer = f'http://127.0.0.1:{free_port()}', f'http://127.0.0.1:{free_port()}'
     return f'''{runner} ./cairn --version
@@ -127,7 +127,7 @@ def on_debian(t, release):
         made.update({program: (tree / program).read_bytes() for program in PROGRAMS})
     for program, data in made.items():
         root.write(f'/srv/debian/opt/{program}', data)
-    said, _ = root.run(f"chroot /srv/debian sh -c '. /etc/os-release; echo $VERSION_CODENAME; cd /opt; {first_steps()}'")
+    said, _ = root.run(f"chroot /srv/debian sh -c '. /etc/os-release; echo $VERSION_CODENAME; cd /opt; {smoke_script()}'")
     assert said.startswith(f'{release}\n') and 'a\nb\n' in said, said
 
 
@@ -147,7 +147,7 @@ def test_arm64(t):
     root.run(f'cd {ROOT} && tools/dist.sh /tmp/arm arm64', timeout=BUILD_S)
     said = root.run(f'''cd /tmp/arm && sha256sum -c SHA256SUMS && cd cairn-*-linux-arm64 || exit 1
 readelf -h cairn | grep AArch64 && ! readelf -lW cairn | grep INTERP || exit 1
-{first_steps('qemu-aarch64-static')}''')[0]
+{smoke_script('qemu-aarch64-static')}''')[0]
     assert 'linux/arm64' in said and 'a\nb\n' in said, said
 
 

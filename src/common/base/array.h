@@ -2,7 +2,7 @@
  *
  * base/array: room for one more in an array that grows.
  *
- *     ARRAY_ROOM(l->items, l->len, l->cap, 16);
+ *     ARRAY_RESERVE(l->items, l->len, l->cap, 16);
  *     l->items[l->len++] = item;
  *
  * Design      The owner keeps pointer, length and capacity under names of his own (start with NULL,
@@ -19,7 +19,7 @@
 #include "base/buf.h"
 
 /* Evaluates its arguments more than once. */
-#define ARRAY_ROOM(items, len, cap, first)                                                         \
+#define ARRAY_RESERVE(items, len, cap, first)                                                      \
     do {                                                                                           \
         if ((len) == (cap)) {                                                                      \
             size_t array_cap_ = (cap) == 0 ? (size_t)(first) : (size_t)(cap)*2;                    \

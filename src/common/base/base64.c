@@ -8,7 +8,7 @@
 
 #define DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
-void base64_put(struct buf *out, struct slice s, unsigned form)
+void base64_encode(struct buf *out, struct slice s, unsigned form)
 {
     const char *digits = (form & BASE64_URL) != 0 ? DIGITS "-_" : DIGITS "+/";
     size_t used =
@@ -29,7 +29,7 @@ void base64_put(struct buf *out, struct slice s, unsigned form)
 }
 
 /* The six bits of a digit, -1 for any other byte. */
-static int value_of(uint8_t c, unsigned form)
+static int digit_value(uint8_t c, unsigned form)
 {
     if (c >= 'A' && c <= 'Z') {
         return c - 'A';
@@ -66,7 +66,7 @@ static int corrupt(size_t *bad_at, size_t at)
 }
 
 /* The padding that begins at `at`, behind `count` digits; nothing may follow it. */
-static int padding_take(struct slice s, unsigned form, size_t at, size_t count, size_t *bad_at)
+static int parse_padding(struct slice s, unsigned form, size_t at, size_t count, size_t *bad_at)
 {
     size_t i = at + 1;
     if (count < 2) {
@@ -86,8 +86,8 @@ static int padding_take(struct slice s, unsigned form, size_t at, size_t count, 
     return i == s.len ? 0 : corrupt(bad_at, i);
 }
 
-static int quantum_take(struct slice s, unsigned form, size_t *at, struct quantum *q,
-                        size_t *bad_at)
+static int parse_quantum(struct slice s, unsigned form, size_t *at, struct quantum *q,
+                         size_t *bad_at)
 {
     bool is_padded = (form & BASE64_RAW) == 0;
     *q = (struct quantum){.count = 0};
@@ -95,14 +95,14 @@ static int quantum_take(struct slice s, unsigned form, size_t *at, struct quantu
         *at = skip_line_ends(s, *at, form);
         if (*at == s.len) {
             q->is_last = true;
-            bool is_cut = q->count > 0 && (q->count == 1 || is_padded);
-            return is_cut ? corrupt(bad_at, *at - q->count) : 0;
+            bool is_truncated = q->count > 0 && (q->count == 1 || is_padded);
+            return is_truncated ? corrupt(bad_at, *at - q->count) : 0;
         }
         uint8_t c = s.data[*at];
-        int v = value_of(c, form);
+        int v = digit_value(c, form);
         if (v < 0 && c == '=' && is_padded) {
             q->is_last = true;
-            return padding_take(s, form, *at, q->count, bad_at);
+            return parse_padding(s, form, *at, q->count, bad_at);
         }
         if (v < 0) {
             return corrupt(bad_at, *at);
@@ -113,7 +113,7 @@ static int quantum_take(struct slice s, unsigned form, size_t *at, struct quantu
     return 0;
 }
 
-static void quantum_put(const struct quantum *q, struct buf *out)
+static void append_quantum(const struct quantum *q, struct buf *out)
 {
     const uint8_t *d = q->digits;
     uint8_t bytes[3] = {(uint8_t)(d[0] << 2 | d[1] >> 4), (uint8_t)(d[1] << 4 | d[2] >> 2),
@@ -121,14 +121,14 @@ static void quantum_put(const struct quantum *q, struct buf *out)
     buf_append(out, bytes, q->count == 0 ? 0 : q->count - 1);
 }
 
-int base64_take(struct buf *out, struct slice s, unsigned form, size_t *out_bad_at)
+int base64_decode(struct buf *out, struct slice s, unsigned form, size_t *out_bad_at)
 {
     size_t start = out->len;
     size_t bad_at = 0;
     struct quantum q = {.count = 0};
     buf_reserve(out, s.len / 4 * 3 + 3);
     for (size_t at = 0; !q.is_last;) {
-        int err = quantum_take(s, form, &at, &q, &bad_at);
+        int err = parse_quantum(s, form, &at, &q, &bad_at);
         if (err != 0) {
             out->len = start;
             if (out_bad_at != NULL) {
@@ -136,7 +136,7 @@ int base64_take(struct buf *out, struct slice s, unsigned form, size_t *out_bad_
             }
             return err;
         }
-        quantum_put(&q, out);
+        append_quantum(&q, out);
     }
     return 0;
 }

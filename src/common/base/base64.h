@@ -5,7 +5,7 @@
  * Failure     ERR_MALFORMED; out is as long as before then, and *out_bad_at (may be NULL) is the
  *             number in Go's "illegal base64 data at input byte N".
  * Thread      any.
- * See         test/unit/base/text_test.c.
+ * See         test/unit/base/encoding_test.c.
  */
 #ifndef BASE_BASE64_H
 #define BASE_BASE64_H
@@ -20,8 +20,8 @@ enum base64_form {
 };
 
 /* form: flags of enum base64_form. */
-void base64_put(struct buf *out, struct slice s, unsigned form);
+void base64_encode(struct buf *out, struct slice s, unsigned form);
 /* Bits behind the last byte need not be 0, as in Go. */
-MUST_USE int base64_take(struct buf *out, struct slice s, unsigned form, size_t *out_bad_at);
+MUST_USE int base64_decode(struct buf *out, struct slice s, unsigned form, size_t *out_bad_at);
 
 #endif

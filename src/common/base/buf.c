@@ -71,14 +71,14 @@ void buf_append_rune(struct buf *b, uint32_t rune)
 
 void buf_vprintf(struct buf *b, const char *fmt, va_list ap)
 {
-    va_list again;
-    va_copy(again, ap);
+    va_list ap_copy;
+    va_copy(ap_copy, ap);
     int n = vsnprintf(NULL, 0, fmt, ap);
     ensure(n >= 0);
     buf_reserve(b, (size_t)n + 1);
-    (void)vsnprintf((char *)b->data + b->len, (size_t)n + 1, fmt, again);
+    (void)vsnprintf((char *)b->data + b->len, (size_t)n + 1, fmt, ap_copy);
     b->len += (size_t)n;
-    va_end(again);
+    va_end(ap_copy);
 }
 
 void buf_append_hex(struct buf *b, struct slice bytes)

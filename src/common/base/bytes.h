@@ -49,7 +49,7 @@ BYTES_DEFINE(64, __builtin_bswap64, BYTES_SAME)
 #endif
 
 /* On their way from memory to the core meanwhile.  Nothing is read: any address will do. */
-static inline void bytes_fetch(const void *from, size_t len)
+static inline void bytes_prefetch(const void *from, size_t len)
 {
     enum { LINE_BYTES = 64 };
     for (size_t at = 0; at < len; at += LINE_BYTES) {

@@ -20,21 +20,21 @@
 uint32_t crc32c_by_table(uint32_t crc, const uint8_t *data, size_t len)
 {
     /* Half a byte at a time, of the reflected polynomial 0x82f63b78. */
-    static const uint32_t half[16] = {
+    static const uint32_t nibble_table[16] = {
         0x00000000, 0x105ec76f, 0x20bd8ede, 0x30e349b1, 0x417b1dbc, 0x5125dad3,
         0x61c69362, 0x7198540d, 0x82f63b78, 0x92a8fc17, 0xa24bb5a6, 0xb21572c9,
         0xc38d26c4, 0xd3d3e1ab, 0xe330a81a, 0xf36e6f75,
     };
     for (size_t i = 0; i < len; i++) {
         crc ^= data[i];
-        crc = (crc >> 4) ^ half[crc & 15];
-        crc = (crc >> 4) ^ half[crc & 15];
+        crc = (crc >> 4) ^ nibble_table[crc & 15];
+        crc = (crc >> 4) ^ nibble_table[crc & 15];
     }
     return crc;
 }
 
 #ifdef CRC_TARGET
-CRC_TARGET static uint32_t by_processor(uint32_t crc, const uint8_t *data, size_t len)
+CRC_TARGET static uint32_t crc32c_hardware(uint32_t crc, const uint8_t *data, size_t len)
 {
     for (; len >= sizeof(uint64_t); len -= sizeof(uint64_t), data += sizeof(uint64_t)) {
         uint64_t word;
@@ -61,7 +61,7 @@ uint32_t crc32c_raw(uint32_t crc, const uint8_t *data, size_t len)
 {
 #ifdef CRC_TARGET
     if (has_instruction()) {
-        return by_processor(crc, data, len);
+        return crc32c_hardware(crc, data, len);
     }
 #endif
     return crc32c_by_table(crc, data, len);

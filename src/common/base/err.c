@@ -41,7 +41,7 @@ static const struct err_row *row_of(int err)
 
 const char *err_text(int err)
 {
-    return err == ERR_FAILPOINT ? failpoint_said() : row_of(err)->text;
+    return err == ERR_FAILPOINT ? failpoint_last_message() : row_of(err)->text;
 }
 
 const char *err_name(int err)

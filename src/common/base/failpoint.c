@@ -7,7 +7,7 @@ atomic_bool failpoint_is_armed;
 
 static failpoint_handler *installed;
 static void *installed_arg;
-static _Atomic(const char *) said = "failpoint";
+static _Atomic(const char *) last_message = "failpoint";
 
 static const char *const names[FAILPOINT_COUNT] = {
 #define FAILPOINT_DEF(name) #name,
@@ -26,14 +26,14 @@ bool failpoint_hit(enum failpoint id)
     const char *text = "failpoint";
     bool fires = installed != NULL && installed(installed_arg, id, &text);
     if (fires) {
-        atomic_store(&said, text);
+        atomic_store(&last_message, text);
     }
     return fires;
 }
 
-const char *failpoint_said(void)
+const char *failpoint_last_message(void)
 {
-    return atomic_load(&said);
+    return atomic_load(&last_message);
 }
 
 void failpoint_install(failpoint_handler *handler, void *arg)

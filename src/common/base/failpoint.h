@@ -45,7 +45,7 @@ bool failpoint_hit(enum failpoint id);
 
 const char *failpoint_name(enum failpoint id);
 /* The text of the place that failed last. */
-const char *failpoint_said(void);
+const char *failpoint_last_message(void);
 /* NULL disarms. */
 void failpoint_install(failpoint_handler *handler, void *arg);
 

@@ -4,9 +4,9 @@
 #include <openssl/evp.h>
 
 #include "base/assert.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 
-enum { SHA256_TURN_BYTES = 16 << 10 }; /* a tenth of a millisecond without instructions for it */
+enum { SHA256_YIELD_BYTES = 16 << 10 }; /* a tenth of a millisecond without instructions for it */
 
 #ifdef CAIRN_STATIC
 #include "base/crc32c.h"
@@ -38,10 +38,10 @@ uint32_t crc32c(uint32_t crc, const void *data, size_t len)
 
 uint64_t fnv1a64(const void *data, size_t len)
 {
-    return fnv1a64_more(FNV1A64_EMPTY, data, len);
+    return fnv1a64_update(FNV1A64_EMPTY, data, len);
 }
 
-uint64_t fnv1a64_more(uint64_t h, const void *data, size_t len)
+uint64_t fnv1a64_update(uint64_t h, const void *data, size_t len)
 {
     const uint8_t *p = data;
     for (size_t i = 0; i < len; i++) {
@@ -66,9 +66,9 @@ struct sha256 *sha256_create(void)
 void sha256_update(struct sha256 *s, const void *data, size_t len)
 {
     const uint8_t *at = data;
-    for (; len > SHA256_TURN_BYTES; len -= SHA256_TURN_BYTES, at += SHA256_TURN_BYTES) {
-        ensure(EVP_DigestUpdate((EVP_MD_CTX *)(void *)s, at, SHA256_TURN_BYTES) == 1);
-        lane_give_way();
+    for (; len > SHA256_YIELD_BYTES; len -= SHA256_YIELD_BYTES, at += SHA256_YIELD_BYTES) {
+        ensure(EVP_DigestUpdate((EVP_MD_CTX *)(void *)s, at, SHA256_YIELD_BYTES) == 1);
+        thread_yield();
     }
     ensure(EVP_DigestUpdate((EVP_MD_CTX *)(void *)s, at, len) == 1);
 }

@@ -13,27 +13,27 @@ static bool is_before(const struct heap_slot *a, const struct heap_slot *b)
     return a->key != b->key ? a->key < b->key : a->tie < b->tie;
 }
 
-static size_t place_of(const struct heap *h, const struct heap_node *n)
+static size_t index_of(const struct heap *h, const struct heap_node *n)
 {
-    size_t at = n->at - 1;
+    size_t at = n->position - 1;
     ensure(at < h->len && h->slots[at].node == n);
     return at;
 }
 
-static void place(struct heap *h, size_t at, struct heap_slot slot)
+static void set_slot(struct heap *h, size_t at, struct heap_slot slot)
 {
     h->slots[at] = slot;
-    slot.node->at = at + 1;
+    slot.node->position = at + 1;
 }
 
 static size_t sift_up(struct heap *h, size_t at)
 {
     struct heap_slot slot = h->slots[at];
     while (at > 0 && is_before(&slot, &h->slots[(at - 1) / 2])) {
-        place(h, at, h->slots[(at - 1) / 2]);
+        set_slot(h, at, h->slots[(at - 1) / 2]);
         at = (at - 1) / 2;
     }
-    place(h, at, slot);
+    set_slot(h, at, slot);
     return at;
 }
 
@@ -47,15 +47,15 @@ static void sift_down(struct heap *h, size_t at)
         if (!is_before(&h->slots[child], &slot)) {
             break;
         }
-        place(h, at, h->slots[child]);
+        set_slot(h, at, h->slots[child]);
     }
-    place(h, at, slot);
+    set_slot(h, at, slot);
 }
 
 void heap_clear(struct heap *h)
 {
     for (size_t i = 0; i < h->len; i++) {
-        h->slots[i].node->at = 0;
+        h->slots[i].node->position = 0;
     }
     h->len = 0;
 }
@@ -70,10 +70,10 @@ void heap_deinit(struct heap *h)
 void heap_put(struct heap *h, struct heap_node *n, uint64_t key, uint64_t tie)
 {
     size_t at = h->len;
-    if (heap_has(n)) {
-        at = place_of(h, n);
+    if (heap_contains(n)) {
+        at = index_of(h, n);
     } else {
-        ARRAY_ROOM(h->slots, h->len, h->cap, HEAP_CAP_FIRST);
+        ARRAY_RESERVE(h->slots, h->len, h->cap, HEAP_CAP_FIRST);
         h->len++;
     }
     h->slots[at] = (struct heap_slot){key, tie, n};
@@ -82,22 +82,22 @@ void heap_put(struct heap *h, struct heap_node *n, uint64_t key, uint64_t tie)
 
 void heap_remove(struct heap *h, struct heap_node *n)
 {
-    if (!heap_has(n)) {
+    if (!heap_contains(n)) {
         return;
     }
-    size_t at = place_of(h, n);
+    size_t at = index_of(h, n);
     struct heap_slot last = h->slots[--h->len];
     if (at < h->len) {
         h->slots[at] = last;
         sift_down(h, sift_up(h, at));
     }
-    n->at = 0;
+    n->position = 0;
 }
 
 void heap_check(const struct heap *h)
 {
     for (size_t i = 0; i < h->len; i++) {
-        ensure(place_of(h, h->slots[i].node) == i);
+        ensure(index_of(h, h->slots[i].node) == i);
         ensure(i == 0 || !is_before(&h->slots[i], &h->slots[(i - 1) / 2]));
     }
 }

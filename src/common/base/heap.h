@@ -21,7 +21,7 @@
 
 /* Zeroed: in no heap. */
 struct heap_node {
-    size_t at; /* its slot + 1 */
+    size_t position; /* its slot + 1 */
 };
 
 struct heap_slot {
@@ -47,9 +47,9 @@ void heap_remove(struct heap *h, struct heap_node *n);
 /* Asserts I1 and I2 of all slots. */
 void heap_check(const struct heap *h);
 
-static inline bool heap_has(const struct heap_node *n)
+static inline bool heap_contains(const struct heap_node *n)
 {
-    return n->at != 0;
+    return n->position != 0;
 }
 
 #endif

@@ -24,12 +24,12 @@ bool json_fail(struct json_reader *r, int err)
     return false;
 }
 
-static bool bad(struct json_reader *r)
+static bool fail_malformed(struct json_reader *r)
 {
     return json_fail(r, ERR_MALFORMED);
 }
 
-static void blanks(struct json_reader *r)
+static void skip_whitespace(struct json_reader *r)
 {
     while (r->p < r->end && (*r->p == ' ' || *r->p == '\t' || *r->p == '\n' || *r->p == '\r')) {
         r->p++;
@@ -37,9 +37,9 @@ static void blanks(struct json_reader *r)
 }
 
 /* The next byte that is not blank, 0 at the end. */
-static uint8_t look(struct json_reader *r)
+static uint8_t peek_byte(struct json_reader *r)
 {
-    blanks(r);
+    skip_whitespace(r);
     return r->p < r->end ? *r->p : 0;
 }
 
@@ -47,7 +47,7 @@ static bool literal(struct json_reader *r, const char *text)
 {
     size_t n = strlen(text);
     if ((size_t)(r->end - r->p) < n || memcmp(r->p, text, n) != 0) {
-        return bad(r);
+        return fail_malformed(r);
     }
     r->p += n;
     return true;
@@ -56,9 +56,9 @@ static bool literal(struct json_reader *r, const char *text)
 int json_end(struct json_reader *r)
 {
     if (r->err == 0) {
-        blanks(r);
+        skip_whitespace(r);
         if (r->p != r->end || r->depth != 0) {
-            (void)bad(r);
+            (void)fail_malformed(r);
         }
     }
     return r->err;
@@ -69,7 +69,7 @@ enum json_kind json_peek(struct json_reader *r)
     if (r->err != 0) {
         return JSON_NONE;
     }
-    uint8_t c = look(r);
+    uint8_t c = peek_byte(r);
     switch (c) {
     case '{': return JSON_OBJECT;
     case '[': return JSON_ARRAY;
@@ -92,8 +92,8 @@ static bool level_begin(struct json_reader *r, uint8_t open)
         (void)literal(r, "null");
         return false;
     }
-    if (look(r) != open) {
-        return bad(r);
+    if (peek_byte(r) != open) {
+        return fail_malformed(r);
     }
     if (r->depth == JSON_DEPTH_MAX) {
         return json_fail(r, ERR_LIMIT);
@@ -111,7 +111,7 @@ static bool level_next(struct json_reader *r, uint8_t close)
         return false;
     }
     ensure(r->depth > 0);
-    uint8_t c = look(r);
+    uint8_t c = peek_byte(r);
     bool is_first = r->is_first[r->depth];
     r->is_first[r->depth] = false;
     if (c == close) {
@@ -121,11 +121,11 @@ static bool level_next(struct json_reader *r, uint8_t close)
     }
     if (!is_first) {
         if (c != ',') {
-            return bad(r);
+            return fail_malformed(r);
         }
         r->p++;
-        if (look(r) == close) {
-            return bad(r); /* a comma before the end */
+        if (peek_byte(r) == close) {
+            return fail_malformed(r); /* a comma before the end */
         }
     }
     return true;
@@ -141,11 +141,11 @@ bool json_object_next(struct json_reader *r, struct buf *key)
     if (!level_next(r, '}')) {
         return false;
     }
-    if (look(r) != '"' || !string_body(r, key)) {
-        return bad(r);
+    if (peek_byte(r) != '"' || !string_body(r, key)) {
+        return fail_malformed(r);
     }
-    if (look(r) != ':') {
-        return bad(r);
+    if (peek_byte(r) != ':') {
+        return fail_malformed(r);
     }
     r->p++;
     return true;
@@ -181,24 +181,24 @@ bool json_u64(struct json_reader *r, uint64_t *out)
     if (is_null(r)) {
         return true;
     }
-    blanks(r);
+    skip_whitespace(r);
     if (!is_digit(r)) {
-        return bad(r);
+        return fail_malformed(r);
     }
     const uint8_t *start = r->p;
     uint64_t v = 0;
     for (; is_digit(r); r->p++) {
         uint64_t digit = (uint64_t)(*r->p - '0');
         if (v > (UINT64_MAX - digit) / 10) {
-            return bad(r);
+            return fail_malformed(r);
         }
         v = v * 10 + digit;
     }
     if (*start == '0' && r->p != start + 1) {
-        return bad(r);
+        return fail_malformed(r);
     }
     if (r->p < r->end && (*r->p == '.' || *r->p == 'e' || *r->p == 'E')) {
-        return bad(r);
+        return fail_malformed(r);
     }
     *out = v;
     return true;
@@ -212,18 +212,18 @@ bool json_i64(struct json_reader *r, int64_t *out)
     if (is_null(r)) {
         return true;
     }
-    blanks(r);
+    skip_whitespace(r);
     bool is_negative = r->p < r->end && *r->p == '-';
     r->p += is_negative ? 1 : 0;
     uint64_t v = 0;
     if (!is_digit(r)) {
-        return bad(r);
+        return fail_malformed(r);
     }
     if (!json_u64(r, &v)) {
         return false;
     }
     if (v > (uint64_t)INT64_MAX + (is_negative ? 1 : 0)) {
-        return bad(r);
+        return fail_malformed(r);
     }
     *out = is_negative ? (int64_t)(0 - v) : (int64_t)v;
     return true;
@@ -235,7 +235,7 @@ static bool number_skip(struct json_reader *r)
         r->p++;
     }
     if (!is_digit(r)) {
-        return bad(r);
+        return fail_malformed(r);
     }
     if (*r->p == '0') {
         r->p++;
@@ -247,7 +247,7 @@ static bool number_skip(struct json_reader *r)
     if (r->p < r->end && *r->p == '.') {
         r->p++;
         if (!is_digit(r)) {
-            return bad(r);
+            return fail_malformed(r);
         }
         while (is_digit(r)) {
             r->p++;
@@ -259,7 +259,7 @@ static bool number_skip(struct json_reader *r)
             r->p++;
         }
         if (!is_digit(r)) {
-            return bad(r);
+            return fail_malformed(r);
         }
         while (is_digit(r)) {
             r->p++;
@@ -276,7 +276,7 @@ bool json_bool(struct json_reader *r, bool *out)
     if (is_null(r)) {
         return true;
     }
-    bool v = look(r) == 't';
+    bool v = peek_byte(r) == 't';
     if (!literal(r, v ? "true" : "false")) {
         return false;
     }
@@ -292,7 +292,7 @@ bool json_string(struct json_reader *r, struct buf *out)
     if (is_null(r)) {
         return true;
     }
-    return look(r) == '"' ? string_body(r, out) : bad(r);
+    return peek_byte(r) == '"' ? string_body(r, out) : fail_malformed(r);
 }
 
 /* ---- strings ---- */
@@ -302,7 +302,7 @@ static bool hex4(struct json_reader *r, uint32_t *out)
 {
     uint64_t v = 0;
     if (r->end - r->p < 4 || hex_parse(slice_make(r->p, 4), &v) != 0) {
-        return bad(r);
+        return fail_malformed(r);
     }
     r->p += 4;
     *out = (uint32_t)v;
@@ -316,14 +316,14 @@ static bool escape_u(struct json_reader *r, struct buf *out)
     if (!hex4(r, &c)) {
         return false;
     }
-    if (utf16_is_half(c) && r->end - r->p >= 6 && r->p[0] == '\\' && r->p[1] == 'u') {
+    if (utf16_is_surrogate(c) && r->end - r->p >= 6 && r->p[0] == '\\' && r->p[1] == 'u') {
         const uint8_t *back = r->p;
         uint32_t low;
         r->p += 2;
         if (!hex4(r, &low)) {
             return false;
         }
-        uint32_t rune = utf16_pair(c, low);
+        uint32_t rune = utf16_decode_pair(c, low);
         if (rune != UTF8_ERROR_RUNE) {
             buf_append_rune(out, rune);
             return true;
@@ -339,7 +339,7 @@ static bool escape(struct json_reader *r, struct buf *out)
     static const char from[] = "\"\\/bfnrt";
     static const char to[] = "\"\\/\b\f\n\r\t";
     if (r->p == r->end) {
-        return bad(r);
+        return fail_malformed(r);
     }
     uint8_t c = *r->p++;
     if (c == 'u') {
@@ -347,7 +347,7 @@ static bool escape(struct json_reader *r, struct buf *out)
     }
     const char *at = c == 0 ? NULL : strchr(from, c);
     if (at == NULL) {
-        return bad(r);
+        return fail_malformed(r);
     }
     buf_append_byte(out, (uint8_t)to[at - from]);
     return true;
@@ -366,7 +366,7 @@ static bool string_body(struct json_reader *r, struct buf *out)
             return true;
         }
         if (c < 0x20) {
-            return bad(r);
+            return fail_malformed(r);
         }
         if (c == '\\') {
             r->p++;
@@ -384,7 +384,7 @@ static bool string_body(struct json_reader *r, struct buf *out)
         }
         r->p += n;
     }
-    return bad(r);
+    return fail_malformed(r);
 }
 
 /* ---- skip ---- */
@@ -405,7 +405,7 @@ static bool scalar_skip(struct json_reader *r, enum json_kind kind)
     case JSON_NONE:
     case JSON_ARRAY:
     case JSON_OBJECT:
-    default: return bad(r);
+    default: return fail_malformed(r);
     }
 }
 
@@ -476,20 +476,20 @@ static bool must_escape(uint8_t c, enum json_escaping form)
 
 void json_put_string(struct buf *out, struct slice s, enum json_escaping form)
 {
-    size_t done = 0; /* written so far: what needs no escape goes in runs */
+    size_t flushed = 0; /* written so far: what needs no escape goes in runs */
     buf_append_byte(out, '"');
     for (size_t i = 0; i < s.len;) {
         uint32_t rune = 0;
         size_t n = utf8_decode(s.data + i, s.len - i, &rune);
-        bool is_line = form == JSON_GO && (rune == 0x2028 || rune == 0x2029);
-        if (n > 1 ? !is_line : n == 1 && !must_escape((uint8_t)rune, form)) {
+        bool is_line_separator = form == JSON_GO && (rune == 0x2028 || rune == 0x2029);
+        if (n > 1 ? !is_line_separator : n == 1 && !must_escape((uint8_t)rune, form)) {
             i += n;
             continue;
         }
-        buf_append(out, s.data + done, i - done);
+        buf_append(out, s.data + flushed, i - flushed);
         if (n == 1) {
             put_escape(out, (uint8_t)rune, form);
-        } else if (is_line) {
+        } else if (is_line_separator) {
             buf_printf(out, "\\u%04x", rune);
         } else if (form == JSON_PROTO) {
             buf_append_rune(out, UTF8_ERROR_RUNE);
@@ -497,10 +497,10 @@ void json_put_string(struct buf *out, struct slice s, enum json_escaping form)
             buf_append_cstr(out, "\\ufffd");
         }
         i += n == 0 ? 1 : n;
-        done = i;
+        flushed = i;
     }
-    if (done < s.len) {
-        buf_append(out, s.data + done, s.len - done);
+    if (flushed < s.len) {
+        buf_append(out, s.data + flushed, s.len - flushed);
     }
     buf_append_byte(out, '"');
 }

@@ -23,23 +23,23 @@ enum {
     POOL_SLAB_BYTES = 64 << 10,
 };
 
-struct pool_head {
-    struct pool_head *next; /* while free; a slab begins with one, too: the slab before */
+struct block_header {
+    struct block_header *next; /* while free; a slab begins with one, too: the slab before */
     uint32_t class;
-    bool is_near; /* it lies in a slab */
+    bool is_in_slab; /* it lies in a slab */
 };
 
-_Static_assert(sizeof(struct pool_head) == 16, "keeps malloc's alignment");
+_Static_assert(sizeof(struct block_header) == 16, "keeps malloc's alignment");
 _Static_assert((POOL_SMALL_MAX << (POOL_CLASSES - POOL_SMALL_CLASSES)) == POOL_BLOCK_MAX,
                "classes end at the largest block");
 
 struct pool {
-    struct pool_head *free[POOL_CLASSES];
+    struct block_header *free[POOL_CLASSES];
     size_t kept_bytes;
     size_t live;
-    struct pool_head *slabs; /* the newest */
-    size_t slab_left;        /* bytes of it */
-    size_t near_bytes;       /* of all */
+    struct block_header *slabs; /* the newest */
+    size_t slab_left;           /* bytes of it */
+    size_t slab_bytes;          /* of all */
 };
 
 static size_t class_of(size_t size)
@@ -77,15 +77,15 @@ void pool_destroy(struct pool *p)
     ensure(p->live == 0);
     for (size_t i = 0; i < POOL_CLASSES; i++) {
         while (p->free[i] != NULL) {
-            struct pool_head *h = p->free[i];
+            struct block_header *h = p->free[i];
             p->free[i] = h->next;
-            if (!h->is_near) {
+            if (!h->is_in_slab) {
                 free(h);
             }
         }
     }
     while (p->slabs != NULL) {
-        struct pool_head *slab = p->slabs;
+        struct block_header *slab = p->slabs;
         p->slabs = slab->next;
         mem_free(slab);
     }
@@ -93,33 +93,34 @@ void pool_destroy(struct pool *p)
 }
 
 /* bytes: with the head.  NULL: the slabs are used up. */
-static struct pool_head *cut_near(struct pool *p, size_t bytes)
+static struct block_header *slab_alloc(struct pool *p, size_t bytes)
 {
     if (p->slab_left < bytes) {
-        if (p->near_bytes + POOL_SLAB_BYTES > POOL_NEAR_BYTES) {
+        if (p->slab_bytes + POOL_SLAB_BYTES > POOL_SLAB_TOTAL_BYTES) {
             return NULL;
         }
-        struct pool_head *slab = mem_alloc(POOL_SLAB_BYTES);
+        struct block_header *slab = mem_alloc(POOL_SLAB_BYTES);
         slab->next = p->slabs;
         p->slabs = slab;
-        p->near_bytes += POOL_SLAB_BYTES;
+        p->slab_bytes += POOL_SLAB_BYTES;
         p->slab_left = POOL_SLAB_BYTES - sizeof(*slab);
     }
-    struct pool_head *h = p->slabs + (POOL_SLAB_BYTES - p->slab_left) / sizeof(*h);
+    struct block_header *h = p->slabs + (POOL_SLAB_BYTES - p->slab_left) / sizeof(*h);
     p->slab_left -= bytes;
     return h;
 }
 
-static struct pool_head *block_create(struct pool *p, size_t class, size_t size)
+static struct block_header *block_create(struct pool *p, size_t class, size_t size)
 {
-    if (size > SIZE_MAX - sizeof(struct pool_head)) {
+    if (size > SIZE_MAX - sizeof(struct block_header)) {
         return NULL;
     }
-    size_t bytes = sizeof(struct pool_head) + (class == POOL_NO_CLASS ? size : class_bytes(class));
-    struct pool_head *near = class < POOL_SMALL_CLASSES ? cut_near(p, bytes) : NULL;
-    struct pool_head *h = near != NULL ? near : malloc(bytes);
+    size_t bytes =
+        sizeof(struct block_header) + (class == POOL_NO_CLASS ? size : class_bytes(class));
+    struct block_header *from_slab = class < POOL_SMALL_CLASSES ? slab_alloc(p, bytes) : NULL;
+    struct block_header *h = from_slab != NULL ? from_slab : malloc(bytes);
     if (h != NULL) {
-        *h = (struct pool_head){.class = (uint32_t) class, .is_near = near != NULL};
+        *h = (struct block_header){.class = (uint32_t) class, .is_in_slab = from_slab != NULL};
     }
     return h;
 }
@@ -127,7 +128,7 @@ static struct pool_head *block_create(struct pool *p, size_t class, size_t size)
 void *pool_alloc(struct pool *p, size_t size)
 {
     size_t class = class_of(size);
-    struct pool_head *h = class == POOL_NO_CLASS ? NULL : p->free[class];
+    struct block_header *h = class == POOL_NO_CLASS ? NULL : p->free[class];
     if (h != NULL) {
         p->free[class] = h->next;
         p->kept_bytes -= class_bytes(class);
@@ -152,10 +153,10 @@ void pool_free(struct pool *p, void *ptr)
     if (ptr == NULL) {
         return;
     }
-    struct pool_head *h = (struct pool_head *)ptr - 1;
+    struct block_header *h = (struct block_header *)ptr - 1;
     ensure(p->live > 0);
     p->live--;
-    if (!h->is_near &&
+    if (!h->is_in_slab &&
         (h->class == POOL_NO_CLASS || p->kept_bytes + class_bytes(h->class) > POOL_KEEP_BYTES)) {
         free(h);
         return;

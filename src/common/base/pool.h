@@ -7,7 +7,7 @@
  *             remembers the ways to some hundred pages only: that was a tenth of a put.
  * Design      Classes of 64 bytes up to 1 KiB, then powers of two up to POOL_BLOCK_MAX; a
  *             freed block goes on its class's list, up to POOL_KEEP_BYTES in all, the rest
- *             back to malloc.  The first POOL_NEAR_BYTES of small ones are cut from slabs, side by side,
+ *             back to malloc.  The first POOL_SLAB_TOTAL_BYTES of small ones are cut from slabs, side by side,
  *             and are always kept.  A pool belongs to one loop, whose connections share it: memory follows the
  *             load of the loop, not the number of connections.
  * Thread      one.
@@ -23,14 +23,14 @@
 
 /* AddressSanitizer sees the end of a block only if malloc has made it. */
 #if defined(__SANITIZE_ADDRESS__)
-#define POOL_NEAR_BYTES 0
+#define POOL_SLAB_TOTAL_BYTES 0
 #elif defined(__has_feature)
 #if __has_feature(address_sanitizer)
-#define POOL_NEAR_BYTES 0
+#define POOL_SLAB_TOTAL_BYTES 0
 #endif
 #endif
-#ifndef POOL_NEAR_BYTES
-#define POOL_NEAR_BYTES (2 << 20)
+#ifndef POOL_SLAB_TOTAL_BYTES
+#define POOL_SLAB_TOTAL_BYTES (2 << 20)
 #endif
 
 struct pool;

@@ -7,10 +7,10 @@
 #include <strings.h>
 
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 
 /* The parts of one URL; rest is everything behind "scheme:". */
-struct parts {
+struct url_parts {
     struct slice scheme; /* as written */
     struct slice rest;   /* without query and fragment */
     struct slice host;   /* without user */
@@ -18,9 +18,9 @@ struct parts {
     bool has_authority;
 };
 
-static int parse(struct slice in, struct parts *p, struct buf *error);
+static int parse(struct slice in, struct url_parts *p, struct buf *error);
 
-PRINTF_LIKE(2, 3) static int refuse(struct buf *error, const char *fmt, ...)
+PRINTF_LIKE(2, 3) static int reject(struct buf *error, const char *fmt, ...)
 {
     if (error != NULL) {
         va_list ap;
@@ -58,9 +58,9 @@ static bool scheme_is(struct slice s, const char *name)
 
 #define FMT_SLICE(s) (int)(s).len, (const char *)(s).data
 
-static int bad_parse(struct buf *error, struct slice in, const char *why)
+static int bad_parse(struct buf *error, struct slice in, const char *reason)
 {
-    return refuse(error, "parse \"%.*s\": %s", FMT_SLICE(in), why);
+    return reject(error, "parse \"%.*s\": %s", FMT_SLICE(in), reason);
 }
 
 static bool is_alpha(uint8_t c)
@@ -69,7 +69,7 @@ static bool is_alpha(uint8_t c)
 }
 
 /* "scheme:" if there is one; false for ":..." */
-static bool split_scheme(struct slice in, struct parts *p)
+static bool split_scheme(struct slice in, struct url_parts *p)
 {
     p->rest = in;
     for (size_t i = 0; i < in.len; i++) {
@@ -122,7 +122,7 @@ static int check_host(struct slice in, struct slice host, struct buf *error)
         port = slice_skip(host, find_last(host, ':'));
     }
     if (!is_port(port)) {
-        return refuse(error, "parse \"%.*s\": invalid port \"%.*s\" after host", FMT_SLICE(in),
+        return reject(error, "parse \"%.*s\": invalid port \"%.*s\" after host", FMT_SLICE(in),
                       FMT_SLICE(port));
     }
     static const char allowed[] = "-_.~!$&'()*+,;=:[]<>\"";
@@ -133,18 +133,18 @@ static int check_host(struct slice in, struct slice host, struct buf *error)
         }
         if (c == '%') {
             size_t n = host.len - i < 3 ? host.len - i : 3;
-            return refuse(error, "parse \"%.*s\": invalid URL escape \"%.*s\"", FMT_SLICE(in),
+            return reject(error, "parse \"%.*s\": invalid URL escape \"%.*s\"", FMT_SLICE(in),
                           (int)n, (const char *)host.data + i);
         }
-        return refuse(error, "parse \"%.*s\": invalid character \"%s%c\" in host name",
+        return reject(error, "parse \"%.*s\": invalid character \"%s%c\" in host name",
                       FMT_SLICE(in), c == '\\' ? "\\" : "", c);
     }
     return 0;
 }
 
-static int parse(struct slice in, struct parts *p, struct buf *error)
+static int parse(struct slice in, struct url_parts *p, struct buf *error)
 {
-    *p = (struct parts){.scheme = SLICE_NULL};
+    *p = (struct url_parts){.scheme = SLICE_NULL};
     for (size_t i = 0; i < in.len; i++) {
         if (in.data[i] < 0x20 || in.data[i] == 0x7f) {
             return bad_parse(error, in, "net/url: invalid control character in URL");
@@ -190,22 +190,22 @@ static bool has_port(struct slice host)
 
 int url_check(struct slice text, struct buf *out, struct buf *error)
 {
-    struct parts p;
-    text = gotext_trim(text);
+    struct url_parts p;
+    text = gocompat_trim(text);
     int err = parse(text, &p, error);
     if (err != 0) {
         return err;
     }
     if (scheme_is(p.scheme, "http") || scheme_is(p.scheme, "https")) {
         if (!p.has_authority || !has_port(p.host)) {
-            return refuse(error, "URL address does not have the form \"host:port\": %.*s",
+            return reject(error, "URL address does not have the form \"host:port\": %.*s",
                           FMT_SLICE(text));
         }
         if (p.path.len > 0) {
-            return refuse(error, "URL must not contain a path: %.*s", FMT_SLICE(text));
+            return reject(error, "URL must not contain a path: %.*s", FMT_SLICE(text));
         }
     } else if (!scheme_is(p.scheme, "unix") && !scheme_is(p.scheme, "unixs")) {
-        return refuse(error, "URL scheme must be http, https, unix, or unixs: %.*s",
+        return reject(error, "URL scheme must be http, https, unix, or unixs: %.*s",
                       FMT_SLICE(text));
     }
     for (size_t i = 0; i < p.scheme.len; i++) {
@@ -215,36 +215,36 @@ int url_check(struct slice text, struct buf *out, struct buf *error)
     return 0;
 }
 
-static int add_checked(struct slice text, struct strs *out, struct buf *error)
+static int add_checked(struct slice text, struct strv *out, struct buf *error)
 {
     struct buf url = BUF_INIT;
     int err = url_check(text, &url, error);
     if (err == 0) {
-        strs_add(out, buf_slice(&url));
+        strv_add(out, buf_slice(&url));
     }
     buf_deinit(&url);
     return err;
 }
 
-int urls_check(const struct strs *in, struct strs *out, struct buf *error)
+int urls_check(const struct strv *in, struct strv *out, struct buf *error)
 {
-    struct strs urls = {NULL, 0};
-    int err = in->count == 0 ? refuse(error, "no valid URLs given") : 0;
+    struct strv urls = {NULL, 0};
+    int err = in->count == 0 ? reject(error, "no valid URLs given") : 0;
     for (size_t i = 0; err == 0 && i < in->count; i++) {
         err = add_checked(slice_cstr(in->items[i]), &urls, error);
     }
     if (err != 0) {
-        strs_deinit(&urls);
+        strv_deinit(&urls);
         return err;
     }
-    strs_sort(&urls);
+    strv_sort(&urls);
     *out = urls;
     return 0;
 }
 
-int urls_parse_list(const char *text, struct strs *out, struct buf *error)
+int urls_parse_list(const char *text, struct strv *out, struct buf *error)
 {
-    struct strs urls = {NULL, 0};
+    struct strv urls = {NULL, 0};
     int err = 0;
     for (const char *p = text; err == 0 && p != NULL;) {
         const char *comma = strchr(p, ',');
@@ -253,17 +253,17 @@ int urls_parse_list(const char *text, struct strs *out, struct buf *error)
         p = comma != NULL ? comma + 1 : NULL;
     }
     if (err != 0) {
-        strs_deinit(&urls);
+        strv_deinit(&urls);
         return err;
     }
-    strs_sort(&urls);
-    *out = (struct strs){NULL, 0};
+    strv_sort(&urls);
+    *out = (struct strv){NULL, 0};
     for (size_t i = 0; i < urls.count; i++) {
         if (i == 0 || strcmp(urls.items[i], urls.items[i - 1]) != 0) {
-            strs_add(out, slice_cstr(urls.items[i]));
+            strv_add(out, slice_cstr(urls.items[i]));
         }
     }
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     return 0;
 }
 
@@ -320,14 +320,14 @@ bool url_is_local(const char *url)
 /* ---- comparison ---- */
 
 /* localhost and sockets keep their names. */
-static int resolve_one(const char *url, const struct url_resolver *resolver, struct strs *out,
+static int resolve_one(const char *url, const struct url_resolver *resolver, struct strv *out,
                        struct buf *error)
 {
     struct slice addr = url_address(url);
     enum url_scheme scheme = url_scheme_of(url);
     bool is_local = slice_equal(head(addr, find_last(addr, ':')), SLICE_LIT("localhost"));
     if (resolver == NULL || url_is_unix(url) || is_local) {
-        strs_add(out, slice_cstr(url));
+        strv_add(out, slice_cstr(url));
         return 0;
     }
     struct buf text = BUF_INIT;
@@ -338,9 +338,9 @@ static int resolve_one(const char *url, const struct url_resolver *resolver, str
         buf_clear(&text);
         buf_printf(&text, "%s://", scheme == URL_HTTPS ? "https" : "http");
         buf_append_slice(&text, buf_slice(&found));
-        strs_add(out, buf_slice(&text));
+        strv_add(out, buf_slice(&text));
     } else {
-        (void)refuse(error, "failed to resolve \"%s\" (%s)", url,
+        (void)reject(error, "failed to resolve \"%s\" (%s)", url,
                      found.len > 0 ? buf_cstr(&found) : err_text(err));
     }
     buf_deinit(&text);
@@ -348,50 +348,50 @@ static int resolve_one(const char *url, const struct url_resolver *resolver, str
     return err;
 }
 
-static int resolve_all(const struct strs *in, const struct url_resolver *resolver, struct strs *out,
+static int resolve_all(const struct strv *in, const struct url_resolver *resolver, struct strv *out,
                        struct buf *error)
 {
     int err = 0;
     for (size_t i = 0; err == 0 && i < in->count; i++) {
         err = resolve_one(in->items[i], resolver, out, error);
     }
-    strs_sort(out);
+    strv_sort(out);
     return err;
 }
 
-int urls_equal(const struct strs *a, const struct strs *b, const struct url_resolver *resolver,
+int urls_equal(const struct strv *a, const struct strv *b, const struct url_resolver *resolver,
                struct buf *error)
 {
-    struct strs x = {NULL, 0};
-    struct strs y = {NULL, 0};
+    struct strv x = {NULL, 0};
+    struct strv y = {NULL, 0};
     if (a->count != b->count) {
         struct buf lists = BUF_INIT;
         buf_append_cstr(&lists, "len(");
-        strs_quote(&lists, a);
+        strv_quote(&lists, a);
         buf_append_cstr(&lists, ") != len(");
-        strs_quote(&lists, b);
-        (void)refuse(error, "%s)", buf_cstr(&lists));
+        strv_quote(&lists, b);
+        (void)reject(error, "%s)", buf_cstr(&lists));
         buf_deinit(&lists);
         return ERR_MISMATCH;
     }
-    strs_copy(&x, a);
-    strs_copy(&y, b);
-    strs_sort(&x);
-    strs_sort(&y);
+    strv_copy(&x, a);
+    strv_copy(&y, b);
+    strv_sort(&x);
+    strv_sort(&y);
     int err = 0;
-    if (!strs_equal(&x, &y)) {
-        strs_deinit(&x);
-        strs_deinit(&y);
+    if (!strv_equal(&x, &y)) {
+        strv_deinit(&x);
+        strv_deinit(&y);
         err = resolve_all(a, resolver, &x, error);
         err = err == 0 ? resolve_all(b, resolver, &y, error) : err;
     }
     for (size_t i = 0; err == 0 && i < x.count; i++) {
         if (strcmp(x.items[i], y.items[i]) != 0) {
-            (void)refuse(error, "resolved urls: \"%s\" != \"%s\"", x.items[i], y.items[i]);
+            (void)reject(error, "resolved urls: \"%s\" != \"%s\"", x.items[i], y.items[i]);
             err = ERR_MISMATCH;
         }
     }
-    strs_deinit(&x);
-    strs_deinit(&y);
+    strv_deinit(&x);
+    strv_deinit(&y);
     return err;
 }

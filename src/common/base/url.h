@@ -8,16 +8,16 @@
 #ifndef BASE_URL_H
 #define BASE_URL_H
 
-#include "base/strs.h"
+#include "base/strv.h"
 
 enum url_scheme { URL_HTTP, URL_HTTPS, URL_UNIX, URL_UNIXS };
 
 /* Appends the uniform text (scheme in lower case) to *out. */
 MUST_USE int url_check(struct slice text, struct buf *out, struct buf *error);
 /* All of in, sorted; "no valid URLs given" for none. */
-MUST_USE int urls_check(const struct strs *in, struct strs *out, struct buf *error);
+MUST_USE int urls_check(const struct strv *in, struct strv *out, struct buf *error);
 /* A comma-separated flag: as urls_check, duplicates removed. */
-MUST_USE int urls_parse_list(const char *text, struct strs *out, struct buf *error);
+MUST_USE int urls_parse_list(const char *text, struct strv *out, struct buf *error);
 
 /* Of a checked URL: scheme and what stands behind "://" up to a query. */
 enum url_scheme url_scheme_of(const char *url);
@@ -37,7 +37,7 @@ struct url_resolver {
 
 /* 0 when both lists name the same addresses.  Else ERR_MISMATCH (or the resolver's error), the text
  * in *error: len(..) != len(..), or resolved urls: "a" != "b". */
-MUST_USE int urls_equal(const struct strs *a, const struct strs *b,
+MUST_USE int urls_equal(const struct strv *a, const struct strv *b,
                         const struct url_resolver *resolver, struct buf *error);
 
 #endif

@@ -13,13 +13,13 @@
 enum { UTF8_ERROR_RUNE = 0xfffd, UTF8_BYTES_MAX = 4 };
 
 /* A half of a UTF-16 pair, which is no rune by itself. */
-static inline bool utf16_is_half(uint32_t unit)
+static inline bool utf16_is_surrogate(uint32_t unit)
 {
     return unit >= 0xd800 && unit <= 0xdfff;
 }
 
 /* utf16.DecodeRune: what two halves are together; U+FFFD when they are no pair. */
-static inline uint32_t utf16_pair(uint32_t high, uint32_t low)
+static inline uint32_t utf16_decode_pair(uint32_t high, uint32_t low)
 {
     bool is_pair = high >= 0xd800 && high < 0xdc00 && low >= 0xdc00 && low < 0xe000;
     return is_pair ? 0x10000 + ((high - 0xd800) << 10 | (low - 0xdc00)) : UTF8_ERROR_RUNE;
@@ -28,7 +28,7 @@ static inline uint32_t utf16_pair(uint32_t high, uint32_t low)
 /* Length of the sequence at p (len >= 1) with *out_rune filled; 0 when it is not valid. */
 static inline size_t utf8_decode(const uint8_t *p, size_t len, uint32_t *out_rune)
 {
-    static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
+    static const uint32_t min_rune[] = {0, 0, 0x80, 0x800, 0x10000};
     if (p[0] < 0x80) {
         *out_rune = p[0];
         return 1;
@@ -44,7 +44,7 @@ static inline size_t utf8_decode(const uint8_t *p, size_t len, uint32_t *out_run
         }
         r = r << 6 | (p[i] & 0x3fu);
     }
-    if (r < least[n] || r > 0x10ffff || utf16_is_half(r)) {
+    if (r < min_rune[n] || r > 0x10ffff || utf16_is_surrogate(r)) {
         return 0;
     }
     *out_rune = r;
@@ -54,7 +54,7 @@ static inline size_t utf8_decode(const uint8_t *p, size_t len, uint32_t *out_run
 /* Writes r, or U+FFFD for what is no rune; returns the number of bytes (1-4). */
 static inline size_t utf8_encode(uint8_t out[UTF8_BYTES_MAX], uint32_t r)
 {
-    if (r > 0x10ffff || utf16_is_half(r)) {
+    if (r > 0x10ffff || utf16_is_surrogate(r)) {
         r = UTF8_ERROR_RUNE;
     }
     if (r < 0x80) {

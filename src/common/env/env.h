@@ -24,7 +24,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/slice.h"
-#include "env/way.h"
+#include "env/io_priority.h"
 
 /* ---- clock ---- */
 
@@ -63,7 +63,7 @@ enum env_open_flag {
     /* Much will be written, one piece behind the other: it goes to the disk in small steps, or the
      * sync at the end would keep everybody else there waiting for all of it. For the same reason
      * close frees it in small steps if it has no name any more: nobody else may have it open. */
-    ENV_OPEN_GENTLE = 64,
+    ENV_OPEN_BACKGROUND = 64,
     /* For directories that others can write to: ERR_INVALID if the last part of the path is a
      * symbolic link, a FIFO or a device.  Never blocks on one. */
     ENV_OPEN_REGULAR = 1024,
@@ -82,11 +82,11 @@ struct env_file_ops {
     int (*read_at)(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n);
     /* read_at of what is in memory already: ERR_COLD rather than wait for the device, and also when
      * that cannot be told.  NULL: always cold. */
-    int (*read_now)(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n);
+    int (*read_cached)(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n);
     /* Reading it again asks the device, as far as the kernel can be told so.  May be NULL. */
-    void (*forget)(struct env_file *f, uint64_t off, size_t len);
+    void (*drop_cache)(struct env_file *f, uint64_t off, size_t len);
     /* It will be read soon: the device may begin with it.  Waits for next to nothing.  May be NULL. */
-    void (*expect)(struct env_file *f, uint64_t off, size_t len);
+    void (*prefetch)(struct env_file *f, uint64_t off, size_t len);
     /* Writes all slices one behind the other at off (pwritev); all or an error. */
     int (*write_at)(struct env_file *f, const struct slice *parts, size_t count, uint64_t off);
     int (*sync_data)(struct env_file *f); /* fdatasync */
@@ -105,16 +105,16 @@ struct env_file_ops {
 
 struct env_stat {
     bool is_dir;
-    bool is_link;        /* this name is a symbolic link; the other fields describe its target */
-    bool has_other_name; /* of a file: it has a hard link, or this name is a symbolic one */
-    uint32_t mode;       /* permission bits */
+    bool is_link;    /* this name is a symbolic link; the other fields describe its target */
+    bool is_aliased; /* of a file: it has a hard link, or this name is a symbolic one */
+    uint32_t mode;   /* permission bits */
     uint64_t size;
-    int64_t changed_ms; /* by the clock of who keeps it (a share: the server's); 0: not known */
+    int64_t mtime_ms; /* by the clock of who keeps it (a share: the server's); 0: not known */
 };
 
 struct env_disk {
     const struct env_disk_ops *ops;
-    struct env_way way; /* of the log, before all else that is written */
+    struct io_priority io_priority; /* of the log, before all else that is written */
 };
 
 /* Paths are NUL-terminated; relative ones are relative to the working directory. */
@@ -133,11 +133,11 @@ struct env_disk_ops {
     /* Gives `path` the group and the group permissions of the directory `like`, and no access for
      * others.  If the group cannot be set, it gets no group permissions either.  What root created
      * also gets that directory's owner.  Does not follow a symbolic link at `path`.  NULL: the disk has no groups. */
-    int (*share)(struct env_disk *d, const char *path, const char *like);
+    int (*inherit_group)(struct env_disk *d, const char *path, const char *like);
     /* Bytes that can still be written where path is.  NULL: nobody knows. */
-    int (*room)(struct env_disk *d, const char *path, uint64_t *out_bytes);
+    int (*free_space)(struct env_disk *d, const char *path, uint64_t *out_bytes);
     /* Why the last failed call on this thread failed, for people: "No space left on device". */
-    const char *(*last_text)(struct env_disk *d);
+    const char *(*last_error_text)(struct env_disk *d);
 };
 
 /* mkdir -p with this mode for the directories it makes, durably; existing ones are fine. */
@@ -154,10 +154,10 @@ int env_read_file(struct env_disk *d, const char *path, size_t max, struct buf *
  */
 int env_write_file(struct env_disk *d, const char *path, struct slice content, uint32_t mode);
 bool env_exists(struct env_disk *d, const char *path);
-struct strs;
+struct strv;
 /* What is in a directory, added to *out. */
-int env_list_names(struct env_disk *d, const char *path, struct strs *out);
-/* A file that may be large and that nobody else has open: freed in small steps, as ENV_OPEN_GENTLE says.
+int env_list_names(struct env_disk *d, const char *path, struct strv *out);
+/* A file that may be large and that nobody else has open: freed in small steps, as ENV_OPEN_BACKGROUND says.
  * Gigabytes take seconds: not on the main loop, nor on the log's lane. */
 int env_remove_large(struct env_disk *d, const char *path);
 /* rm -r: of a link the link goes, and not what it points to.  Nothing there is fine. */
@@ -168,10 +168,10 @@ int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(v
                   void *arg);
 /* Before upkeep reads it: on a quick disk the kernel is to fetch that and no more.  The half megabyte that
  * it reads ahead takes longer than all of a put there, and once it has begun it goes on by itself. */
-void env_expect_only(struct env_disk *d, struct env_file *f, uint64_t off, size_t len);
-/* read_at so, in steps of env/way, between which others have the core. */
-int env_read_gently(struct env_disk *d, struct env_file *f, void *dst, size_t len, uint64_t off,
-                    size_t *out_n);
+void env_prefetch(struct env_disk *d, struct env_file *f, uint64_t off, size_t len);
+/* read_at so, in steps of env/io_priority, between which others have the core. */
+int env_read_background(struct env_disk *d, struct env_file *f, void *dst, size_t len, uint64_t off,
+                        size_t *out_n);
 /* a/b joined with one slash, freed by the caller. */
 char *env_path_join(const char *a, const char *b);
 /* Everything before the last slash ("." if none), freed by the caller. */
@@ -179,13 +179,13 @@ char *env_path_dir(const char *path);
 
 /* ---- exec: threads, jobs, timers ---- */
 
-enum env_lane {
-    ENV_LANE_LOG,     /* WAL append and sync: one at a time, in order */
-    ENV_LANE_BACKEND, /* bolt commits: one thread, in order */
-    ENV_LANE_WORK,    /* anything else that blocks: a few threads, any order */
-    ENV_LANE_NET,     /* arithmetic that connections wait for: one thread, in order, no waits */
-    ENV_LANE_BACKUP, /* one thread that yields to all others, in order; may hang, even at the end */
-    ENV_LANE_COUNT,
+enum env_thread {
+    ENV_THREAD_WAL,     /* WAL append and sync: one at a time, in order */
+    ENV_THREAD_BACKEND, /* bolt commits: one thread, in order */
+    ENV_THREAD_WORKER,  /* anything else that blocks: a few threads, any order */
+    ENV_THREAD_NET,     /* arithmetic that connections wait for: one thread, in order, no waits */
+    ENV_THREAD_BACKUP, /* one thread that yields to all others, in order; may hang, even at the end */
+    ENV_THREAD_COUNT,
 };
 
 /* Embedded in the caller's struct; owned by exec between submit and done. */
@@ -208,23 +208,23 @@ struct env_exec {
 
 /* A piece of the main loop's work. */
 struct env_lap {
-    uint64_t now_ns;  /* where it ends */
-    uint64_t took_ns; /* 0 where nobody counts */
+    uint64_t now_ns;     /* where it ends */
+    uint64_t elapsed_ns; /* 0 where nobody counts */
 };
 
 struct env_exec_ops {
     /* Never blocks and never fails: the callers bound the number of their jobs. */
-    void (*submit)(struct env_exec *e, enum env_lane lane, struct env_job *job);
+    void (*submit)(struct env_exec *e, enum env_thread thread, struct env_job *job);
     /* One shot, delay_ms from now; starting an active timer moves it. */
     void (*timer_start)(struct env_exec *e, struct env_timer *t, uint64_t delay_ms);
     void (*timer_stop)(struct env_exec *e, struct env_timer *t);
     /* fn(arg) once, on the main loop, after the events that are ready now have been handled
      * (the end of this turn): where a batch is stepped and written. */
     void (*defer)(struct env_exec *e, void (*fn)(void *arg), void *arg);
-    /* May be NULL; see env_spent. */
-    struct env_lap (*spent)(struct env_exec *e, const char *what);
-    /* May be NULL; see env_worked_ns. */
-    uint64_t (*worked_ns)(struct env_exec *e);
+    /* May be NULL; see env_record_lap. */
+    struct env_lap (*lap)(struct env_exec *e, const char *label);
+    /* May be NULL; see env_busy_ns. */
+    uint64_t (*busy_ns)(struct env_exec *e);
 };
 
 /* ---- net: byte streams ---- */
@@ -251,8 +251,8 @@ struct env_conn {
 };
 
 /* Bytes that stay where they are until whoever took them lets them go: on the main loop, always. */
-struct env_kept {
-    void (*drop)(struct env_kept *k);
+struct env_pinned_buf {
+    void (*release)(struct env_pinned_buf *k);
 };
 
 struct env_conn_ops {
@@ -261,15 +261,15 @@ struct env_conn_ops {
     void (*write)(struct env_conn *c, const struct slice *parts, size_t count);
     /* The same without a copy, for much: parts, too, stay until kept is dropped, which may be at once.
      * NULL: there is only write. */
-    void (*write_kept)(struct env_conn *c, const struct slice *parts, size_t count,
-                       struct env_kept *kept);
+    void (*write_zero_copy)(struct env_conn *c, const struct slice *parts, size_t count,
+                            struct env_pinned_buf *pinned);
     /* Bytes that wait behind what is being sent: the caller's bound (LIMIT_CONN_OUT_BYTES). */
     size_t (*queued)(struct env_conn *c);
     void (*read_pause)(struct env_conn *c);
     void (*read_resume)(struct env_conn *c);
     /* We send no more: the other side sees the end behind what was written.  Reading goes on, and
      * close is owed as ever. */
-    void (*finish)(struct env_conn *c);
+    void (*half_close)(struct env_conn *c);
     /* Flushes what is queued (for at most flush_ms), then closes; on_close follows. */
     void (*close)(struct env_conn *c, uint64_t flush_ms);
     /* "127.0.0.1:34567", "[::1]:1", "@" for unix; valid while the conn is. */
@@ -285,7 +285,7 @@ struct env_listener_ops {
     /* host:port really bound (port 0 resolved), or the socket's path. */
     const char *(*local_name)(struct env_listener *l);
     /* While held nothing is accepted: who connects waits, and is served when it is let go. */
-    void (*hold)(struct env_listener *l, bool is_held);
+    void (*set_paused)(struct env_listener *l, bool is_paused);
 };
 
 struct env_net {
@@ -324,18 +324,18 @@ struct env {
 /* Says what the main loop has done since the last call, or since it woke up: for whoever looks for
  * long turns, and for whoever counts what each client costs.  what lives for ever; NULL: a part of
  * something that is said later. */
-static inline struct env_lap env_spent(const struct env *e, const char *what)
+static inline struct env_lap env_record_lap(const struct env *e, const char *label)
 {
-    if (e->exec->ops->spent != NULL) {
-        return e->exec->ops->spent(e->exec, what);
+    if (e->exec->ops->lap != NULL) {
+        return e->exec->ops->lap(e->exec, label);
     }
     return (struct env_lap){.now_ns = e->clock->ops->mono_ns(e->clock)};
 }
 
 /* How long the main loop has worked since its start; 0 where nobody counts. */
-static inline uint64_t env_worked_ns(const struct env *e)
+static inline uint64_t env_busy_ns(const struct env *e)
 {
-    return e->exec->ops->worked_ns != NULL ? e->exec->ops->worked_ns(e->exec) : 0;
+    return e->exec->ops->busy_ns != NULL ? e->exec->ops->busy_ns(e->exec) : 0;
 }
 
 static inline uint64_t env_mono_ms(struct env *e)

@@ -8,7 +8,7 @@
 
 #include "base/array.h"
 #include "base/utf8.h"
-#include "metrics/registry.h"
+#include "metrics/internal.h"
 
 enum { BUCKETS_MAX = 24 };
 
@@ -117,7 +117,7 @@ struct metrics *metrics_create(void)
     for (int id = 0; id < METRIC_COUNT; id++) {
         make_bounds(m, &m->families[id], &defs[id].buckets);
         if (defs[id].labels[0] == 0) {
-            m->families[id].plain = make_node(m, &m->families[id]);
+            m->families[id].unlabeled = make_node(m, &m->families[id]);
         }
     }
     for (size_t i = 0; i < ARRAY_LEN(codes); i++) {
@@ -141,8 +141,8 @@ void metrics_destroy(struct metrics *m)
 
 struct metric_series *metrics_at(struct metrics *m, enum metric_id id)
 {
-    ensure(m->families[id].plain != NULL);
-    return &m->families[id].plain->series;
+    ensure(m->families[id].unlabeled != NULL);
+    return &m->families[id].unlabeled->series;
 }
 
 static int compare_values(const struct metric_node *n, const char *const *values, size_t labels)
@@ -173,7 +173,7 @@ static size_t find_position(const struct metric_family *f, const char *const *va
 
 static void insert_node(struct metric_family *f, size_t position, struct metric_node *n)
 {
-    ARRAY_ROOM(f->nodes, f->count, f->cap, 4);
+    ARRAY_RESERVE(f->nodes, f->count, f->cap, 4);
     ensure(position <= f->count);
     memmove(f->nodes + position + 1, f->nodes + position,
             (f->count - position) * sizeof(struct metric_node *));

@@ -2,9 +2,9 @@
  *
  * metrics/text: the page, in Prometheus' text format 0.0.4 as client_golang writes it.
  */
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "metrics/metrics.h"
-#include "metrics/registry.h"
+#include "metrics/internal.h"
 
 struct text_family {
     struct buf *out;
@@ -30,7 +30,7 @@ static void append_escaped(struct buf *out, const char *s, bool quotes)
 /* Counts are written as floats too, and a negative zero as 0. */
 static void append_number(struct buf *out, double v)
 {
-    gotext_float(out, v == 0 ? 0 : v);
+    gocompat_float(out, v == 0 ? 0 : v);
 }
 
 static void append_label(struct buf *out, struct slice name, const char *value, bool first)
@@ -93,15 +93,15 @@ static void append_family(struct buf *out, const struct metric_family *family, e
 {
     static const char *const kinds[] = {"counter", "gauge", "histogram"};
     struct text_family f = {.out = out, .name = metrics_name(id)};
-    if (family->is_hidden || (family->plain == NULL && family->count == 0)) {
+    if (family->is_hidden || (family->unlabeled == NULL && family->count == 0)) {
         return;
     }
     f.label_count = metrics_labels(id, f.labels);
     buf_printf(out, "# HELP %s ", f.name);
     append_escaped(out, metrics_help(id), false);
     buf_printf(out, "\n# TYPE %s %s\n", f.name, kinds[metrics_kind(id)]);
-    if (family->plain != NULL) {
-        append_series(&f, family->plain);
+    if (family->unlabeled != NULL) {
+        append_series(&f, family->unlabeled);
     }
     for (size_t i = 0; i < family->count; i++) {
         append_series(&f, family->nodes[i]);

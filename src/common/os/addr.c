@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/un.h>
 
-#include "os/net.h"
+#include "os/net_internal.h"
 
 enum { KEEPALIVE_S = 30 }; /* etcd's keepalive period */
 

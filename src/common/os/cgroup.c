@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/strs.h"
-#include "os/impl.h"
+#include "base/strv.h"
+#include "os/internal.h"
 
 enum { TEXT_BYTES = 8192 };
 
@@ -51,7 +51,7 @@ static void add_group(const struct version *v, const char *dir, struct os_cgroup
     uint64_t used = read_number(dir, v->usage_file, "", 0);
     used -= u64_min(used, read_number(dir, "memory.stat", v->cache_key, 0));
     m->limit_bytes = u64_min(m->limit_bytes, limit);
-    m->left_bytes = u64_min(m->left_bytes, limit - u64_min(limit, used));
+    m->available_bytes = u64_min(m->available_bytes, limit - u64_min(limit, used));
 }
 
 /* A container may mount only its own part of the hierarchy (mount_root). Returns the path of the
@@ -66,28 +66,28 @@ static const char *path_in_mount(const char *group, const char *mount_root)
 static void add_ancestors(const struct version *v, const char *mount_point, const char *path,
                           struct os_cgroup_memory *m)
 {
-    struct strs names = {0};
+    struct strv names = {0};
     struct buf dir = BUF_INIT;
     buf_append_cstr(&dir, mount_point);
-    strs_split(&names, path, '/'); /* the first name is empty: the mount point */
+    strv_split(&names, path, '/'); /* the first name is empty: the mount point */
     for (size_t i = 0; i < names.count; i++) {
         buf_printf(&dir, "%s/", names.items[i]);
         add_group(v, buf_cstr(&dir), m);
     }
     buf_deinit(&dir);
-    strs_deinit(&names);
+    strv_deinit(&names);
 }
 
 static bool list_contains(const char *list, const char *item)
 {
-    struct strs items = {0};
-    strs_split(&items, list, ',');
-    bool is_found = strs_contains(&items, item);
-    strs_deinit(&items);
+    struct strv items = {0};
+    strv_split(&items, list, ',');
+    bool is_found = strv_contains(&items, item);
+    strv_deinit(&items);
     return is_found;
 }
 
-static void read_lines(const char *root, const char *file, struct strs *out)
+static void read_lines(const char *root, const char *file, struct strv *out)
 {
     struct buf path = BUF_INIT;
     buf_printf(&path, "%s%s", root, file);
@@ -99,14 +99,14 @@ static void read_lines(const char *root, const char *file, struct strs *out)
     char *line = NULL;
     size_t cap = 0;
     while (getline(&line, &cap, f) > 0) {
-        strs_add(out, slice_make(line, strcspn(line, "\n")));
+        strv_add(out, slice_make(line, strcspn(line, "\n")));
     }
     free(line);
     (void)fclose(f);
 }
 
 /* Lines are "ID:CONTROLLERS:PATH". Returns the path, or NULL if the version is not in use. */
-static const char *find_group(const struct strs *lines, const struct version *v)
+static const char *find_group(const struct strv *lines, const struct version *v)
 {
     for (size_t i = 0; i < lines->count; i++) {
         const char *first = strchr(lines->items[i], ':');
@@ -129,8 +129,8 @@ static void add_mount(const char *root, const char *line, const struct version *
                       const char *group, struct os_cgroup_memory *m)
 {
     enum { MOUNT_ROOT = 3, MOUNT_POINT = 4, FIELDS_MIN = 10 };
-    struct strs fields = {0};
-    strs_split(&fields, line, ' ');
+    struct strv fields = {0};
+    strv_split(&fields, line, ' ');
     size_t n = fields.count;
     if (n >= FIELDS_MIN && strcmp(fields.items[n - 3], v->fs_type) == 0 &&
         (v->controller[0] == 0 || list_contains(fields.items[n - 1], v->controller))) {
@@ -139,13 +139,13 @@ static void add_mount(const char *root, const char *line, const struct version *
         add_ancestors(v, buf_cstr(&point), path_in_mount(group, fields.items[MOUNT_ROOT]), m);
         buf_deinit(&point);
     }
-    strs_deinit(&fields);
+    strv_deinit(&fields);
 }
 
 struct os_cgroup_memory os_cgroup_memory(const char *root)
 {
     struct os_cgroup_memory m = {UINT64_MAX, UINT64_MAX};
-    struct strs groups = {0}, mounts = {0};
+    struct strv groups = {0}, mounts = {0};
     read_lines(root, "/proc/self/cgroup", &groups);
     read_lines(root, "/proc/self/mountinfo", &mounts);
     for (size_t i = 0; i < ARRAY_LEN(versions); i++) {
@@ -154,7 +154,7 @@ struct os_cgroup_memory os_cgroup_memory(const char *root)
             add_mount(root, mounts.items[k], &versions[i], group, &m);
         }
     }
-    strs_deinit(&groups);
-    strs_deinit(&mounts);
+    strv_deinit(&groups);
+    strv_deinit(&mounts);
     return m;
 }

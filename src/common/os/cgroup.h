@@ -10,7 +10,8 @@
 /* Both are UINT64_MAX, or far above any machine's memory, if there is no limit. */
 struct os_cgroup_memory {
     uint64_t limit_bytes; /* the lowest limit of the process's cgroup and its ancestors */
-    uint64_t left_bytes;  /* the least unused memory under any of them; inactive cache is unused */
+    uint64_t
+        available_bytes; /* the least unused memory under any of them; inactive cache is unused */
 };
 
 /* Reads the limits of cgroup v1 and v2, wherever they are mounted. A file that is missing or

@@ -2,10 +2,10 @@
  *
  * os/conn: a byte stream over a non-blocking socket.
  *
- * Design      What is written goes through os/out.  The socket is watched for writability only
+ * Design      What is written goes through os/send_queue.  The socket is watched for writability only
  *             while something is left there.  Reads go into the loop's one buffer.
  *             What clients send may be long work, and hundreds may send it at once: behind
- *             LIMIT_LOOP_TURN_MS the others wait in a queue for the next turn.  Heartbeats come between:
+ *             LIMIT_LOOP_ITERATION_MS the others wait in a queue for the next turn.  Heartbeats come between:
  *             a member hears the others on connections that it has opened itself, and those never
  *             wait.
  *             Closing: flush, FIN, then wait a little for the peer's FIN, because closing a socket
@@ -24,7 +24,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "os/net.h"
+#include "os/net_internal.h"
 
 static const struct env_conn_ops conn_ops;
 
@@ -51,15 +51,15 @@ static void conn_free(struct os_conn *c)
     if (c->fd >= 0) {
         (void)close(c->fd);
     }
-    os_out_deinit(&c->out);
+    os_send_queue_deinit(&c->out);
     mem_free(c);
 }
 
 static void conn_finish(void *arg)
 {
     struct os_conn *c = arg;
-    if (c->out.is_away && !c->net->is_closing) {
-        c->is_over = true; /* a thread has the socket: os_conn_back */
+    if (c->out.is_offloaded && !c->net->is_closing) {
+        c->is_close_pending = true; /* a thread has the socket: os_conn_on_send_done */
         return;
     }
     if (c->base.events != NULL && !c->net->is_closing) {
@@ -80,7 +80,7 @@ void os_conn_fail(struct os_conn *c, int err)
     }
     c->state = CONN_CLOSED;
     c->err = err;
-    list_remove(&c->late_node);
+    list_remove(&c->postponed_node);
     exec_of(c)->ops->timer_stop(exec_of(c), &c->timer);
     if (c->connect != NULL) {
         os_connect_abandon(c->connect);
@@ -95,9 +95,9 @@ void os_conn_fail(struct os_conn *c, int err)
     }
 }
 
-bool os_conn_back(struct os_conn *c)
+bool os_conn_on_send_done(struct os_conn *c)
 {
-    if (c->is_over) {
+    if (c->is_close_pending) {
         conn_finish(c);
         return false;
     }
@@ -116,8 +116,8 @@ static void on_poll(uv_poll_t *poll, int status, int events);
 
 static bool can_read(const struct os_conn *c)
 {
-    bool is_late = list_node_is_linked(&c->late_node);
-    return !c->is_eof && !is_late &&
+    bool is_postponed = list_node_is_linked(&c->postponed_node);
+    return !c->is_eof && !is_postponed &&
            (c->state == CONN_LINGERING || (c->state == CONN_OPEN && !c->is_paused));
 }
 
@@ -127,7 +127,7 @@ static void poll_update(struct os_conn *c)
         return;
     }
     bool is_reading = can_read(c);
-    bool is_writing = os_out_left(c) > 0 && !c->out.is_away;
+    bool is_writing = os_send_queue_unsent(c) > 0 && !c->out.is_offloaded;
     int want = (is_reading ? UV_READABLE : 0) | (is_writing ? UV_WRITABLE : 0);
     if (want == c->poll_events) {
         return;
@@ -175,7 +175,7 @@ static void conn_close(struct env_conn *base, uint64_t flush_ms)
     }
     c->deadline_ns = os_mono_ns() + flush_ms * 1000000;
     c->state = CONN_FLUSHING;
-    if (os_out_left(c) == 0) {
+    if (os_send_queue_unsent(c) == 0) {
         linger_begin(c);
         return;
     }
@@ -189,50 +189,51 @@ static void conn_write(struct env_conn *base, const struct slice *parts, size_t 
 {
     struct os_conn *c = conn_of(base);
     os_assert_owner(os_env_of_net(&c->net->base));
-    if ((c->state == CONN_OPEN || c->state == CONN_CONNECTING) && !c->is_finished) {
-        os_out_write(c, parts, count);
+    if ((c->state == CONN_OPEN || c->state == CONN_CONNECTING) && !c->is_half_closed) {
+        os_send_queue_write(c, parts, count);
         poll_update(c);
     }
 }
 
-static void conn_write_kept(struct env_conn *base, const struct slice *parts, size_t count,
-                            struct env_kept *kept)
+static void conn_write_zero_copy(struct env_conn *base, const struct slice *parts, size_t count,
+                                 struct env_pinned_buf *pinned)
 {
     struct os_conn *c = conn_of(base);
     os_assert_owner(os_env_of_net(&c->net->base));
-    if ((c->state == CONN_OPEN || c->state == CONN_CONNECTING) && !c->is_finished) {
-        os_out_write_kept(c, parts, count, kept);
+    if ((c->state == CONN_OPEN || c->state == CONN_CONNECTING) && !c->is_half_closed) {
+        os_send_queue_write_zero_copy(c, parts, count, pinned);
         poll_update(c);
     } else {
-        kept->drop(kept);
+        pinned->release(pinned);
     }
 }
 
 /* The half-close, when it was asked for and the queue is through. */
-static void finish_maybe(struct os_conn *c)
+static void half_close_if_drained(struct os_conn *c)
 {
-    if (c->is_finished && c->state == CONN_OPEN && os_out_left(c) == 0) {
+    if (c->is_half_closed && c->state == CONN_OPEN && os_send_queue_unsent(c) == 0) {
         (void)shutdown(c->fd, SHUT_WR); /* fails when the peer has gone: reading tells that */
     }
 }
 
-static void conn_finish_sending(struct env_conn *base)
+static void conn_half_close(struct env_conn *base)
 {
     struct os_conn *c = conn_of(base);
     os_assert_owner(os_env_of_net(&c->net->base));
-    c->is_finished = true;
-    finish_maybe(c);
+    c->is_half_closed = true;
+    half_close_if_drained(c);
 }
 
-void os_conn_sent(struct os_conn *c)
+void os_conn_on_sent(struct os_conn *c)
 {
     poll_update(c);
-    if (os_out_left(c) == 0) {
-        finish_maybe(c);
+    if (os_send_queue_unsent(c) == 0) {
+        half_close_if_drained(c);
     }
-    if (c->state == CONN_FLUSHING && os_out_left(c) == 0) {
+    if (c->state == CONN_FLUSHING && os_send_queue_unsent(c) == 0) {
         linger_begin(c);
-    } else if (c->state == CONN_OPEN && os_out_waits(c) == 0 && c->base.events->on_drain != NULL) {
+    } else if (c->state == CONN_OPEN && os_send_queue_waiting(c) == 0 &&
+               c->base.events->on_drain != NULL) {
         c->base.events->on_drain(c->base.arg);
     }
 }
@@ -275,15 +276,15 @@ static bool read_once(struct os_conn *c)
     return n == OS_READ_BUFFER_BYTES;
 }
 
-static bool is_over(uint64_t began_ns)
+static bool is_over_budget(uint64_t start_ns)
 {
-    return os_mono_ns() - began_ns >= (uint64_t)LIMIT_LOOP_TURN_MS * 1000000;
+    return os_mono_ns() - start_ns >= (uint64_t)LIMIT_LOOP_ITERATION_MS * 1000000;
 }
 
-static void read_some(struct os_conn *c, uint64_t began_ns)
+static void read_some(struct os_conn *c, uint64_t start_ns)
 {
     for (int i = 0; i < OS_READ_BURST && can_read(c); i++) {
-        if (!read_once(c) || (c->may_wait && is_over(began_ns))) {
+        if (!read_once(c) || (c->can_postpone && is_over_budget(start_ns))) {
             return;
         }
     }
@@ -291,41 +292,42 @@ static void read_some(struct os_conn *c, uint64_t began_ns)
 
 /* ---- who had to wait ---- */
 
-static void late_arm(struct os_net *net)
+static void arm_postponed_timer(struct os_net *net)
 {
     struct env_exec *exec = os_net_env(net)->exec;
-    if (!net->late_timer.is_active && !list_is_empty(&net->late)) {
-        exec->ops->timer_start(exec, &net->late_timer, 0);
+    if (!net->postponed_timer.is_active && !list_is_empty(&net->postponed)) {
+        exec->ops->timer_start(exec, &net->postponed_timer, 0);
     }
 }
 
-static void on_late(struct env_timer *t)
+static void on_postponed_timer(struct env_timer *t)
 {
-    struct os_net *net = container_of(t, struct os_net, late_timer);
+    struct os_net *net = container_of(t, struct os_net, postponed_timer);
     struct os_env *env = os_env_of_net(&net->base);
-    uint64_t began_ns = os_mono_ns();
-    while (!list_is_empty(&net->late) && !is_over(began_ns)) {
-        struct os_conn *c = LIST_ENTRY(list_first(&net->late), struct os_conn, late_node);
-        list_remove(&c->late_node);
-        read_some(c, began_ns);
+    uint64_t start_ns = os_mono_ns();
+    while (!list_is_empty(&net->postponed) && !is_over_budget(start_ns)) {
+        struct os_conn *c = LIST_ENTRY(list_first(&net->postponed), struct os_conn, postponed_node);
+        list_remove(&c->postponed_node);
+        read_some(c, start_ns);
         poll_update(c);
-        os_turn_spent(env, "what connections have sent");
+        os_loop_monitor_sample(env, "what connections have sent");
     }
-    late_arm(net);
+    arm_postponed_timer(net);
 }
 
 /* True: it is read in one of the next turns, behind those that wait already. */
-static bool is_put_off(struct os_conn *c)
+static bool try_postpone(struct os_conn *c)
 {
     struct os_net *net = c->net;
-    const struct os_turns *turn = &os_env_of_net(&net->base)->turns;
-    bool is_long = turn->since_ns - turn->began_ns >= (uint64_t)LIMIT_LOOP_TURN_MS * 1000000;
-    if (!c->may_wait || (!is_long && list_is_empty(&net->late))) {
+    const struct os_loop_monitor *monitor = &os_env_of_net(&net->base)->monitor;
+    bool is_long = monitor->section_start_ns - monitor->start_ns >=
+                   (uint64_t)LIMIT_LOOP_ITERATION_MS * 1000000;
+    if (!c->can_postpone || (!is_long && list_is_empty(&net->postponed))) {
         return false;
     }
-    list_push_back(&net->late, &c->late_node);
+    list_push_back(&net->postponed, &c->postponed_node);
     poll_update(c);
-    late_arm(net);
+    arm_postponed_timer(net);
     return true;
 }
 
@@ -344,19 +346,19 @@ static void poll_handle(struct os_conn *c, int status, int events)
     if (status < 0) {
         /* The socket has an error; bytes that came before it are still worth reading. */
         c->poll_events = 0;
-        list_remove(&c->late_node);
+        list_remove(&c->postponed_node);
         read_some(c, os_mono_ns());
         if (c->state != CONN_CLOSED) {
             socket_error(c);
         }
         return;
     }
-    if ((events & UV_WRITABLE) != 0 && !c->out.is_away && os_out_left(c) > 0) {
-        os_out_go_on(c);
-        os_conn_sent(c);
+    if ((events & UV_WRITABLE) != 0 && !c->out.is_offloaded && os_send_queue_unsent(c) > 0) {
+        os_send_queue_flush(c);
+        os_conn_on_sent(c);
     }
-    if ((events & UV_READABLE) != 0 && can_read(c) && !is_put_off(c)) {
-        read_some(c, os_env_of_net(&c->net->base)->turns.began_ns);
+    if ((events & UV_READABLE) != 0 && can_read(c) && !try_postpone(c)) {
+        read_some(c, os_env_of_net(&c->net->base)->monitor.start_ns);
     }
 }
 
@@ -364,9 +366,9 @@ static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct os_conn *c = container_of(poll, struct os_conn, poll);
     struct os_env *env = os_env_of_net(&c->net->base); /* c may be gone afterwards */
-    os_turn_enter(env);
+    os_loop_monitor_begin(env);
     poll_handle(c, status, events);
-    os_turn_spent(env, "what connections have sent");
+    os_loop_monitor_sample(env, "what connections have sent");
 }
 
 static void conn_read_pause(struct env_conn *base)
@@ -383,7 +385,7 @@ static void conn_read_resume(struct env_conn *base)
 
 static size_t conn_queued(struct env_conn *base)
 {
-    return os_out_waits(conn_of(base));
+    return os_send_queue_waiting(conn_of(base));
 }
 
 static const char *conn_peer_name(struct env_conn *base)
@@ -393,11 +395,11 @@ static const char *conn_peer_name(struct env_conn *base)
 
 static const struct env_conn_ops conn_ops = {
     .write = conn_write,
-    .write_kept = conn_write_kept,
+    .write_zero_copy = conn_write_zero_copy,
     .queued = conn_queued,
     .read_pause = conn_read_pause,
     .read_resume = conn_read_resume,
-    .finish = conn_finish_sending,
+    .half_close = conn_half_close,
     .close = conn_close,
     .peer_name = conn_peer_name,
 };
@@ -411,8 +413,8 @@ void os_net_init(struct os_env *env)
     net->base.ops = &net_ops;
     list_init(&net->conns);
     list_init(&net->listeners);
-    list_init(&net->late);
-    net->late_timer.fire = on_late;
+    list_init(&net->postponed);
+    net->postponed_timer.fire = on_postponed_timer;
     net->read_buffer = mem_alloc(OS_READ_BUFFER_BYTES);
 }
 
@@ -423,7 +425,7 @@ void os_net_close_all(struct os_env *env)
     os_listeners_close(net);
     LIST_FOREACH (&net->conns, node) {
         struct os_conn *c = LIST_ENTRY(node, struct os_conn, node);
-        if (c->state == CONN_CLOSED && (!c->has_poll || c->is_over)) {
+        if (c->state == CONN_CLOSED && (!c->has_poll || c->is_close_pending)) {
             conn_free(c); /* its deferred end, or the thread's job, was forgotten */
         } else {
             os_conn_fail(c, 0);
@@ -442,12 +444,12 @@ void os_net_deinit(struct os_env *env)
 struct os_conn *os_conn_create(struct os_net *net)
 {
     struct os_conn *c = mem_zalloc(sizeof(*c));
-    os_out_init(&c->out);
+    os_send_queue_init(&c->out);
     c->base.ops = &conn_ops;
     c->net = net;
     c->fd = -1;
     c->timer.fire = on_deadline;
-    list_node_init(&c->late_node);
+    list_node_init(&c->postponed_node);
     list_push_back(&net->conns, &c->node);
     return c;
 }
@@ -468,10 +470,10 @@ int os_conn_adopt(struct os_conn *c, int fd)
 
 void os_conn_start(struct os_conn *c)
 {
-    if (c->state == CONN_OPEN && os_out_left(c) > 0) {
-        os_out_go_on(c); /* what was written while it was connecting */
+    if (c->state == CONN_OPEN && os_send_queue_unsent(c) > 0) {
+        os_send_queue_flush(c); /* what was written while it was connecting */
     }
-    finish_maybe(c);
+    half_close_if_drained(c);
     poll_update(c);
 }
 
@@ -486,7 +488,7 @@ int os_conn_accept(struct os_net *net, int fd, const struct sockaddr_storage *pe
         os_conn_drop(c);
         return err;
     }
-    c->may_wait = true;
+    c->can_postpone = true;
     on_accept(arg, &c->base);
     if (c->base.events == NULL) {
         os_conn_drop(c);

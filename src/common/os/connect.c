@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "os/net.h"
+#include "os/net_internal.h"
 
 struct os_connect {
     uv_getaddrinfo_t req;
@@ -53,7 +53,7 @@ void os_connect_abandon(struct os_connect *k)
     } else if (k->has_poll) {
         if (!uv_is_closing((uv_handle_t *)&k->poll)) {
             uv_close((uv_handle_t *)&k->poll, on_abandoned_closed);
-        } /* else on_try_closed sees conn == NULL */
+        } /* else on_attempt_closed sees conn == NULL */
     } else {
         connect_free(k);
     }
@@ -85,7 +85,7 @@ static void connected(struct os_connect *k)
     os_conn_start(c);
 }
 
-static void on_try_closed(uv_handle_t *handle)
+static void on_attempt_closed(uv_handle_t *handle)
 {
     struct os_connect *k = container_of((uv_poll_t *)(void *)handle, struct os_connect, poll);
     k->has_poll = false;
@@ -102,7 +102,7 @@ static void on_try_closed(uv_handle_t *handle)
     }
 }
 
-static void on_try(uv_poll_t *poll, int status, int events)
+static void on_attempt_ready(uv_poll_t *poll, int status, int events)
 {
     struct os_connect *k = container_of(poll, struct os_connect, poll);
     (void)status;
@@ -114,7 +114,7 @@ static void on_try(uv_poll_t *poll, int status, int events)
     }
     k->is_connected = errnum == 0;
     k->err = errnum == 0 ? 0 : os_fail_with(errnum);
-    uv_close((uv_handle_t *)&k->poll, on_try_closed);
+    uv_close((uv_handle_t *)&k->poll, on_attempt_closed);
 }
 
 int os_env_source_set(struct env *env, const char *ip)
@@ -142,7 +142,7 @@ static bool source_bind(const struct os_connect *k)
 }
 
 /* 0 when the try is under way. */
-static int try_start(struct os_connect *k)
+static int attempt_start(struct os_connect *k)
 {
     k->fd = socket(k->sa.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (k->fd < 0) {
@@ -161,12 +161,12 @@ static int try_start(struct os_connect *k)
     }
     k->has_poll = true;
     /* Ready at once if the connect already went through. */
-    rc = uv_poll_start(&k->poll, UV_WRITABLE, on_try);
+    rc = uv_poll_start(&k->poll, UV_WRITABLE, on_attempt_ready);
     ensure(rc == 0);
     return 0;
 }
 
-static bool take_address(struct os_connect *k)
+static bool next_address(struct os_connect *k)
 {
     if (k->is_unix) {
         return k->err == 0; /* there is only the one */
@@ -183,8 +183,8 @@ static bool take_address(struct os_connect *k)
 
 static void try_next(struct os_connect *k)
 {
-    while (take_address(k)) {
-        k->err = try_start(k);
+    while (next_address(k)) {
+        k->err = attempt_start(k);
         if (k->err == 0) {
             return;
         }
@@ -228,7 +228,7 @@ static int resolve_start(struct os_connect *k, const struct os_addr *addr)
     return rc == 0 ? 0 : os_fail_uv(rc);
 }
 
-static void begin_later(void *arg)
+static void start_deferred(void *arg)
 {
     struct os_conn *c = arg;
     if (c->state == CONN_CONNECTING && c->connect != NULL && !c->connect->is_resolving) {
@@ -264,7 +264,7 @@ int os_net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
     snprintf(c->peer, sizeof(c->peer), "%.120s", addr); /* until it is connected */
     env->exec->ops->timer_start(env->exec, &c->timer, timeout_ms);
     if (!k->is_resolving) {
-        env->exec->ops->defer(env->exec, begin_later, c);
+        env->exec->ops->defer(env->exec, start_deferred, c);
     }
     *out = &c->base;
     return 0;

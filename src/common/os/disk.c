@@ -21,24 +21,24 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
-#include "base/lane.h"
-#include "os/impl.h"
+#include "base/thread_role.h"
+#include "os/internal.h"
 
 enum {
     IOV_BATCH = 128,
     READ_MAX_BYTES = 1 << 30,
-    GENTLE_TURN_BYTES =
+    BACKGROUND_WRITE_BYTES =
         64 << 10, /* the kernel finds, clears and fills memory for so much at once */
-    GENTLE_STEP_BYTES = 256 << 10, /* not the log's: this may be a share, far away */
-    GENTLE_FREE_STEPS = 4096,      /* at most: whoever stops waits for it */
+    BACKGROUND_FLUSH_BYTES = 256 << 10, /* not the log's: this may be a share, far away */
+    BACKGROUND_FREE_STEPS = 4096,       /* at most: whoever stops waits for it */
 };
 
 struct os_file {
     struct env_file base;
     int fd;
     bool no_sync;
-    const struct env_way *gentle; /* in whose steps it is freed; NULL: it is not gentle */
-    uint64_t pushed;              /* gentle: written to the disk up to here */
+    const struct io_priority *background; /* in whose steps it is freed; NULL: it is not gentle */
+    uint64_t flushed_off;                 /* gentle: written to the disk up to here */
 };
 
 static struct os_file *file_of(struct env_file *f)
@@ -71,7 +71,7 @@ static int file_read_at(struct env_file *f, void *dst, size_t len, uint64_t off,
 }
 
 /* One call: what it does not give at once is cold, be it the device, a short count or the end. */
-static int file_read_now(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n)
+static int file_read_cached(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n)
 {
 #ifdef RWF_NOWAIT
     struct iovec iov = {dst, len};
@@ -85,12 +85,12 @@ static int file_read_now(struct env_file *f, void *dst, size_t len, uint64_t off
 }
 
 /* Pages that wait to be written stay. */
-static void file_forget(struct env_file *f, uint64_t off, size_t len)
+static void file_drop_cache(struct env_file *f, uint64_t off, size_t len)
 {
     (void)posix_fadvise(file_of(f)->fd, (off_t)off, (off_t)len, POSIX_FADV_DONTNEED);
 }
 
-static void file_expect(struct env_file *f, uint64_t off, size_t len)
+static void file_prefetch(struct env_file *f, uint64_t off, size_t len)
 {
     (void)posix_fadvise(file_of(f)->fd, (off_t)off, (off_t)len, POSIX_FADV_WILLNEED);
 }
@@ -124,38 +124,39 @@ static int iov_write_at(int fd, struct iovec *iov, size_t count, uint64_t *off)
             return os_fail_with(EIO); /* no progress and no reason: do not spin */
         }
         *off += (uint64_t)n;
-        size_t through = iov_advance(iov, count, (size_t)n);
-        iov += through;
-        count -= through;
+        size_t completed = iov_advance(iov, count, (size_t)n);
+        iov += completed;
+        count -= completed;
     }
     return 0;
 }
 
 /* The next sync of the file would not tell of an error that is told here. */
-static int push(struct os_file *f, uint64_t end)
+static int flush_up_to(struct os_file *f, uint64_t end)
 {
     const unsigned whole =
         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-    while (end >= f->pushed + GENTLE_STEP_BYTES) {
-        int rc = sync_file_range(f->fd, (off_t)f->pushed, GENTLE_STEP_BYTES, whole);
+    while (end >= f->flushed_off + BACKGROUND_FLUSH_BYTES) {
+        int rc = sync_file_range(f->fd, (off_t)f->flushed_off, BACKGROUND_FLUSH_BYTES, whole);
         if (rc != 0 && errno != EINTR && errno != ESPIPE && errno != ENOSYS) {
             return os_fail();
         }
-        f->pushed += GENTLE_STEP_BYTES;
+        f->flushed_off += BACKGROUND_FLUSH_BYTES;
     }
     return 0;
 }
 
-static int write_gently(struct os_file *f, const struct slice *parts, size_t count, uint64_t off)
+static int write_background(struct os_file *f, const struct slice *parts, size_t count,
+                            uint64_t off)
 {
     int err = 0;
     for (size_t i = 0; i < count; i++) {
-        for (size_t at = 0; err == 0 && at < parts[i].len; at += GENTLE_TURN_BYTES) {
+        for (size_t at = 0; err == 0 && at < parts[i].len; at += BACKGROUND_WRITE_BYTES) {
             struct iovec iov = {(void *)(uintptr_t)(parts[i].data + at),
-                                (size_t)u64_min(parts[i].len - at, GENTLE_TURN_BYTES)};
+                                (size_t)u64_min(parts[i].len - at, BACKGROUND_WRITE_BYTES)};
             err = iov_write_at(f->fd, &iov, 1, &off);
-            err = err != 0 ? err : push(f, off);
-            lane_give_way();
+            err = err != 0 ? err : flush_up_to(f, off);
+            thread_yield();
         }
     }
     return err;
@@ -164,8 +165,8 @@ static int write_gently(struct os_file *f, const struct slice *parts, size_t cou
 static int file_write_at(struct env_file *f, const struct slice *parts, size_t count, uint64_t off)
 {
     struct iovec iov[IOV_BATCH];
-    if (file_of(f)->gentle != NULL) {
-        return write_gently(file_of(f), parts, count, off);
+    if (file_of(f)->background != NULL) {
+        return write_background(file_of(f), parts, count, off);
     }
     for (size_t i = 0; i < count;) {
         size_t n = 0;
@@ -269,14 +270,14 @@ static int file_lock(struct env_file *f, enum env_lock kind)
 }
 
 /* The file system frees all of a large file in one commit of its journal, which syncs wait for. */
-static void free_slowly(int fd, const struct env_way *way)
+static void truncate_incrementally(int fd, const struct io_priority *priority)
 {
     struct stat st;
     if (fstat(fd, &st) != 0 || st.st_nlink > 0) {
         return;
     }
-    uint64_t size = (uint64_t)st.st_size, least = size / GENTLE_FREE_STEPS;
-    for (uint64_t step; size > (step = u64_max(least, env_way_step(way)));) {
+    uint64_t size = (uint64_t)st.st_size, min_step = size / BACKGROUND_FREE_STEPS;
+    for (uint64_t step; size > (step = u64_max(min_step, io_priority_chunk_size(priority)));) {
         size -= step;
         if (ftruncate(fd, (off_t)size) != 0 || fsync(fd) != 0) {
             return;
@@ -286,8 +287,8 @@ static void free_slowly(int fd, const struct env_way *way)
 
 static void file_close(struct env_file *f)
 {
-    if (file_of(f)->gentle != NULL) {
-        free_slowly(file_of(f)->fd, file_of(f)->gentle);
+    if (file_of(f)->background != NULL) {
+        truncate_incrementally(file_of(f)->fd, file_of(f)->background);
     }
     /* Linux frees the number whatever close says, EINTR included. */
     (void)close(file_of(f)->fd);
@@ -306,9 +307,9 @@ static int file_check_path(struct env_file *f, const char *path)
 
 static const struct env_file_ops file_ops = {
     .read_at = file_read_at,
-    .read_now = file_read_now,
-    .forget = file_forget,
-    .expect = file_expect,
+    .read_cached = file_read_cached,
+    .drop_cache = file_drop_cache,
+    .prefetch = file_prefetch,
     .write_at = file_write_at,
     .sync_data = file_sync_data,
     .sync = file_sync,
@@ -341,7 +342,7 @@ static int open_flags(unsigned flags)
     return out | O_CLOEXEC;
 }
 
-static int open_again(const char *path, int flags, uint32_t mode)
+static int open_retrying(const char *path, int flags, uint32_t mode)
 {
     int fd;
     do {
@@ -353,9 +354,9 @@ static int open_again(const char *path, int flags, uint32_t mode)
 static int disk_open(struct env_disk *d, const char *path, unsigned flags, uint32_t mode,
                      struct env_file **out)
 {
-    int fd = open_again(path, open_flags(flags), mode);
+    int fd = open_retrying(path, open_flags(flags), mode);
     if (fd < 0 && errno == EINVAL && (flags & ENV_OPEN_DIRECT) != 0) {
-        fd = open_again(path, open_flags(flags & ~(unsigned)ENV_OPEN_DIRECT), mode);
+        fd = open_retrying(path, open_flags(flags & ~(unsigned)ENV_OPEN_DIRECT), mode);
     }
     if (fd < 0) {
         return os_fail();
@@ -372,10 +373,11 @@ static int disk_open(struct env_disk *d, const char *path, unsigned flags, uint3
     }
     struct os_file *f = mem_alloc(sizeof(*f));
     bool no_sync = container_of(d, struct os_disk, base)->no_sync;
-    *f = (struct os_file){.base = {&file_ops},
-                          .fd = fd,
-                          .no_sync = no_sync,
-                          .gentle = (flags & ENV_OPEN_GENTLE) != 0 && !no_sync ? &d->way : NULL};
+    *f = (struct os_file){
+        .base = {&file_ops},
+        .fd = fd,
+        .no_sync = no_sync,
+        .background = (flags & ENV_OPEN_BACKGROUND) != 0 && !no_sync ? &d->io_priority : NULL};
     *out = &f->base;
     return 0;
 }
@@ -417,32 +419,32 @@ static int disk_stat(struct env_disk *d, const char *path, struct env_stat *out)
     }
     *out = (struct env_stat){.is_dir = S_ISDIR(st.st_mode),
                              .is_link = is_link,
-                             .has_other_name = is_link || st.st_nlink > 1,
+                             .is_aliased = is_link || st.st_nlink > 1,
                              .mode = (uint32_t)st.st_mode & 07777,
                              .size = (uint64_t)st.st_size,
-                             .changed_ms =
+                             .mtime_ms =
                                  (int64_t)st.st_mtim.tv_sec * 1000 + st.st_mtim.tv_nsec / 1000000};
     return 0;
 }
 
 struct name_list {
-    char **at;
+    char **items;
     size_t len;
     size_t cap;
 };
 
 static void name_list_add(struct name_list *l, const char *name)
 {
-    ARRAY_ROOM(l->at, l->len, l->cap, 16);
-    l->at[l->len++] = mem_strdup(name);
+    ARRAY_RESERVE(l->items, l->len, l->cap, 16);
+    l->items[l->len++] = mem_strdup(name);
 }
 
 static void name_list_free(struct name_list *l)
 {
     for (size_t i = 0; i < l->len; i++) {
-        mem_free(l->at[i]);
+        mem_free(l->items[i]);
     }
-    mem_free(l->at);
+    mem_free(l->items);
 }
 
 static int name_compare(const void *a, const void *b)
@@ -479,10 +481,10 @@ static int disk_list(struct env_disk *d, const char *path,
     struct name_list names = {NULL, 0, 0};
     int err = names_read(path, &names);
     if (err == 0 && names.len > 1) {
-        qsort(names.at, names.len, sizeof(names.at[0]), name_compare);
+        qsort(names.items, names.len, sizeof(names.items[0]), name_compare);
     }
     for (size_t i = 0; err == 0 && i < names.len; i++) {
-        err = on_name(arg, names.at[i]);
+        err = on_name(arg, names.items[i]);
     }
     name_list_free(&names);
     return err;
@@ -493,7 +495,7 @@ static int disk_sync_dir(struct env_disk *d, const char *path)
     if (container_of(d, struct os_disk, base)->no_sync) {
         return 0;
     }
-    int fd = open_again(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+    int fd = open_retrying(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
     if (fd < 0) {
         return os_fail();
     }
@@ -515,7 +517,7 @@ static bool is_own_group(gid_t group)
     return is_own;
 }
 
-static int fd_share(int fd, const struct stat *like)
+static int fd_inherit_group(int fd, const struct stat *like)
 {
     struct stat st;
     if (fstat(fd, &st) != 0) {
@@ -539,20 +541,20 @@ static int fd_share(int fd, const struct stat *like)
     return fchmod(fd, mode & ~(mode_t)S_ISGID) == 0 ? 0 : os_fail();
 }
 
-static int disk_share(struct env_disk *d, const char *path, const char *like)
+static int disk_inherit_group(struct env_disk *d, const char *path, const char *like)
 {
     struct stat st;
     (void)d;
-    int fd = stat(like, &st) != 0 ? -1 : open_again(path, open_flags(ENV_OPEN_REGULAR), 0);
+    int fd = stat(like, &st) != 0 ? -1 : open_retrying(path, open_flags(ENV_OPEN_REGULAR), 0);
     if (fd < 0) {
         return os_fail();
     }
-    int err = fd_share(fd, &st);
+    int err = fd_inherit_group(fd, &st);
     (void)close(fd);
     return err;
 }
 
-static int disk_room(struct env_disk *d, const char *path, uint64_t *out_bytes)
+static int disk_free_space(struct env_disk *d, const char *path, uint64_t *out_bytes)
 {
     (void)d;
     struct statvfs st;
@@ -566,10 +568,10 @@ static int disk_room(struct env_disk *d, const char *path, uint64_t *out_bytes)
     return 0;
 }
 
-static const char *disk_last_text(struct env_disk *d)
+static const char *disk_last_error_text(struct env_disk *d)
 {
     (void)d;
-    return os_last_text();
+    return os_last_error_text();
 }
 
 static const struct env_disk_ops disk_ops = {
@@ -581,9 +583,9 @@ static const struct env_disk_ops disk_ops = {
     .stat = disk_stat,
     .list = disk_list,
     .sync_dir = disk_sync_dir,
-    .share = disk_share,
-    .room = disk_room,
-    .last_text = disk_last_text,
+    .inherit_group = disk_inherit_group,
+    .free_space = disk_free_space,
+    .last_error_text = disk_last_error_text,
 };
 
 void os_disk_init(struct os_disk *d, bool no_sync)

@@ -12,8 +12,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/lane.h"
-#include "os/impl.h"
+#include "base/thread_role.h"
+#include "os/internal.h"
 
 /* ---- clock, rand ---- */
 
@@ -110,7 +110,7 @@ int os_env_create(const struct os_options *opts, struct env **out)
     tables_init(e);
     os_disk_init(&e->disk, opts->no_sync);
     os_net_init(e);
-    os_turns_init(e);
+    os_loop_monitor_init(e);
     (void)uv_timer_init(&e->loop, &e->run_timer);
     rc = uv_async_init(&e->loop, &e->stop_async, on_stop_async);
     int err = rc != 0 ? os_fail_uv(rc) : os_exec_init(e, opts);
@@ -131,7 +131,7 @@ void os_env_destroy(struct env *env)
     loop_finish(e);
     os_net_deinit(e);
     os_exec_deinit(e);
-    if (!e->exec.is_left) {
+    if (!e->exec.is_abandoned) {
         mem_free(e);
     }
 }
@@ -143,9 +143,9 @@ void os_loop_run(struct env *env)
     struct os_env *e = os_env_of(env);
     os_assert_owner(e);
     /* Without lanes this thread does their work, too; a net thread has said what it is. */
-    unsigned before = lane_enter(e->exec.has_lanes ? LANE_LOOP : lane_now);
+    unsigned before = thread_role_set(e->exec.has_workers ? THREAD_MAIN : thread_role_current);
     (void)uv_run(&e->loop, UV_RUN_DEFAULT);
-    (void)lane_enter(before);
+    (void)thread_role_set(before);
 }
 
 void os_loop_stop(struct env *env)

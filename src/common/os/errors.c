@@ -7,7 +7,7 @@
 #include <netdb.h>
 #include <string.h>
 
-#include "os/impl.h"
+#include "os/internal.h"
 
 enum { TEXT_BYTES = 128 };
 
@@ -94,12 +94,12 @@ int os_fail_uv(int status)
     return os_fail_with(status <= UV_EAI_ADDRFAMILY ? EIO : -status);
 }
 
-const char *os_last_text(void)
+const char *os_last_error_text(void)
 {
     return last_text;
 }
 
-const char *os_last_text_go(void)
+const char *os_last_error_text_go(void)
 {
     static _Thread_local char text[TEXT_BYTES];
     memcpy(text, last_text, sizeof(text));

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
-#include "os/impl.h"
+#include "os/internal.h"
 
 enum { DEFERRED_MIN = 32 };
 
@@ -28,14 +28,14 @@ static void on_check(uv_check_t *check)
     if (x->deferred.len == 0) {
         return;
     }
-    os_turn_enter(os_env_of_exec(&x->base));
+    os_loop_monitor_begin(os_env_of_exec(&x->base));
     /* What is deferred from here on belongs to the next turn. */
-    struct os_deferred_list now = x->deferred;
+    struct os_deferred_list batch = x->deferred;
     x->deferred = x->running;
     x->deferred.len = 0;
-    x->running = now;
-    for (size_t i = 0; i < now.len; i++) {
-        now.at[i].fn(now.at[i].arg);
+    x->running = batch;
+    for (size_t i = 0; i < batch.len; i++) {
+        batch.items[i].fn(batch.items[i].arg);
     }
     if (x->deferred.len == 0) {
         uv_idle_stop(&x->idle);
@@ -47,8 +47,8 @@ static void exec_defer(struct env_exec *e, void (*fn)(void *arg), void *arg)
     struct os_exec *x = container_of(e, struct os_exec, base);
     os_assert_owner(os_env_of_exec(e));
     struct os_deferred_list *l = &x->deferred;
-    ARRAY_ROOM(l->at, l->len, l->cap, DEFERRED_MIN);
-    l->at[l->len++] = (struct os_deferred){fn, arg};
+    ARRAY_RESERVE(l->items, l->len, l->cap, DEFERRED_MIN);
+    l->items[l->len++] = (struct os_deferred){fn, arg};
     if (!uv_is_active((uv_handle_t *)&x->idle)) {
         uv_idle_start(&x->idle, on_idle);
     }
@@ -64,7 +64,7 @@ static void on_done(uv_poll_t *poll, int status, int events)
     struct list ready;
     uint64_t count;
     (void)status, (void)events;
-    os_turn_enter(os_env_of_exec(&x->base));
+    os_loop_monitor_begin(os_env_of_exec(&x->base));
     list_init(&ready);
     /* Before the jobs: who comes behind them wakes us again. */
     (void)!read(x->done_fd, &count, sizeof(count));
@@ -76,7 +76,7 @@ static void on_done(uv_poll_t *poll, int status, int events)
         struct env_job *job = LIST_ENTRY(node, struct env_job, node);
         job->done(job);
     }
-    os_turn_spent(os_env_of_exec(&x->base), "finished jobs");
+    os_loop_monitor_sample(os_env_of_exec(&x->base), "finished jobs");
 }
 
 /* no_lanes: one job a turn, on this thread. */
@@ -93,13 +93,13 @@ static void inline_run(void *arg)
     job->done(job);
 }
 
-static void exec_submit(struct env_exec *e, enum env_lane lane, struct env_job *job)
+static void exec_submit(struct env_exec *e, enum env_thread thread, struct env_job *job)
 {
     struct os_exec *x = container_of(e, struct os_exec, base);
     os_assert_owner(os_env_of_exec(e));
-    ensure((unsigned)lane < ENV_LANE_COUNT);
-    if (x->has_lanes) {
-        os_lane_push(&x->lanes[lane], job);
+    ensure((unsigned)thread < ENV_THREAD_COUNT);
+    if (x->has_workers) {
+        os_worker_submit(&x->queues[thread], job);
     } else {
         list_push_back(&x->inline_jobs, &job->node);
         exec_defer(e, inline_run, x);
@@ -124,7 +124,7 @@ static void timer_arm(struct os_exec *x, uint64_t now_ns)
     x->timer_armed_ns = next;
 }
 
-static void timers_go_on(void *arg)
+static void timers_rearm(void *arg)
 {
     struct os_exec *x = arg;
     x->timer_armed_ns = UINT64_MAX;
@@ -135,18 +135,18 @@ static void on_timer(uv_timer_t *timer)
 {
     struct os_exec *x = container_of(timer, struct os_exec, timer);
     x->timer_armed_ns = 0; /* nobody arms it from inside */
-    os_turn_enter(os_env_of_exec(&x->base));
+    os_loop_monitor_begin(os_env_of_exec(&x->base));
     uint64_t now_ns = os_mono_ns(), seq_end = x->timers.next_seq;
     for (struct env_timer *t; (t = timer_heap_pop(&x->timers, now_ns, seq_end)) != NULL;) {
         t->fire(t);
     }
-    os_turn_spent(os_env_of_exec(&x->base), "timers");
+    os_loop_monitor_sample(os_env_of_exec(&x->base), "timers");
     /* What is due again already has its turn behind the sockets: libuv would run it at once, and a
      * timer that always starts itself anew would keep everybody waiting. */
     if (timer_heap_next_ns(&x->timers) <= os_mono_ns()) {
-        exec_defer(&x->base, timers_go_on, x);
+        exec_defer(&x->base, timers_rearm, x);
     } else {
-        timers_go_on(x);
+        timers_rearm(x);
     }
 }
 
@@ -166,14 +166,14 @@ static void exec_timer_stop(struct env_exec *e, struct env_timer *t)
     timer_heap_stop(&container_of(e, struct os_exec, base)->timers, t);
 }
 
-static struct env_lap exec_spent(struct env_exec *e, const char *what)
+static struct env_lap exec_lap(struct env_exec *e, const char *label)
 {
-    return os_turn_spent(os_env_of_exec(e), what);
+    return os_loop_monitor_sample(os_env_of_exec(e), label);
 }
 
-static uint64_t exec_worked_ns(struct env_exec *e)
+static uint64_t exec_busy_ns(struct env_exec *e)
 {
-    return os_turns_worked_ns(os_env_of_exec(e));
+    return os_loop_monitor_busy_ns(os_env_of_exec(e));
 }
 
 static const struct env_exec_ops exec_ops = {
@@ -181,8 +181,8 @@ static const struct env_exec_ops exec_ops = {
     .timer_start = exec_timer_start,
     .timer_stop = exec_timer_stop,
     .defer = exec_defer,
-    .spent = exec_spent,
-    .worked_ns = exec_worked_ns,
+    .lap = exec_lap,
+    .busy_ns = exec_busy_ns,
 };
 
 /* ---- life ---- */
@@ -191,17 +191,17 @@ int os_exec_init(struct os_env *env, const struct os_options *opts)
 {
     struct os_exec *x = &env->exec;
     x->base.ops = &exec_ops;
-    x->has_lanes = !opts->no_lanes;
+    x->has_workers = !opts->no_workers;
     x->timer_armed_ns = UINT64_MAX;
     timer_heap_init(&x->timers);
     list_init(&x->inline_jobs);
     list_init(&x->done.jobs);
     pthread_mutex_init(&x->done.mutex, NULL);
-    for (size_t i = 0; i < OS_LANE_COUNT; i++) {
-        x->lanes[i].env = env;
-        list_init(&x->lanes[i].jobs);
-        pthread_mutex_init(&x->lanes[i].mutex, NULL);
-        pthread_cond_init(&x->lanes[i].wake, NULL);
+    for (size_t i = 0; i < OS_THREAD_COUNT; i++) {
+        x->queues[i].env = env;
+        list_init(&x->queues[i].jobs);
+        pthread_mutex_init(&x->queues[i].mutex, NULL);
+        pthread_cond_init(&x->queues[i].wake, NULL);
     }
     x->done_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (x->done_fd < 0) {
@@ -219,13 +219,13 @@ int os_exec_init(struct os_env *env, const struct os_options *opts)
     (void)uv_check_start(&x->check, on_check);
     unsigned work = opts->work_threads == 0 ? OS_WORK_THREADS_DEFAULT : opts->work_threads;
     work = work < OS_WORK_THREADS_MAX ? work : OS_WORK_THREADS_MAX;
-    return x->has_lanes ? os_lanes_start(env, work) : 0;
+    return x->has_workers ? os_workers_start(env, work) : 0;
 }
 
 void os_exec_stop(struct os_env *env)
 {
     struct os_exec *x = &env->exec;
-    x->is_left = !os_lanes_stop(env);
+    x->is_abandoned = !os_workers_stop(env);
     for (struct list_node *node; (node = list_first(&x->inline_jobs)) != NULL;) {
         list_remove(node);
         struct env_job *job = LIST_ENTRY(node, struct env_job, node);
@@ -238,17 +238,17 @@ void os_exec_deinit(struct os_env *env)
 {
     struct os_exec *x = &env->exec;
     timer_heap_deinit(&x->timers);
-    mem_free(x->deferred.at);
-    mem_free(x->running.at);
+    mem_free(x->deferred.items);
+    mem_free(x->running.items);
     if (x->done_fd >= 0) {
         (void)close(x->done_fd);
     }
-    if (x->is_left) {
+    if (x->is_abandoned) {
         return;
     }
     pthread_mutex_destroy(&x->done.mutex);
-    for (size_t i = 0; i < OS_LANE_COUNT; i++) {
-        pthread_mutex_destroy(&x->lanes[i].mutex);
-        pthread_cond_destroy(&x->lanes[i].wake);
+    for (size_t i = 0; i < OS_THREAD_COUNT; i++) {
+        pthread_mutex_destroy(&x->queues[i].mutex);
+        pthread_cond_destroy(&x->queues[i].wake);
     }
 }

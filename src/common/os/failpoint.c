@@ -15,8 +15,8 @@ enum { PANIC_EXIT_CODE = 2, PARTS_PER_PERCENT = 10000, NS_PER_S = 1000000000 };
 
 /* What places were told to say.  Never freed: an error with such a text may be told when the
  * failpoints are gone. */
-static char *said[FAILPOINT_SAID_MAX];
-static size_t said_count;
+static char *messages[FAILPOINT_MESSAGES_MAX];
+static size_t message_count;
 
 struct os_failpoints {
     pthread_mutex_t mutex;
@@ -43,10 +43,10 @@ static bool mod_allows(struct os_failpoints *f, struct failpoint_mod *m)
         uint64_t chance = (uint64_t)(m->percent * PARTS_PER_PERCENT);
         return prng_below(&f->prng, 100 * (uint64_t)PARTS_PER_PERCENT) < chance;
     }
-    if (m->left == 0) {
+    if (m->remaining == 0) {
         return false;
     }
-    m->left--;
+    m->remaining--;
     return true;
 }
 
@@ -78,26 +78,26 @@ _Noreturn static void die(enum failpoint id, struct slice value)
 }
 
 /* "text" without its quotes, anything else as it is; NULL: nothing was given, or there were more
- * texts than FAILPOINT_SAID_MAX.  Under the lock. */
-static const char *say(struct slice value)
+ * texts than FAILPOINT_MESSAGES_MAX.  Under the lock. */
+static const char *intern_message(struct slice value)
 {
     if (value.len >= 2 && value.data[0] == '"') {
         value = slice_make(value.data + 1, value.len - 2);
     }
-    for (size_t i = 0; i < said_count; i++) {
-        if (slice_equal_cstr(value, said[i])) {
-            return said[i];
+    for (size_t i = 0; i < message_count; i++) {
+        if (slice_equal_cstr(value, messages[i])) {
+            return messages[i];
         }
     }
-    if (value.len == 0 || said_count == FAILPOINT_SAID_MAX) {
+    if (value.len == 0 || message_count == FAILPOINT_MESSAGES_MAX) {
         return NULL;
     }
-    said[said_count] = mem_strndup(value.data, value.len);
-    return said[said_count++];
+    messages[message_count] = mem_strndup(value.data, value.len);
+    return messages[message_count++];
 }
 
 /* Not under the lock: who sleeps must not keep others from disarming. */
-static bool act(const struct failpoint_term *t, enum failpoint id)
+static bool run_action(const struct failpoint_term *t, enum failpoint id)
 {
     switch (t->action) {
     case FAILPOINT_ACT_OFF: return false;
@@ -122,9 +122,10 @@ static bool on_hit(void *arg, enum failpoint id, const char **out_text)
     struct failpoint_terms *t = f->terms[id];
     for (size_t i = 0; t != NULL && i < t->count; i++) {
         if (term_allows(f, &t->terms[i])) {
-            t->acted++;
+            t->hit_count++;
             found = t->terms[i];
-            const char *text = found.action == FAILPOINT_ACT_RETURN ? say(found.value) : NULL;
+            const char *text =
+                found.action == FAILPOINT_ACT_RETURN ? intern_message(found.value) : NULL;
             *out_text = text != NULL ? text : *out_text;
             if (found.value.len > 0) {
                 memcpy(value, found.value.data, found.value.len);
@@ -134,7 +135,7 @@ static bool on_hit(void *arg, enum failpoint id, const char **out_text)
         }
     }
     pthread_mutex_unlock(&f->mutex);
-    return act(&found, id);
+    return run_action(&found, id);
 }
 
 /* ---- arming ---- */
@@ -228,31 +229,31 @@ int os_failpoint_get(struct os_failpoints *f, struct slice name, struct buf *out
         err = ERR_AGAIN;
     } else {
         buf_append_slice(out, t->text);
-        *out_count = t->acted;
+        *out_count = t->hit_count;
     }
     pthread_mutex_unlock(&f->mutex);
     return err;
 }
 
 /* The next piece of text up to a semicolon, which is taken too. */
-static struct slice piece_next(struct slice *text)
+static struct slice next_item(struct slice *text)
 {
     const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, ';', text->len);
     size_t n = end == NULL ? text->len : (size_t)(end - text->data);
-    struct slice piece = slice_make(text->data, n);
+    struct slice item = slice_make(text->data, n);
     *text = end == NULL ? SLICE_NULL : slice_skip(*text, n + 1);
-    return piece;
+    return item;
 }
 
-static bool split(struct slice piece, struct slice *out_name, struct slice *out_terms)
+static bool split(struct slice item, struct slice *out_name, struct slice *out_terms)
 {
-    const uint8_t *eq = memchr(piece.data, '=', piece.len);
+    const uint8_t *eq = memchr(item.data, '=', item.len);
     if (eq == NULL) {
         return false;
     }
-    size_t n = (size_t)(eq - piece.data);
-    *out_name = slice_make(piece.data, n);
-    *out_terms = slice_skip(piece, n + 1);
+    size_t n = (size_t)(eq - item.data);
+    *out_name = slice_make(item.data, n);
+    *out_terms = slice_skip(item, n + 1);
     return out_terms->len == 0 || memchr(out_terms->data, '=', out_terms->len) == NULL;
 }
 
@@ -262,23 +263,23 @@ int os_failpoints_each(struct slice text,
 {
     struct slice name, terms;
     for (struct slice rest = text; rest.len > 0;) {
-        struct slice piece = piece_next(&rest);
-        if (piece.len > 0 && !split(piece, &name, &terms)) {
-            *out_bad = piece;
+        struct slice item = next_item(&rest);
+        if (item.len > 0 && !split(item, &name, &terms)) {
+            *out_bad = item;
             return ERR_INVALID;
         }
     }
     int err = 0;
     for (struct slice rest = text; err == 0 && rest.len > 0;) {
-        struct slice piece = piece_next(&rest);
-        if (piece.len > 0 && split(piece, &name, &terms)) {
+        struct slice item = next_item(&rest);
+        if (item.len > 0 && split(item, &name, &terms)) {
             err = fn(arg, name, terms);
         }
     }
     return err;
 }
 
-const char *os_failpoint_text(int err)
+const char *os_failpoint_error_text(int err)
 {
     switch (err) {
     case ERR_NOT_FOUND: return "failpoint: failpoint does not exist";

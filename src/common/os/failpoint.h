@@ -32,7 +32,7 @@ enum {
     FAILPOINT_TERMS_MAX = 16,
     FAILPOINT_MODS_MAX = 4,
     FAILPOINT_TEXT_MAX = 4096,
-    FAILPOINT_SAID_MAX = 256, /* different texts of return that a process says */
+    FAILPOINT_MESSAGES_MAX = 256, /* different texts of return that a process says */
 };
 
 struct os_failpoints;
@@ -55,7 +55,7 @@ MUST_USE int os_failpoint_get(struct os_failpoints *f, struct slice name, struct
                               uint64_t *out_count);
 
 /* gofail's words for an error of these functions. */
-const char *os_failpoint_text(int err);
+const char *os_failpoint_error_text(int err);
 
 /* failpoint_terms.c: freed with mem_free; NULL when text is not of the language. */
 struct failpoint_terms *failpoint_terms_parse(struct slice text);

@@ -3,11 +3,11 @@
 
 #include <stdlib.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 
 enum { NS_PER_MS = 1000000, NUMBER_MAX = 32, COUNT_MAX = 1000000000 };
 
-static bool take(struct slice *s, const char *prefix)
+static bool consume(struct slice *s, const char *prefix)
 {
     struct slice p = slice_cstr(prefix);
     if (!slice_has_prefix(*s, p)) {
@@ -41,12 +41,12 @@ static bool mod_parse(struct slice *s, struct failpoint_mod *out)
     text[n.len] = 0;
     double value = strtod(text, NULL);
     *s = slice_skip(*s, n.len);
-    if (take(s, "*")) {
-        *out = (struct failpoint_mod){.is_count = true, .left = (uint64_t)value};
+    if (consume(s, "*")) {
+        *out = (struct failpoint_mod){.is_count = true, .remaining = (uint64_t)value};
         return memchr(text, '.', n.len) == NULL && value <= COUNT_MAX;
     }
     *out = (struct failpoint_mod){.percent = value};
-    return take(s, "%");
+    return consume(s, "%");
 }
 
 static bool action_parse(struct slice *s, enum failpoint_action *out)
@@ -57,7 +57,7 @@ static bool action_parse(struct slice *s, enum failpoint_action *out)
         [FAILPOINT_ACT_PRINT] = "print",
     };
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-        if (take(s, names[i])) {
+        if (consume(s, names[i])) {
             *out = (enum failpoint_action)i;
             return true;
         }
@@ -74,13 +74,13 @@ static bool is_value(struct slice v)
         return v.len >= 2 && memchr(v.data + 1, '"', v.len - 1) == v.data + v.len - 1;
     }
     int64_t i;
-    return gotext_parse_int(v, 10, 64, &i) == 0;
+    return gocompat_parse_int(v, 10, 64, &i) == 0;
 }
 
 static bool value_parse(struct slice *s, struct slice *out)
 {
     *out = SLICE_NULL;
-    if (!take(s, "(")) {
+    if (!consume(s, "(")) {
         return true;
     }
     bool is_quoted = false;
@@ -101,13 +101,13 @@ static bool sleep_parse(struct failpoint_term *t)
     int64_t v;
     if (t->value.len > 2 && t->value.data[0] == '"') {
         struct slice text = slice_make(t->value.data + 1, t->value.len - 2);
-        if (gotext_parse_duration(text, &v) != 0 || v < 0) {
+        if (gocompat_parse_duration(text, &v) != 0 || v < 0) {
             return false;
         }
         t->sleep_ns = (uint64_t)v;
         return true;
     }
-    if (gotext_parse_int(t->value, 10, 64, &v) != 0 || v < 0 || v > INT64_MAX / NS_PER_MS) {
+    if (gocompat_parse_int(t->value, 10, 64, &v) != 0 || v < 0 || v > INT64_MAX / NS_PER_MS) {
         return false;
     }
     t->sleep_ns = (uint64_t)v * NS_PER_MS;
@@ -134,7 +134,7 @@ static bool all_parse(struct failpoint_terms *t)
             return false;
         }
         t->count++;
-    } while (take(&rest, "->"));
+    } while (consume(&rest, "->"));
     return rest.len == 0;
 }
 

@@ -18,7 +18,7 @@ enum failpoint_action {
 /* A condition: so often, or with this chance. */
 struct failpoint_mod {
     bool is_count;
-    uint64_t left;
+    uint64_t remaining;
     double percent;
 };
 
@@ -33,7 +33,7 @@ struct failpoint_term {
 struct failpoint_terms {
     struct failpoint_term terms[FAILPOINT_TERMS_MAX];
     size_t count;
-    uint64_t acted;
+    uint64_t hit_count;
     struct slice text; /* behind the struct */
 };
 

@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "os/impl.h"
+#include "os/internal.h"
 
 enum {
     PROC_STAT_BYTES = 1024,
@@ -113,15 +113,15 @@ static void memory_usage(struct os_usage *out)
     uint64_t page = (uint64_t)sysconf(_SC_PAGESIZE);
     os_small_file_read("/proc/self/statm", text, sizeof(text));
     uint64_t resident = number_at(text, 1), shared = number_at(text, 2);
-    out->own_bytes = resident > shared ? (resident - shared) * page : 0;
+    out->anonymous_bytes = resident > shared ? (resident - shared) * page : 0;
     out->data_bytes = number_at(text, 5) * page;
 }
 
-uint64_t os_memory_own(void)
+uint64_t os_memory_anonymous(void)
 {
     struct os_usage u = {0};
     memory_usage(&u);
-    return u.own_bytes;
+    return u.anonymous_bytes;
 }
 
 uint64_t os_cpu_ns(void)

@@ -15,7 +15,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "os/net.h"
+#include "os/net_internal.h"
 
 struct os_listener {
     struct env_listener base;
@@ -23,7 +23,7 @@ struct os_listener {
     struct os_net *net;
     int fd;
     bool is_closed;
-    bool is_held;
+    bool is_paused;
     uv_poll_t poll;
     struct env_timer retry;
     void (*on_accept)(void *arg, struct env_conn *conn);
@@ -80,12 +80,12 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct os_listener *l = container_of(poll, struct os_listener, poll);
     (void)events;
-    os_turn_enter(container_of(poll->loop, struct os_env, loop));
+    os_loop_monitor_begin(container_of(poll->loop, struct os_env, loop));
     if (status < 0) {
         accept_pause(l);
         return;
     }
-    for (int i = 0; i < OS_ACCEPT_BURST && !l->is_closed && !l->is_held && accept_one(l); i++) {
+    for (int i = 0; i < OS_ACCEPT_BURST && !l->is_closed && !l->is_paused && accept_one(l); i++) {
     }
 }
 
@@ -134,16 +134,16 @@ static const char *listener_local_name(struct env_listener *base)
     return listener_of(base)->name;
 }
 
-static void listener_hold(struct env_listener *base, bool is_held)
+static void listener_set_paused(struct env_listener *base, bool is_paused)
 {
     struct os_listener *l = listener_of(base);
     struct env_exec *exec = os_net_env(l->net)->exec;
-    if (l->is_closed || l->is_held == is_held) {
+    if (l->is_closed || l->is_paused == is_paused) {
         return;
     }
-    l->is_held = is_held;
+    l->is_paused = is_paused;
     exec->ops->timer_stop(exec, &l->retry);
-    if (is_held) {
+    if (is_paused) {
         (void)uv_poll_stop(&l->poll);
     } else {
         (void)uv_poll_start(&l->poll, UV_READABLE, on_readable);
@@ -151,7 +151,7 @@ static void listener_hold(struct env_listener *base, bool is_held)
 }
 
 static const struct env_listener_ops listener_ops = {listener_close, listener_local_name,
-                                                     listener_hold};
+                                                     listener_set_paused};
 
 /* ---- sockets ---- */
 

@@ -8,13 +8,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "os/impl.h"
+#include "os/internal.h"
 
 enum {
     NEW_FILE_MODE = 0600,
     NEW_DIR_MODE = 0755,
     NAME_TRIES_MAX = 100, /* rotations in one millisecond, and then some */
-    TIDY_NICENESS = 10,
+    PRUNE_NICENESS = 10,
 };
 
 struct os_log_file {
@@ -29,7 +29,7 @@ struct os_log_file {
     pthread_t thread;
     pthread_cond_t wake;
     bool has_thread;
-    bool is_tidy_wanted;
+    bool is_prune_requested;
     atomic_bool is_stopping;
 };
 
@@ -42,21 +42,21 @@ static int64_t wall_ns(void)
 
 /* ---- old files, on the thread ---- */
 
-static void *tidy_main(void *arg)
+static void *prune_main(void *arg)
 {
     struct os_log_file *f = arg;
     /* Of this thread alone, on Linux: the members' threads come first. */
     os_thread_slice_set(OS_SLICE_DEFAULT);
-    (void)setpriority(PRIO_PROCESS, 0, TIDY_NICENESS);
+    (void)setpriority(PRIO_PROCESS, 0, PRUNE_NICENESS);
     pthread_mutex_lock(&f->mutex);
     while (!f->is_stopping) {
-        if (!f->is_tidy_wanted) {
+        if (!f->is_prune_requested) {
             pthread_cond_wait(&f->wake, &f->mutex);
             continue;
         }
-        f->is_tidy_wanted = false;
+        f->is_prune_requested = false;
         pthread_mutex_unlock(&f->mutex);
-        os_log_old_tidy(f->path, &f->rotation, wall_ns(), &f->is_stopping);
+        os_log_retention_prune(f->path, &f->rotation, wall_ns(), &f->is_stopping);
         pthread_mutex_lock(&f->mutex);
     }
     pthread_mutex_unlock(&f->mutex);
@@ -64,15 +64,15 @@ static void *tidy_main(void *arg)
 }
 
 /* With the lock.  Without a thread the old files wait for the next rotation. */
-static void want_tidy(struct os_log_file *f)
+static void request_prune(struct os_log_file *f)
 {
     const struct os_log_rotation *r = &f->rotation;
     if (r->files_max == 0 && r->days_max == 0 && !r->is_compressed) {
         return;
     }
-    f->is_tidy_wanted = true;
+    f->is_prune_requested = true;
     if (!f->has_thread) {
-        f->has_thread = os_pthread_create(&f->thread, "cairn-logfile", tidy_main, f) == 0;
+        f->has_thread = os_pthread_create(&f->thread, "cairn-logfile", prune_main, f) == 0;
     }
     pthread_cond_signal(&f->wake);
 }
@@ -102,8 +102,8 @@ static int open_append(const struct os_log_file *f, mode_t mode)
 {
     bool is_private = f->rotation.is_private;
     /* A pipe that nobody reads must not be waited for. */
-    int more = is_private ? O_NOFOLLOW | O_NONBLOCK : 0;
-    int fd = open(f->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | more, mode);
+    int extra_flags = is_private ? O_NOFOLLOW | O_NONBLOCK : 0;
+    int fd = open(f->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | extra_flags, mode);
     int err = fd >= 0 && is_private ? private_check(fd) : 0;
     if (err != 0) {
         (void)close(fd);
@@ -131,27 +131,28 @@ static void open_first(struct os_log_file *f)
     f->size = is_regular ? (uint64_t)st.st_size : 0;
     f->rotate_at = is_regular ? f->rotation.bytes_max : UINT64_MAX;
     if (is_regular) {
-        want_tidy(f);
+        request_prune(f);
     }
 }
 
 /* A name that no old file has, compressed or not; NULL: none found. */
-static char *free_old_path(const struct os_log_file *f)
+static char *unused_rotated_path(const struct os_log_file *f)
 {
     int64_t now = wall_ns();
     for (int i = 0; i < NAME_TRIES_MAX; i++) {
         char stamp[LOG_STAMP_BYTES + 1];
         struct stat st;
         os_log_stamp(now + (int64_t)i * 1000000, f->rotation.is_local_time, stamp);
-        char *old = os_log_old_path(f->path, stamp);
+        char *rotated = os_log_rotated_path(f->path, stamp);
         struct buf gz = BUF_INIT;
-        buf_printf(&gz, "%s.gz", old);
-        bool is_free = lstat(old, &st) != 0 && errno == ENOENT && lstat(buf_cstr(&gz), &st) != 0;
+        buf_printf(&gz, "%s.gz", rotated);
+        bool is_free =
+            lstat(rotated, &st) != 0 && errno == ENOENT && lstat(buf_cstr(&gz), &st) != 0;
         buf_deinit(&gz);
         if (is_free) {
-            return old;
+            return rotated;
         }
-        mem_free(old);
+        mem_free(rotated);
     }
     return NULL;
 }
@@ -160,18 +161,19 @@ static char *free_old_path(const struct os_log_file *f)
 static int replace(const struct os_log_file *f)
 {
     struct stat st;
-    char *old = free_old_path(f);
+    char *rotated = unused_rotated_path(f);
     int fd = -1;
     /* Somebody else may have moved the file away: then there is nothing to rename. */
-    if (old != NULL && fstat(f->fd, &st) == 0 && (rename(f->path, old) == 0 || errno == ENOENT)) {
+    if (rotated != NULL && fstat(f->fd, &st) == 0 &&
+        (rename(f->path, rotated) == 0 || errno == ENOENT)) {
         fd = open_append(f, st.st_mode & 0777);
         if (fd < 0) {
-            (void)rename(old, f->path);
-        } else if (os_log_give(fd, &st) != 0) {
+            (void)rename(rotated, f->path);
+        } else if (os_log_copy_owner(fd, &st) != 0) {
             /* Ours then: the log goes on. */
         }
     }
-    mem_free(old);
+    mem_free(rotated);
     return fd;
 }
 
@@ -187,18 +189,18 @@ static void rotate(struct os_log_file *f)
     f->size = 0;
     f->is_torn = false;
     f->rotate_at = f->rotation.bytes_max;
-    want_tidy(f);
+    request_prune(f);
 }
 
 /* What was written ends inside a line, which goes: returns its bytes. */
-static size_t cut_half_line(const struct os_log_file *f, struct slice written)
+static size_t truncate_partial_line(const struct os_log_file *f, struct slice written)
 {
     const uint8_t *end = written.len == 0 ? NULL : memrchr(written.data, '\n', written.len);
-    size_t half = end == NULL ? written.len : (size_t)(written.data + written.len - (end + 1));
+    size_t partial = end == NULL ? written.len : (size_t)(written.data + written.len - (end + 1));
     struct stat st;
-    bool is_cut =
-        half > 0 && fstat(f->fd, &st) == 0 && ftruncate(f->fd, st.st_size - (off_t)half) == 0;
-    return is_cut ? half : 0;
+    bool is_truncated =
+        partial > 0 && fstat(f->fd, &st) == 0 && ftruncate(f->fd, st.st_size - (off_t)partial) == 0;
+    return is_truncated ? partial : 0;
 }
 
 /* With the lock.  Returns how many bytes are not there. */
@@ -209,7 +211,7 @@ static size_t append(struct os_log_file *f, struct slice line)
     }
     size_t left = os_log_write(f->fd, line);
     if (left > 0 && f->rotation.is_private) {
-        left += cut_half_line(f, slice_make(line.data, line.len - left));
+        left += truncate_partial_line(f, slice_make(line.data, line.len - left));
     }
     f->size += line.len - left;
     f->is_torn = left > 0 && left < line.len;
@@ -245,7 +247,7 @@ static void follow_path(struct os_log_file *f)
     f->is_torn = false;
 }
 
-int os_log_file_ready(struct os_log_file *f)
+int os_log_file_ensure_open(struct os_log_file *f)
 {
     pthread_mutex_lock(&f->mutex);
     if (f->fd >= 0) {

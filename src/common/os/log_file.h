@@ -40,7 +40,7 @@ void os_log_file_write(struct os_log_file *f, struct slice line);
 size_t os_log_file_append(struct os_log_file *f, struct slice lines);
 /* Opens the file, or reopens it if its path now names another file or none.  0 or an errno.  Beside the system's, of private files: EMLINK:
  * it has a second name, ENOTSUP: no regular file, EPERM: another user's. */
-int os_log_file_ready(struct os_log_file *f);
+int os_log_file_ensure_open(struct os_log_file *f);
 /* Waits for the thread, which leaves what it has not finished to the next start. */
 void os_log_file_close(struct os_log_file *f);
 
@@ -48,18 +48,18 @@ void os_log_file_close(struct os_log_file *f);
  * Returns how many bytes could not be written. */
 size_t os_log_write(int fd, struct slice line);
 
-/* ---- log_old.c: the old files ---- */
+/* ---- log_retention.c: the old files ---- */
 
 /* The owner of st for a new file of ours.  Nothing is asked of the system when he has it already:
  * cairn.service ends who calls chown. */
-MUST_USE int os_log_give(int fd, const struct stat *st);
+MUST_USE int os_log_copy_owner(int fd, const struct stat *st);
 
 /* x.log -> x-STAMP.log, freed by the caller. */
-char *os_log_old_path(const char *path, const char *stamp);
+char *os_log_rotated_path(const char *path, const char *stamp);
 void os_log_stamp(int64_t wall_ns, bool is_local_time, char out[LOG_STAMP_BYTES + 1]);
 /* Removes and compresses old files of path as the rotation wants them at this time; ends early
  * when told to stop.  What fails is left for the next call. */
-void os_log_old_tidy(const char *path, const struct os_log_rotation *rotation, int64_t wall_ns,
-                     const atomic_bool *is_stopping);
+void os_log_retention_prune(const char *path, const struct os_log_rotation *rotation,
+                            int64_t wall_ns, const atomic_bool *is_stopping);
 
 #endif

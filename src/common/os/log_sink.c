@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
-#include "os/impl.h"
+#include "os/internal.h"
 #include "os/log_file.h"
 
 enum { LOG_FILE_MODE = 0666 /* umask cuts it, as in etcd */, TIME_TEXT_BYTES = 48 };
@@ -98,7 +98,7 @@ static void console_line(struct buf *out, const struct log_line *line, const cha
 #define RED "\033[31m"
 #define OFF "\033[0m"
 
-static const char *colour_of(enum log_level level)
+static const char *color_of(enum log_level level)
 {
     return level >= LOG_ERROR  ? RED BOLD
            : level == LOG_WARN ? YELLOW
@@ -150,13 +150,13 @@ static void append_words(struct buf *out, const struct log_field *field)
 
 /* "14:03:21 warn   message  key=value key=value"; errors and what to do next have lines of their
  * own. */
-static void people_line(struct buf *out, const struct log_line *line, const char *ts,
-                        bool is_colour)
+static void terminal_line(struct buf *out, const struct log_line *line, const char *ts,
+                          bool is_color)
 {
-    static const char below[] = "\n                ";
-    const char *dim = is_colour ? DIM : "", *off = is_colour ? OFF : "";
+    static const char continuation[] = "\n                ";
+    const char *dim = is_color ? DIM : "", *off = is_color ? OFF : "";
     buf_printf(out, "%s%.8s%s %s%-6s ", dim, ts + strlen("2026-01-02T"), off,
-               is_colour ? colour_of(line->level) : "",
+               is_color ? color_of(line->level) : "",
                line->level == LOG_INFO ? "" : log_level_name(line->level));
     append_visible(out, slice_cstr(line->msg));
     size_t len = strlen(line->msg);
@@ -172,7 +172,7 @@ static void people_line(struct buf *out, const struct log_line *line, const char
         }
         bool is_next = strcmp(field->key, "next") == 0;
         bool is_long = is_next || strcmp(field->key, "error") == 0;
-        buf_printf(out, "%s%s%s%s", is_long ? below : "  ", is_next ? "" : dim,
+        buf_printf(out, "%s%s%s%s", is_long ? continuation : "  ", is_next ? "" : dim,
                    is_next ? "" : field->key, is_next ? "" : "=");
         append_value(out, field);
         buf_append_cstr(out, is_next ? "" : off);
@@ -190,7 +190,7 @@ void os_log_format_line(struct buf *out, enum os_log_format format, const struct
     } else if (format == OS_LOG_CONSOLE) {
         console_line(out, line, ts);
     } else {
-        people_line(out, line, ts, format == OS_LOG_COLOUR);
+        terminal_line(out, line, ts, format == OS_LOG_COLOR);
     }
 }
 
@@ -222,7 +222,7 @@ static void append_priority(struct buf *out, enum log_level level)
 }
 
 /* Every vote by its number is for whoever looks into a bad night, not for who looks on. */
-static bool is_for_people(const struct log_line *line)
+static bool is_shown_on_terminal(const struct log_line *line)
 {
     return line->logger == NULL || line->level >= LOG_WARN;
 }
@@ -232,7 +232,7 @@ static void on_line(void *arg, const struct log_line *line)
     const struct os_log_sink *s = arg;
     struct timespec now;
     struct buf text = BUF_INIT;
-    if (s->format >= OS_LOG_PLAIN && !is_for_people(line)) {
+    if (s->format >= OS_LOG_PLAIN && !is_shown_on_terminal(line)) {
         return;
     }
     ensure(clock_gettime(CLOCK_REALTIME, &now) == 0);
@@ -260,12 +260,12 @@ static bool is_journal(int fd)
            fstat(fd, &st) == 0 && st.st_dev == device && st.st_ino == inode;
 }
 
-enum os_log_format os_log_format_for_people(enum os_log_format otherwise)
+enum os_log_format os_log_terminal_format(enum os_log_format fallback)
 {
-    const char *no_colour = getenv("NO_COLOR");
-    return !os_is_tty(OS_STDERR)                       ? otherwise
-           : no_colour != NULL && no_colour[0] != '\0' ? OS_LOG_PLAIN
-                                                       : OS_LOG_COLOUR;
+    const char *no_color = getenv("NO_COLOR");
+    return !os_is_tty(OS_STDERR)                     ? fallback
+           : no_color != NULL && no_color[0] != '\0' ? OS_LOG_PLAIN
+                                                     : OS_LOG_COLOR;
 }
 
 void os_log_sink_create(enum os_log_format format, struct os_log_sink **out)

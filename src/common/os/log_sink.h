@@ -26,8 +26,8 @@ enum { OS_LOG_OUTPUTS_MAX = 8 };
 enum os_log_format {
     OS_LOG_JSON,
     OS_LOG_CONSOLE,
-    OS_LOG_PLAIN,  /* for people at a terminal: time, message, short fields; no single votes */
-    OS_LOG_COLOUR, /* the same with colours */
+    OS_LOG_PLAIN, /* for people at a terminal: time, message, short fields; no single votes */
+    OS_LOG_COLOR, /* the same with colours */
 };
 
 /* --log-rotation-config-json. */
@@ -37,18 +37,18 @@ struct os_log_rotation {
     uint32_t files_max; /* old files kept; 0 = all */
     bool is_local_time; /* in names; else UTC */
     bool is_compressed; /* old files */
-    bool is_private;    /* 0600 whatever was there, no link is followed: late_file.h */
+    bool is_private;    /* 0600 whatever was there, no link is followed: async_log.h */
 };
 
 struct os_log_sink;
 
-/* For lines that nobody said anything about and that go to stderr: OS_LOG_PLAIN or OS_LOG_COLOUR
+/* For lines that nobody said anything about and that go to stderr: OS_LOG_PLAIN or OS_LOG_COLOR
  * where a person looks on (NO_COLOR is honoured), otherwise what a pipe gets.  Whether the program
- * speaks to people at all is the caller's to know (cli/persona.h). */
-enum os_log_format os_log_format_for_people(enum os_log_format otherwise);
+ * speaks to people at all is the caller's to know (cli/compat_mode.h). */
+enum os_log_format os_log_terminal_format(enum os_log_format fallback);
 void os_log_sink_create(enum os_log_format format, struct os_log_sink **out);
 /* "default", "stderr", "stdout", "systemd/journal" (stderr, which systemd reads) or a path, opened
- * for append (0666 and umask). ERR_LIMIT, or why opening failed (os_last_text). */
+ * for append (0666 and umask). ERR_LIMIT, or why opening failed (os_last_error_text). */
 MUST_USE int os_log_sink_add(struct os_log_sink *s, const char *output);
 /* Paths added from now on are rotated: they are opened at the first line, missing directories are
  * made, and adding them does not fail. */

@@ -15,7 +15,7 @@
  * Thread      disk, clock, rand: any.  Everything else: the thread that called os_env_create
  *             (asserted).
  * Limits      OS_* below, LIMIT_* of base/limits.h.
- * Failure     int 0 / ERR_*; os_last_text() says what the kernel said, for this thread.
+ * Failure     int 0 / ERR_*; os_last_error_text() says what the kernel said, for this thread.
  * See         architecture.md, Threads; cli.md 1.2, 1.8, 1.9; test/unit/os.
  */
 #ifndef OS_OS_H
@@ -32,12 +32,12 @@ enum {
     OS_WORK_THREADS_DEFAULT = 2,
     OS_WORK_THREADS_MAX = 16,
     OS_BACKUP_STOP_MS =
-        1000, /* for jobs of ENV_LANE_BACKUP at the end: then they are left behind */
+        1000, /* for jobs of ENV_THREAD_BACKUP at the end: then they are left behind */
     OS_LISTEN_BACKLOG = 4096,     /* the kernel cuts it to somaxconn */
     OS_ACCEPT_BURST = 64,         /* connections taken a listener and turn */
     OS_ACCEPT_RETRY_MS = 100,     /* pause after EMFILE/ENFILE/ENOMEM */
     OS_READ_BUFFER_BYTES = 65536, /* one a loop: the longest slice of on_data */
-    OS_TURNS_TELL_MS = 60000,     /* between two lines about long turns */
+    OS_STALL_LOG_MS = 60000,      /* between two lines about long turns */
     OS_READ_BURST = 4,            /* reads a connection and turn */
     OS_LINGER_MS = 1000,          /* wait for the peer's FIN after ours, within flush_ms */
     OS_HOST_NAME_MAX = 256,
@@ -48,13 +48,13 @@ enum {
 struct os_options {
     unsigned work_threads; /* 0 takes the default */
     bool no_sync;          /* --unsafe-no-fsync: sync, sync_data, sync_dir do nothing */
-    bool no_lanes;         /* no threads (small tools): jobs run on the main loop, one a turn */
+    bool no_workers;       /* no threads (small tools): jobs run on the main loop, one a turn */
 };
 
 /* opts NULL takes the defaults.  Ignores SIGPIPE for the process. */
 MUST_USE int os_env_create(const struct os_options *opts, struct env **out);
 /* Runs the queued jobs to their end without calling done, closes what is open without callbacks,
- * ends the threads.  A job of ENV_LANE_BACKUP that hangs is left behind with its thread and what it
+ * ends the threads.  A job of ENV_THREAD_BACKUP that hangs is left behind with its thread and what it
  * holds: the process is expected to end soon. */
 void os_env_destroy(struct env *env);
 
@@ -73,16 +73,16 @@ struct env_wait os_wait(struct env *env);
 /* From any thread or a signal handler's place: makes os_loop_run return. */
 void os_loop_stop_async(struct env *env);
 
-/* Turns of the loop longer than LIMIT_LOOP_TURN_MS since the start. */
-struct os_turns_stats {
-    uint64_t long_turns;
+/* Turns of the loop longer than LIMIT_LOOP_ITERATION_MS since the start. */
+struct os_loop_stalls {
+    uint64_t stalls;
     uint64_t
-        busy_turns; /* of those: it computed for so long; in the others it waited, mostly for a core */
+        busy_stalls; /* of those: it computed for so long; in the others it waited, mostly for a core */
     uint64_t longest_ns;
-    uint64_t computed_ns; /* of the longest one, at most */
-    const char *what;     /* most of the longest one was spent on that; NULL: there was none */
+    uint64_t cpu_ns;   /* of the longest one, at most */
+    const char *label; /* most of the longest one was spent on that; NULL: there was none */
 };
-const struct os_turns_stats *os_turns_stats(struct env *env);
+const struct os_loop_stalls *os_loop_stalls(struct env *env);
 
 /* cb(arg, signo) on the main loop each time it arrives; a second watch of the same signo replaces
  * the first.  ERR_LIMIT above 8 signals. */
@@ -117,17 +117,17 @@ void os_thread_join(struct os_thread *t);
 int os_err_from_errno(int errnum);
 /* Why the last failed call of this folder on this thread failed: "No space left on device"; "" when
  * none did. */
-const char *os_last_text(void);
+const char *os_last_error_text(void);
 /* The same as Go prints it (first letter lower case): "no space left on device". */
-const char *os_last_text_go(void);
+const char *os_last_error_text_go(void);
 int os_last_errno(void);
 
 /* ---- process ---- */
 
 struct os_usage {
     uint64_t rss_bytes;
-    uint64_t own_bytes;  /* of rss_bytes those without a file behind them */
-    uint64_t data_bytes; /* address space of data and stacks */
+    uint64_t anonymous_bytes; /* of rss_bytes those without a file behind them */
+    uint64_t data_bytes;      /* address space of data and stacks */
     uint64_t virtual_bytes;
     uint64_t virtual_max_bytes; /* UINT64_MAX: no limit */
     uint64_t net_in_bytes;      /* of the network name space, but loopback too, as Go's collector */
@@ -154,23 +154,23 @@ void os_command_line(struct buf *out);
 uint32_t os_cpu_count(void);
 /* This process yields to all others, is the first to go when memory is short, and ends with its
  * parent.  What the system refuses is left out. */
-void os_background(void);
+void os_lower_priority(void);
 /* What the machine and this process's group still have. */
-uint64_t os_memory_left(void);
+uint64_t os_memory_available(void);
 /* What they have in all. */
 uint64_t os_memory_total(void);
 /* Resident memory of this process without a file behind it. */
-uint64_t os_memory_own(void);
+uint64_t os_memory_anonymous(void);
 /* What was freed goes back to the system.  Whoever allocates meanwhile waits, a millisecond for
  * some ten megabytes.  Any thread. */
-void os_memory_give_back(void);
+void os_memory_trim(void);
 /* The next megabytes of the heap are fetched from the system now, so that nobody waits when they are
  * needed: a large page takes 4 ms on a virtual machine.  Linux 5.14; before, nothing.  A work thread. */
-void os_memory_fetch_ahead(void);
+void os_memory_prefault(void);
 /* Processor time of this process. */
 uint64_t os_cpu_ns(void);
 /* Whoever asks for more is ended. */
-void os_memory_bound(uint64_t bytes);
+void os_memory_set_limit(uint64_t bytes);
 /* to becomes a copy of from that shares its blocks until one of them is written to: no time and no
  * room.  Files of an os env.  ERR_UNSUPPORTED: the file system cannot, or there are two. */
 MUST_USE int os_file_clone(struct env_file *from, struct env_file *to);
@@ -197,7 +197,7 @@ MUST_USE int os_default_host(char *out, size_t cap);
 bool os_address_has_name(const char *address, const char *names, size_t names_len);
 
 /* "name:port" -> "ip:port", appended; IPv4 before IPv6.  Blocks: for starts only. ERR_NOT_FOUND and
- * others: os_last_text. */
+ * others: os_last_error_text. */
 MUST_USE int os_resolve(const char *host_port, struct buf *out);
 /* Then: "lookup m1.example on 127.0.0.1:53: no such host", appended. */
 void os_lookup_error(const char *host_port, struct buf *error);
@@ -251,16 +251,17 @@ MUST_USE int os_read_stdin(struct buf *out, size_t max);
 /* Appends one line without its newline; ERR_END at the end of the input, ERR_TOO_LARGE. Unbuffered:
  * it takes no byte behind the newline. */
 MUST_USE int os_read_line(struct buf *out, size_t max);
-struct os_lines;
+struct os_stdin_reader;
 
 /* Lines of stdin as events of the loop, without their newline; on_end once: ERR_END (what stands
  * behind the last newline is dropped), ERR_TOO_LARGE for a line above max, or what reading gave.
  * Not beside the functions above. */
-MUST_USE int os_lines_start(struct env *env, size_t max,
-                            void (*on_line)(void *arg, struct slice line),
-                            void (*on_end)(void *arg, int err), void *arg, struct os_lines **out);
+MUST_USE int os_stdin_reader_start(struct env *env, size_t max,
+                                   void (*on_line)(void *arg, struct slice line),
+                                   void (*on_end)(void *arg, int err), void *arg,
+                                   struct os_stdin_reader **out);
 /* Not from inside its callbacks. */
-void os_lines_stop(struct os_lines *l);
+void os_stdin_reader_stop(struct os_stdin_reader *l);
 
 /* Prompt on stdout, echo off while reading one line from the terminal (or stdin if it is none), a
  * newline on stdout behind it. */

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "os/impl.h"
-#include "os/net.h"
+#include "os/internal.h"
+#include "os/net_internal.h"
 
 int os_resolve(const char *host_port, struct buf *out)
 {

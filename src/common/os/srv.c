@@ -11,10 +11,10 @@
 #include <resolv.h>
 
 #include "base/prng.h"
-#include "os/impl.h"
+#include "os/internal.h"
 
 enum {
-    ANSWER_BYTES = 65536, /* of a message over TCP */
+    RESPONSE_BYTES_MAX = 65536, /* of a message over TCP */
     LABEL_BYTES_MAX = 63,
     SRV_FIXED_BYTES = 6, /* priority, weight, port */
 };
@@ -118,11 +118,12 @@ static int parse_one(const ns_msg *msg, const ns_rr *rr, struct os_srv *out)
     return 0;
 }
 
-int os_srv_parse(struct slice answer, struct os_srv_list *out)
+int os_srv_parse(struct slice response, struct os_srv_list *out)
 {
     ns_msg msg;
     out->count = 0;
-    if (answer.len > ANSWER_BYTES || ns_initparse(answer.data, (int)answer.len, &msg) != 0) {
+    if (response.len > RESPONSE_BYTES_MAX ||
+        ns_initparse(response.data, (int)response.len, &msg) != 0) {
         return ERR_MALFORMED;
     }
     for (int i = 0; i < ns_msg_count(msg, ns_s_an); i++) {
@@ -148,8 +149,8 @@ int os_srv_parse(struct slice answer, struct os_srv_list *out)
 /* ---- asking ---- */
 
 /* "lookup NAME on 127.0.0.1:53: WHY" */
-static void say(struct buf *error, const char *name, const struct __res_state *state,
-                const char *why)
+static void append_lookup_error(struct buf *error, const char *name,
+                                const struct __res_state *state, const char *reason)
 {
     char ip[NI_MAXHOST], port[NI_MAXSERV];
     const struct sockaddr_in6 *v6 = state->_u._ext.nsaddrs[0];
@@ -164,10 +165,10 @@ static void say(struct buf *error, const char *name, const struct __res_state *s
         0) {
         buf_printf(error, strchr(ip, ':') == NULL ? " on %s:%s" : " on [%s]:%s", ip, port);
     }
-    buf_printf(error, ": %s", why);
+    buf_printf(error, ": %s", reason);
 }
 
-static const char *why_of(const struct __res_state *state, int errnum)
+static const char *failure_reason(const struct __res_state *state, int errnum)
 {
     switch (state->res_h_errno) {
     case HOST_NOT_FOUND:
@@ -179,20 +180,20 @@ static const char *why_of(const struct __res_state *state, int errnum)
                                     : "server misbehaving";
 }
 
-static int ask(struct __res_state *state, const char *name, struct os_srv_list *out,
-               struct buf *error)
+static int query(struct __res_state *state, const char *name, struct os_srv_list *out,
+                 struct buf *error)
 {
-    uint8_t *answer = mem_alloc(ANSWER_BYTES);
+    uint8_t *response = mem_alloc(RESPONSE_BYTES_MAX);
     errno = 0;
-    int len = res_nsearch(state, name, ns_c_in, ns_t_srv, answer, ANSWER_BYTES);
+    int len = res_nsearch(state, name, ns_c_in, ns_t_srv, response, RESPONSE_BYTES_MAX);
     int err = len < 0 ? ERR_NOT_FOUND : 0;
     if (err != 0) {
-        say(error, name, state, why_of(state, errno));
+        append_lookup_error(error, name, state, failure_reason(state, errno));
     } else {
-        len = len > ANSWER_BYTES ? ANSWER_BYTES : len;
-        err = os_srv_parse(slice_make(answer, (size_t)len), out);
+        len = len > RESPONSE_BYTES_MAX ? RESPONSE_BYTES_MAX : len;
+        err = os_srv_parse(slice_make(response, (size_t)len), out);
     }
-    mem_free(answer);
+    mem_free(response);
     return err;
 }
 
@@ -201,22 +202,22 @@ int os_lookup_srv(const char *service, const char *domain, struct os_srv_list *o
 {
     struct __res_state state = {0};
     struct buf name = BUF_INIT;
-    size_t said = error->len;
+    size_t initial_len = error->len;
     if (res_ninit(&state) != 0) {
         int err = os_fail();
-        buf_printf(error, "lookup %s: %s", domain, os_last_text_go());
+        buf_printf(error, "lookup %s: %s", domain, os_last_error_text_go());
         return err;
     }
     buf_printf(&name, "_%s._tcp.%s", service, domain);
-    int err = ask(&state, buf_cstr(&name), out, error);
+    int err = query(&state, buf_cstr(&name), out, error);
     if (err == ERR_INVALID) {
         buf_printf(error, "lookup %s: DNS response contained records which contain invalid names",
                    domain);
     } else if (err == ERR_LIMIT) {
         buf_printf(error, "lookup %s: more than %d records", domain, OS_SRV_MAX);
-    } else if (err != 0 && error->len == said) {
-        say(error, buf_cstr(&name), &state,
-            err == ERR_NOT_FOUND ? "no such host" : "cannot unmarshal DNS message");
+    } else if (err != 0 && error->len == initial_len) {
+        append_lookup_error(error, buf_cstr(&name), &state,
+                            err == ERR_NOT_FOUND ? "no such host" : "cannot unmarshal DNS message");
     }
     res_nclose(&state);
     buf_deinit(&name);
@@ -233,7 +234,7 @@ bool os_lookup_clients(const char *domain, const char *suffix, os_srv_found *fou
 {
     static const char *const services[] = {"etcd-client-ssl", "etcd-client"};
     struct os_srv_list *list = mem_alloc(sizeof(*list));
-    bool is_any = false;
+    bool has_any = false;
     for (size_t k = 0; k < ARRAY_LEN(services); k++) {
         struct buf service = BUF_INIT;
         buf_printf(&service, "%s%s%s", services[k], suffix[0] != 0 ? "-" : "", suffix);
@@ -242,11 +243,11 @@ bool os_lookup_clients(const char *domain, const char *suffix, os_srv_found *fou
         for (size_t i = 0; err == 0 && i < list->count; i++) {
             found(arg, k == 0, &list->items[i]);
         }
-        is_any = is_any || err == 0;
+        has_any = has_any || err == 0;
         buf_deinit(&service);
     }
     mem_free(list);
-    return is_any;
+    return has_any;
 }
 
 void os_lookup_error(const char *host_port, struct buf *error)
@@ -256,7 +257,7 @@ void os_lookup_error(const char *host_port, struct buf *error)
     char *host =
         mem_strndup(host_port, colon == NULL ? strlen(host_port) : (size_t)(colon - host_port));
     if (res_ninit(&state) == 0) {
-        say(error, host, &state, os_last_text_go());
+        append_lookup_error(error, host, &state, os_last_error_text_go());
         res_nclose(&state);
     }
     mem_free(host);

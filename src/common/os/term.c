@@ -14,9 +14,9 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "os/impl.h"
+#include "os/internal.h"
 
-enum { STDIN_PIECE_BYTES = 65536 };
+enum { STDIN_CHUNK_BYTES = 65536 };
 
 bool os_is_tty(enum os_stream s)
 {
@@ -54,7 +54,7 @@ int os_write(enum os_stream s, struct slice bytes)
 }
 
 /* Bytes read, 0 at the end, -1 with errno. */
-static ssize_t read_again(int fd, void *dst, size_t len)
+static ssize_t read_retrying(int fd, void *dst, size_t len)
 {
     ssize_t n;
     do {
@@ -67,8 +67,8 @@ int os_read_stdin(struct buf *out, size_t max)
 {
     size_t start = out->len;
     for (;;) {
-        buf_reserve(out, STDIN_PIECE_BYTES);
-        ssize_t n = read_again(OS_STDIN, out->data + out->len, STDIN_PIECE_BYTES);
+        buf_reserve(out, STDIN_CHUNK_BYTES);
+        ssize_t n = read_retrying(OS_STDIN, out->data + out->len, STDIN_CHUNK_BYTES);
         if (n < 0) {
             return os_fail();
         }
@@ -84,19 +84,19 @@ int os_read_stdin(struct buf *out, size_t max)
 
 int os_read_line(struct buf *out, size_t max)
 {
-    for (size_t taken = 0;; taken++) {
+    for (size_t len = 0;; len++) {
         uint8_t byte;
-        ssize_t n = read_again(OS_STDIN, &byte, 1);
+        ssize_t n = read_retrying(OS_STDIN, &byte, 1);
         if (n < 0) {
             return os_fail();
         }
         if (n == 0) {
-            return taken == 0 ? ERR_END : 0;
+            return len == 0 ? ERR_END : 0;
         }
         if (byte == '\n') {
             return 0;
         }
-        if (taken == max) {
+        if (len == max) {
             return ERR_TOO_LARGE;
         }
         buf_append_byte(out, byte);

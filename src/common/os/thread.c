@@ -12,8 +12,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/lane.h"
-#include "os/impl.h"
+#include "base/thread_role.h"
+#include "os/internal.h"
 
 struct os_thread {
     struct os_thread_options opts;
@@ -25,7 +25,7 @@ struct os_thread {
     struct env *env;
 };
 
-static void say_started(struct os_thread *t, int err)
+static void signal_started(struct os_thread *t, int err)
 {
     pthread_mutex_lock(&t->mutex);
     t->is_started = true;
@@ -37,15 +37,15 @@ static void say_started(struct os_thread *t, int err)
 static void *thread_main(void *arg)
 {
     struct os_thread *t = arg;
-    static const struct os_options no_lanes = {.no_lanes = true};
+    static const struct os_options options = {.no_workers = true};
     struct env *env = NULL;
-    (void)lane_enter(LANE_NET);
-    int err = os_env_create(&no_lanes, &env);
+    (void)thread_role_set(THREAD_NET);
+    int err = os_env_create(&options, &env);
     if (err == 0) {
         t->env = env;
         err = t->opts.setup(t->opts.arg, env);
     }
-    say_started(t, err);
+    signal_started(t, err);
     if (err == 0) {
         os_loop_run(env);
         t->opts.teardown(t->opts.arg);
@@ -57,7 +57,7 @@ static void *thread_main(void *arg)
 }
 
 /* sched_setattr(2), first version: C libraries have no name for it, or a new one. */
-struct scheduling {
+struct sched_attr_v0 {
     uint32_t size;
     uint32_t policy;
     uint64_t flags;
@@ -67,20 +67,20 @@ struct scheduling {
     uint64_t deadline_ns;
     uint64_t period_ns;
 };
-static_assert(sizeof(struct scheduling) == 48, "the kernel's bytes");
+static_assert(sizeof(struct sched_attr_v0) == 48, "the kernel's bytes");
 
 void os_thread_slice_set(uint64_t ns)
 {
-    struct scheduling s = {.size = sizeof(s)};
+    struct sched_attr_v0 s = {.size = sizeof(s)};
     if (syscall(SYS_sched_getattr, 0, &s, sizeof(s), 0) == 0 && s.policy == SCHED_OTHER) {
-        s.slice_ns = s.niceness == OS_NICE_LAST ? OS_SLICE_DEFAULT : ns;
+        s.slice_ns = s.niceness == OS_NICE_MAX ? OS_SLICE_DEFAULT : ns;
         (void)syscall(SYS_sched_setattr, 0, &s, 0);
     }
 }
 
 uint64_t os_thread_slice(void)
 {
-    struct scheduling s = {.size = sizeof(s)};
+    struct sched_attr_v0 s = {.size = sizeof(s)};
     return syscall(SYS_sched_getattr, 0, &s, sizeof(s), 0) == 0 ? s.slice_ns : 0;
 }
 

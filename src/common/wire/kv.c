@@ -6,8 +6,8 @@
  * sub-message that occurs twice, which txn.c needs.
  */
 #include "base/bytes.h"
-#include "wire/merge.h"
-#include "wire/take.h"
+#include "wire/merge_internal.h"
+#include "wire/field_internal.h"
 
 enum { KV_KEY = 1, KV_CREATE, KV_MOD, KV_VERSION, KV_VALUE, KV_LEASE };
 
@@ -36,12 +36,12 @@ int wire_kv_merge(struct slice in, struct wire_kv *kv)
     wire_scan_init(&s, in);
     while (wire_scan_next(&s)) {
         switch (s.field) {
-        case KV_KEY: wire_take_bytes(&s, &kv->key); break;
-        case KV_CREATE: wire_take_i64(&s, &kv->create_revision); break;
-        case KV_MOD: wire_take_i64(&s, &kv->mod_revision); break;
-        case KV_VERSION: wire_take_i64(&s, &kv->version); break;
-        case KV_VALUE: wire_take_bytes(&s, &kv->value); break;
-        case KV_LEASE: wire_take_i64(&s, &kv->lease); break;
+        case KV_KEY: wire_read_bytes(&s, &kv->key); break;
+        case KV_CREATE: wire_read_i64(&s, &kv->create_revision); break;
+        case KV_MOD: wire_read_i64(&s, &kv->mod_revision); break;
+        case KV_VERSION: wire_read_i64(&s, &kv->version); break;
+        case KV_VALUE: wire_read_bytes(&s, &kv->value); break;
+        case KV_LEASE: wire_read_i64(&s, &kv->lease); break;
         default: break;
         }
     }
@@ -54,10 +54,10 @@ int wire_header_merge(struct slice in, struct wire_header *h)
     wire_scan_init(&s, in);
     while (wire_scan_next(&s)) {
         switch (s.field) {
-        case 1: wire_take_u64(&s, &h->cluster_id); break;
-        case 2: wire_take_u64(&s, &h->member_id); break;
-        case 3: wire_take_i64(&s, &h->revision); break;
-        case 4: wire_take_u64(&s, &h->raft_term); break;
+        case 1: wire_read_u64(&s, &h->cluster_id); break;
+        case 2: wire_read_u64(&s, &h->member_id); break;
+        case 3: wire_read_i64(&s, &h->revision); break;
+        case 4: wire_read_u64(&s, &h->raft_term); break;
         default: break;
         }
     }
@@ -78,22 +78,22 @@ void wire_header_encode(const struct wire_header *h, uint8_t *out)
     (void)wire_put_u64(out, 4, h->raft_term);
 }
 
-static void range_take(const struct wire_scan *s, struct wire_range_req *r)
+static void read_range_field(const struct wire_scan *s, struct wire_range_req *r)
 {
     switch (s->field) {
-    case 1: wire_take_bytes(s, &r->key); break;
-    case 2: wire_take_bytes(s, &r->range_end); break;
-    case 3: wire_take_i64(s, &r->limit); break;
-    case 4: wire_take_i64(s, &r->revision); break;
-    case 5: wire_take_enum(s, &r->sort_order); break;
-    case 6: wire_take_enum(s, &r->sort_target); break;
-    case 7: wire_take_bool(s, &r->serializable); break;
-    case 8: wire_take_bool(s, &r->keys_only); break;
-    case 9: wire_take_bool(s, &r->count_only); break;
-    case 10: wire_take_i64(s, &r->min_mod_revision); break;
-    case 11: wire_take_i64(s, &r->max_mod_revision); break;
-    case 12: wire_take_i64(s, &r->min_create_revision); break;
-    case 13: wire_take_i64(s, &r->max_create_revision); break;
+    case 1: wire_read_bytes(s, &r->key); break;
+    case 2: wire_read_bytes(s, &r->range_end); break;
+    case 3: wire_read_i64(s, &r->limit); break;
+    case 4: wire_read_i64(s, &r->revision); break;
+    case 5: wire_read_enum(s, &r->sort_order); break;
+    case 6: wire_read_enum(s, &r->sort_target); break;
+    case 7: wire_read_bool(s, &r->serializable); break;
+    case 8: wire_read_bool(s, &r->keys_only); break;
+    case 9: wire_read_bool(s, &r->count_only); break;
+    case 10: wire_read_i64(s, &r->min_mod_revision); break;
+    case 11: wire_read_i64(s, &r->max_mod_revision); break;
+    case 12: wire_read_i64(s, &r->min_create_revision); break;
+    case 13: wire_read_i64(s, &r->max_create_revision); break;
     default: break;
     }
 }
@@ -103,7 +103,7 @@ int wire_range_req_merge(struct slice in, struct wire_range_req *r)
     struct wire_scan s;
     wire_scan_init(&s, in);
     while (wire_scan_next(&s)) {
-        range_take(&s, r);
+        read_range_field(&s, r);
     }
     return s.err;
 }
@@ -114,12 +114,12 @@ int wire_put_req_merge(struct slice in, struct wire_put_req *r)
     wire_scan_init(&s, in);
     while (wire_scan_next(&s)) {
         switch (s.field) {
-        case 1: wire_take_bytes(&s, &r->key); break;
-        case 2: wire_take_bytes(&s, &r->value); break;
-        case 3: wire_take_i64(&s, &r->lease); break;
-        case 4: wire_take_bool(&s, &r->prev_kv); break;
-        case 5: wire_take_bool(&s, &r->ignore_value); break;
-        case 6: wire_take_bool(&s, &r->ignore_lease); break;
+        case 1: wire_read_bytes(&s, &r->key); break;
+        case 2: wire_read_bytes(&s, &r->value); break;
+        case 3: wire_read_i64(&s, &r->lease); break;
+        case 4: wire_read_bool(&s, &r->prev_kv); break;
+        case 5: wire_read_bool(&s, &r->ignore_value); break;
+        case 6: wire_read_bool(&s, &r->ignore_lease); break;
         default: break;
         }
     }
@@ -132,9 +132,9 @@ int wire_delete_req_merge(struct slice in, struct wire_delete_req *r)
     wire_scan_init(&s, in);
     while (wire_scan_next(&s)) {
         switch (s.field) {
-        case 1: wire_take_bytes(&s, &r->key); break;
-        case 2: wire_take_bytes(&s, &r->range_end); break;
-        case 3: wire_take_bool(&s, &r->prev_kv); break;
+        case 1: wire_read_bytes(&s, &r->key); break;
+        case 2: wire_read_bytes(&s, &r->range_end); break;
+        case 3: wire_read_bool(&s, &r->prev_kv); break;
         default: break;
         }
     }
@@ -147,8 +147,8 @@ static int compaction_req_merge(struct slice in, struct wire_compaction_req *r)
     wire_scan_init(&s, in);
     while (wire_scan_next(&s)) {
         switch (s.field) {
-        case 1: wire_take_i64(&s, &r->revision); break;
-        case 2: wire_take_bool(&s, &r->physical); break;
+        case 1: wire_read_i64(&s, &r->revision); break;
+        case 2: wire_read_bool(&s, &r->physical); break;
         default: break;
         }
     }

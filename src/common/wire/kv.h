@@ -57,7 +57,7 @@ enum wire_sort_target {
 
 struct wire_range_req {
     struct slice key;
-    struct slice range_end; /* data != NULL also when it came empty (wire_came_empty) */
+    struct slice range_end; /* data != NULL also when it came empty (wire_is_present_but_empty) */
     int64_t limit;
     int64_t revision;
     int32_t sort_order; /* as received: may be unknown */
@@ -144,7 +144,7 @@ MUST_USE int wire_txn_req_decode(struct slice in, struct arena *a, struct wire_t
 
 /* A bytes field that was there with no bytes in it: etcd before 3.7 tells it from one that was not.
  */
-static inline bool wire_came_empty(struct slice s)
+static inline bool wire_is_present_but_empty(struct slice s)
 {
     return s.len == 0 && s.data != NULL;
 }
@@ -246,8 +246,8 @@ enum wire_internal_field {
 };
 
 struct wire_internal {
-    uint64_t id;     /* header.ID, or the old field 1 */
-    bool has_old_id; /* field 1 was there, which every v2 Request begins with */
+    uint64_t id;        /* header.ID, or the old field 1 */
+    bool has_legacy_id; /* field 1 was there, which every v2 Request begins with */
     struct slice username;
     uint64_t auth_revision;
     uint32_t which;    /* enum wire_internal_field, or 0 */

@@ -27,7 +27,7 @@ static void *at(ProtobufCMessage *m, unsigned offset)
     return (uint8_t *)m + offset;
 }
 
-static int take_memory(struct pb_unpacker *u, size_t size, void *out_ptr)
+static int alloc_within_budget(struct pb_unpacker *u, size_t size, void *out_ptr)
 {
     if (size > u->budget) {
         return ERR_LIMIT;
@@ -81,7 +81,7 @@ static int store_string(struct pb_unpacker *u, struct slice s, char **dst)
         return ERR_MALFORMED;
     }
     char *p;
-    int err = take_memory(u, s.len + 1, &p);
+    int err = alloc_within_budget(u, s.len + 1, &p);
     if (err == 0) {
         if (s.len > 0) {
             memcpy(p, s.data, s.len);
@@ -99,7 +99,7 @@ static int store_bytes(struct pb_unpacker *u, struct slice s, ProtobufCBinaryDat
         return 0;
     }
     uint8_t *p;
-    int err = take_memory(u, s.len, &p);
+    int err = alloc_within_budget(u, s.len, &p);
     if (err == 0) {
         memcpy(p, s.data, s.len);
         *dst = (ProtobufCBinaryData){s.len, p};
@@ -111,7 +111,7 @@ static int store_message(struct pb_unpacker *u, const ProtobufCMessageDescriptor
                          struct slice s, ProtobufCMessage **dst)
 {
     if (*dst == NULL) {
-        int err = take_memory(u, desc->sizeof_message, dst);
+        int err = alloc_within_budget(u, desc->sizeof_message, dst);
         if (err != 0) {
             return err;
         }
@@ -143,7 +143,7 @@ static int append_element(struct pb_unpacker *u, const ProtobufCFieldDescriptor 
     size_t n = *count;
     if (n == 0 || (n >= PB_ARRAY_MIN && (n & (n - 1)) == 0)) {
         uint8_t *grown;
-        int err = take_memory(u, (n == 0 ? PB_ARRAY_MIN : 2 * n) * size, &grown);
+        int err = alloc_within_budget(u, (n == 0 ? PB_ARRAY_MIN : 2 * n) * size, &grown);
         if (err != 0) {
             return err;
         }
@@ -254,7 +254,7 @@ int wire_pb_unpack(const ProtobufCMessageDescriptor *desc, struct slice in, stru
 {
     struct pb_unpacker u = {.arena = a, .budget = WIRE_PB_ARENA_MAX};
     ProtobufCMessage *m;
-    int err = take_memory(&u, desc->sizeof_message, &m);
+    int err = alloc_within_budget(&u, desc->sizeof_message, &m);
     if (err == 0) {
         protobuf_c_message_init(desc, m);
         err = merge_message(&u, in, m);

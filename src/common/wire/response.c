@@ -3,8 +3,8 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "wire/merge.h"
-#include "wire/take.h"
+#include "wire/merge_internal.h"
+#include "wire/field_internal.h"
 
 enum { RESP_HEADER = 1 };
 enum { RANGE_KVS = 2, DELETE_PREV_KVS = 3, TXN_RESPONSES = 3 };
@@ -12,7 +12,7 @@ enum { RANGE_KVS = 2, DELETE_PREV_KVS = 3, TXN_RESPONSES = 3 };
 static int decode_txn_resp(struct slice in, struct arena *a, unsigned depth,
                            struct wire_txn_resp *r);
 
-void *wire_make_array(struct arena *a, struct slice in, uint32_t field, size_t size, int *err)
+void *wire_alloc_repeated(struct arena *a, struct slice in, uint32_t field, size_t size, int *err)
 {
     struct wire_scan s;
     size_t count = 0;
@@ -32,7 +32,7 @@ void *wire_make_array(struct arena *a, struct slice in, uint32_t field, size_t s
     return memset(p, 0, count * size);
 }
 
-static int take_header(const struct wire_scan *s, bool *has, struct wire_header *h)
+static int read_header(const struct wire_scan *s, bool *has, struct wire_header *h)
 {
     if (s->type != WIRE_LEN) {
         return 0;
@@ -41,7 +41,7 @@ static int take_header(const struct wire_scan *s, bool *has, struct wire_header 
     return wire_header_merge(s->bytes, h);
 }
 
-static int take_kv(const struct wire_scan *s, struct wire_kv *kvs, size_t *count)
+static int read_kv(const struct wire_scan *s, struct wire_kv *kvs, size_t *count)
 {
     if (s->type != WIRE_LEN) {
         return 0;
@@ -54,14 +54,14 @@ static int decode_range_resp(struct slice in, struct arena *a, struct wire_range
     struct wire_scan s;
     int err = 0;
     *r = (struct wire_range_resp){0};
-    r->kvs = wire_make_array(a, in, RANGE_KVS, sizeof(*r->kvs), &err);
+    r->kvs = wire_alloc_repeated(a, in, RANGE_KVS, sizeof(*r->kvs), &err);
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
         switch (s.field) {
-        case RESP_HEADER: err = take_header(&s, &r->has_header, &r->header); break;
-        case RANGE_KVS: err = take_kv(&s, r->kvs, &r->kv_count); break;
-        case 3: wire_take_bool(&s, &r->more); break;
-        case 4: wire_take_i64(&s, &r->count); break;
+        case RESP_HEADER: err = read_header(&s, &r->has_header, &r->header); break;
+        case RANGE_KVS: err = read_kv(&s, r->kvs, &r->kv_count); break;
+        case 3: wire_read_bool(&s, &r->more); break;
+        case 4: wire_read_i64(&s, &r->count); break;
         default: break;
         }
     }
@@ -76,7 +76,7 @@ static int decode_put_resp(struct slice in, struct wire_put_resp *r)
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
         if (s.field == RESP_HEADER) {
-            err = take_header(&s, &r->has_header, &r->header);
+            err = read_header(&s, &r->has_header, &r->header);
         } else if (s.field == 2 && s.type == WIRE_LEN) {
             r->has_prev_kv = true;
             err = wire_kv_merge(s.bytes, &r->prev_kv);
@@ -90,13 +90,13 @@ static int decode_delete_resp(struct slice in, struct arena *a, struct wire_dele
     struct wire_scan s;
     int err = 0;
     *r = (struct wire_delete_resp){0};
-    r->prev_kvs = wire_make_array(a, in, DELETE_PREV_KVS, sizeof(*r->prev_kvs), &err);
+    r->prev_kvs = wire_alloc_repeated(a, in, DELETE_PREV_KVS, sizeof(*r->prev_kvs), &err);
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
         switch (s.field) {
-        case RESP_HEADER: err = take_header(&s, &r->has_header, &r->header); break;
-        case 2: wire_take_i64(&s, &r->deleted); break;
-        case DELETE_PREV_KVS: err = take_kv(&s, r->prev_kvs, &r->prev_kv_count); break;
+        case RESP_HEADER: err = read_header(&s, &r->has_header, &r->header); break;
+        case 2: wire_read_i64(&s, &r->deleted); break;
+        case DELETE_PREV_KVS: err = read_kv(&s, r->prev_kvs, &r->prev_kv_count); break;
         default: break;
         }
     }
@@ -143,14 +143,14 @@ static int decode_txn_resp(struct slice in, struct arena *a, unsigned depth,
     int err = depth >= WIRE_TXN_DEPTH_MAX ? ERR_LIMIT : 0;
     *r = (struct wire_txn_resp){0};
     if (err == 0) {
-        r->responses = wire_make_array(a, in, TXN_RESPONSES, sizeof(*r->responses), &err);
+        r->responses = wire_alloc_repeated(a, in, TXN_RESPONSES, sizeof(*r->responses), &err);
     }
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
         if (s.field == RESP_HEADER) {
-            err = take_header(&s, &r->has_header, &r->header);
+            err = read_header(&s, &r->has_header, &r->header);
         } else if (s.field == 2) {
-            wire_take_bool(&s, &r->succeeded);
+            wire_read_bool(&s, &r->succeeded);
         } else if (s.field == TXN_RESPONSES && s.type == WIRE_LEN) {
             err = decode_op_resp(s.bytes, a, depth, &r->responses[r->response_count++]);
         }
@@ -224,7 +224,7 @@ int wire_compaction_resp_decode(struct slice in, struct wire_compaction_resp *ou
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
         if (s.field == RESP_HEADER) {
-            err = take_header(&s, &r.has_header, &r.header);
+            err = read_header(&s, &r.has_header, &r.header);
         }
     }
     err = err != 0 ? err : s.err;

@@ -7,7 +7,7 @@
  */
 #include "base/bytes.h"
 #include "base/err.h"
-#include "wire/take.h"
+#include "wire/field_internal.h"
 
 enum { WIRE_FIELD_MAX = (1 << 29) - 1, WIRE_GROUP_START = 3, WIRE_GROUP_END = 4 };
 

@@ -13,8 +13,8 @@
  */
 #include "base/bytes.h"
 #include "base/err.h"
-#include "wire/merge.h"
-#include "wire/take.h"
+#include "wire/merge_internal.h"
+#include "wire/field_internal.h"
 
 enum { TXN_COMPARE = 1, TXN_SUCCESS, TXN_FAILURE };
 enum { OP_RANGE = 1, OP_PUT, OP_DELETE, OP_TXN };
@@ -33,7 +33,7 @@ struct txn_counts {
 };
 
 static int decode_txn(struct txn_decoder *d, struct slice in, struct wire_txn_req *txn,
-                      const struct txn_counts *room);
+                      const struct txn_counts *capacity);
 
 static void *decoder_alloc(struct txn_decoder *d, size_t count, size_t size, int *err)
 {
@@ -49,7 +49,7 @@ static void *decoder_alloc(struct txn_decoder *d, size_t count, size_t size, int
     return p;
 }
 
-static void compare_take_operand(const struct wire_scan *s, struct wire_compare *c)
+static void read_compare_operand(const struct wire_scan *s, struct wire_compare *c)
 {
     if (s->field == COMPARE_VALUE && s->type == WIRE_LEN) {
         c->operand_field = s->field;
@@ -69,13 +69,13 @@ static int decode_compare(struct slice in, struct wire_compare *c)
     wire_scan_init(&s, in);
     while (wire_scan_next(&s)) {
         switch (s.field) {
-        case 1: wire_take_enum(&s, &c->result); break;
-        case 2: wire_take_enum(&s, &c->target); break;
-        case 3: wire_take_bytes(&s, &c->key); break;
-        case 64: wire_take_bytes(&s, &c->range_end); break;
+        case 1: wire_read_enum(&s, &c->result); break;
+        case 2: wire_read_enum(&s, &c->target); break;
+        case 3: wire_read_bytes(&s, &c->key); break;
+        case 64: wire_read_bytes(&s, &c->range_end); break;
         default:
             if (s.field >= COMPARE_OPERAND_FIRST && s.field <= COMPARE_OPERAND_LAST) {
-                compare_take_operand(&s, c);
+                read_compare_operand(&s, c);
             }
         }
     }
@@ -133,18 +133,18 @@ static int make_arrays(struct txn_decoder *d, const struct txn_counts *n, struct
 /* One op's room for a nested Txn: the struct, its arrays, and how much they hold. */
 struct nested_txn {
     struct wire_txn_req *txn;
-    struct txn_counts room;
+    struct txn_counts capacity;
 };
 
 static int begin_nested(struct txn_decoder *d, const struct wire_scan *s, struct nested_txn *nested)
 {
     int err = 0;
-    nested->room = (struct txn_counts){0};
+    nested->capacity = (struct txn_counts){0};
     nested->txn = decoder_alloc(d, 1, sizeof(*nested->txn), &err);
     if (err == 0) {
-        err = count_run(s, &nested->room);
+        err = count_run(s, &nested->capacity);
     }
-    return err != 0 ? err : make_arrays(d, &nested->room, nested->txn);
+    return err != 0 ? err : make_arrays(d, &nested->capacity, nested->txn);
 }
 
 static int decode_op_txn(struct txn_decoder *d, const struct wire_scan *s, struct wire_op *op,
@@ -157,10 +157,10 @@ static int decode_op_txn(struct txn_decoder *d, const struct wire_scan *s, struc
         }
         *op = (struct wire_op){.kind = WIRE_OP_TXN, .txn = nested->txn};
     }
-    return decode_txn(d, s->bytes, op->txn, &nested->room);
+    return decode_txn(d, s->bytes, op->txn, &nested->capacity);
 }
 
-static void op_become(struct wire_op *op, enum wire_op_kind kind)
+static void select_op_kind(struct wire_op *op, enum wire_op_kind kind)
 {
     if (op->kind != kind) {
         *op = (struct wire_op){.kind = kind};
@@ -174,9 +174,13 @@ static int decode_op_member(struct txn_decoder *d, const struct wire_scan *s, st
         return 0;
     }
     switch (s->field) {
-    case OP_RANGE: op_become(op, WIRE_OP_RANGE); return wire_range_req_merge(s->bytes, &op->range);
-    case OP_PUT: op_become(op, WIRE_OP_PUT); return wire_put_req_merge(s->bytes, &op->put);
-    case OP_DELETE: op_become(op, WIRE_OP_DELETE); return wire_delete_req_merge(s->bytes, &op->del);
+    case OP_RANGE:
+        select_op_kind(op, WIRE_OP_RANGE);
+        return wire_range_req_merge(s->bytes, &op->range);
+    case OP_PUT: select_op_kind(op, WIRE_OP_PUT); return wire_put_req_merge(s->bytes, &op->put);
+    case OP_DELETE:
+        select_op_kind(op, WIRE_OP_DELETE);
+        return wire_delete_req_merge(s->bytes, &op->del);
     case OP_TXN: return decode_op_txn(d, s, op, nested);
     default: return 0;
     }
@@ -196,27 +200,27 @@ static int decode_op(struct txn_decoder *d, struct slice in, struct wire_op *op)
 }
 
 static int decode_txn_field(struct txn_decoder *d, const struct wire_scan *s,
-                            struct wire_txn_req *txn, const struct txn_counts *room)
+                            struct wire_txn_req *txn, const struct txn_counts *capacity)
 {
     if (s->type != WIRE_LEN) {
         return 0;
     }
     switch (s->field) {
     case TXN_COMPARE:
-        ensure(txn->compare_count < room->compares);
+        ensure(txn->compare_count < capacity->compares);
         return decode_compare(s->bytes, &txn->compares[txn->compare_count++]);
     case TXN_SUCCESS:
-        ensure(txn->success_count < room->success);
+        ensure(txn->success_count < capacity->success);
         return decode_op(d, s->bytes, &txn->success[txn->success_count++]);
     case TXN_FAILURE:
-        ensure(txn->failure_count < room->failure);
+        ensure(txn->failure_count < capacity->failure);
         return decode_op(d, s->bytes, &txn->failure[txn->failure_count++]);
     default: return 0;
     }
 }
 
 static int decode_txn(struct txn_decoder *d, struct slice in, struct wire_txn_req *txn,
-                      const struct txn_counts *room)
+                      const struct txn_counts *capacity)
 {
     struct wire_scan s;
     int err = 0;
@@ -226,7 +230,7 @@ static int decode_txn(struct txn_decoder *d, struct slice in, struct wire_txn_re
     d->depth++;
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
-        err = decode_txn_field(d, &s, txn, room);
+        err = decode_txn_field(d, &s, txn, capacity);
     }
     d->depth--;
     return err != 0 ? err : s.err;
@@ -235,14 +239,14 @@ static int decode_txn(struct txn_decoder *d, struct slice in, struct wire_txn_re
 int wire_txn_req_decode(struct slice in, struct arena *a, struct wire_txn_req *out)
 {
     struct txn_decoder d = {.arena = a, .budget = WIRE_TXN_ARENA_MAX};
-    struct txn_counts room = {0};
+    struct txn_counts capacity = {0};
     struct wire_txn_req txn;
-    int err = count_txn(in, &room);
+    int err = count_txn(in, &capacity);
     if (err == 0) {
-        err = make_arrays(&d, &room, &txn);
+        err = make_arrays(&d, &capacity, &txn);
     }
     if (err == 0) {
-        err = decode_txn(&d, in, &txn, &room);
+        err = decode_txn(&d, in, &txn, &capacity);
     }
     if (err == 0) {
         *out = txn;

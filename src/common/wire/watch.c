@@ -3,8 +3,8 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "wire/merge.h"
-#include "wire/take.h"
+#include "wire/merge_internal.h"
+#include "wire/field_internal.h"
 
 enum { EVENT_TYPE = 1, EVENT_KV = 2, EVENT_PREV_KV = 3 };
 
@@ -37,7 +37,7 @@ void wire_watch_resp_encode_head(struct buf *out, const struct wire_watch_resp *
     wire_append_u64(out, 7, r->fragment);
 }
 
-static int take_event_kv(const struct wire_scan *s, bool *has, struct wire_kv *kv)
+static int read_event_kv(const struct wire_scan *s, bool *has, struct wire_kv *kv)
 {
     if (s->type != WIRE_LEN) {
         return 0;
@@ -54,16 +54,16 @@ static int decode_event(struct slice in, struct wire_event *e)
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
         switch (s.field) {
-        case EVENT_TYPE: wire_take_enum(&s, &e->type); break;
-        case EVENT_KV: err = take_event_kv(&s, &e->has_kv, &e->kv); break;
-        case EVENT_PREV_KV: err = take_event_kv(&s, &e->has_prev_kv, &e->prev_kv); break;
+        case EVENT_TYPE: wire_read_enum(&s, &e->type); break;
+        case EVENT_KV: err = read_event_kv(&s, &e->has_kv, &e->kv); break;
+        case EVENT_PREV_KV: err = read_event_kv(&s, &e->has_prev_kv, &e->prev_kv); break;
         default: break;
         }
     }
     return err != 0 ? err : s.err;
 }
 
-static int take_watch_field(const struct wire_scan *s, struct wire_watch_resp *r)
+static int read_watch_field(const struct wire_scan *s, struct wire_watch_resp *r)
 {
     switch (s->field) {
     case 1:
@@ -72,12 +72,12 @@ static int take_watch_field(const struct wire_scan *s, struct wire_watch_resp *r
             return wire_header_merge(s->bytes, &r->header);
         }
         break;
-    case 2: wire_take_i64(s, &r->watch_id); break;
-    case 3: wire_take_bool(s, &r->created); break;
-    case 4: wire_take_bool(s, &r->canceled); break;
-    case 5: wire_take_i64(s, &r->compact_revision); break;
-    case 6: wire_take_bytes(s, &r->cancel_reason); break;
-    case 7: wire_take_bool(s, &r->fragment); break;
+    case 2: wire_read_i64(s, &r->watch_id); break;
+    case 3: wire_read_bool(s, &r->created); break;
+    case 4: wire_read_bool(s, &r->canceled); break;
+    case 5: wire_read_i64(s, &r->compact_revision); break;
+    case 6: wire_read_bytes(s, &r->cancel_reason); break;
+    case 7: wire_read_bool(s, &r->fragment); break;
     case WIRE_WATCH_EVENTS:
         if (s->type == WIRE_LEN) {
             return decode_event(s->bytes, &r->events[r->event_count++]);
@@ -93,10 +93,10 @@ int wire_watch_resp_decode(struct slice in, struct arena *a, struct wire_watch_r
     struct wire_watch_resp r = {0};
     struct wire_scan s;
     int err = 0;
-    r.events = wire_make_array(a, in, WIRE_WATCH_EVENTS, sizeof(*r.events), &err);
+    r.events = wire_alloc_repeated(a, in, WIRE_WATCH_EVENTS, sizeof(*r.events), &err);
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
-        err = take_watch_field(&s, &r);
+        err = read_watch_field(&s, &r);
     }
     if (err == 0) {
         *out = r;

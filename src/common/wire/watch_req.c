@@ -6,14 +6,14 @@
 
 enum { FILTER_NOPUT = 0, FILTER_NODELETE = 1 };
 
-static void filter_take(struct wire_watch_req *r, uint64_t filter)
+static void add_filter(struct wire_watch_req *r, uint64_t filter)
 {
     int32_t f = (int32_t)(uint32_t)filter; /* enums are cut to 32 bits; unknown ones say nothing */
     r->no_put = r->no_put || f == FILTER_NOPUT;
     r->no_delete = r->no_delete || f == FILTER_NODELETE;
 }
 
-static int filters_take(struct wire_watch_req *r, struct slice packed)
+static int add_packed_filters(struct wire_watch_req *r, struct slice packed)
 {
     for (size_t at = 0; at < packed.len;) {
         uint64_t n;
@@ -21,18 +21,18 @@ static int filters_take(struct wire_watch_req *r, struct slice packed)
         if (used == 0) {
             return ERR_MALFORMED;
         }
-        filter_take(r, n);
+        add_filter(r, n);
         at += used;
     }
     return 0;
 }
 
-static void number_take(struct wire_watch_req *r, uint32_t field, uint64_t n)
+static void read_varint_field(struct wire_watch_req *r, uint32_t field, uint64_t n)
 {
     switch (field) {
     case 3: r->start_rev = (int64_t)n; break;
     case 4: r->progress_notify = n != 0; break;
-    case 5: filter_take(r, n); break;
+    case 5: add_filter(r, n); break;
     case 6: r->prev_kv = n != 0; break;
     case 7: r->watch_id = (int64_t)n; break;
     case 8: r->fragment = n != 0; break;
@@ -40,25 +40,25 @@ static void number_take(struct wire_watch_req *r, uint32_t field, uint64_t n)
     }
 }
 
-static int create_take(struct wire_watch_req *r, struct slice in)
+static int decode_create(struct wire_watch_req *r, struct slice in)
 {
     struct wire_scan s;
     int err = 0;
     for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
         if (s.type == WIRE_VARINT) {
-            number_take(r, s.field, s.number);
+            read_varint_field(r, s.field, s.number);
         } else if (s.type == WIRE_LEN && s.field == 1) {
             r->key = s.bytes;
         } else if (s.type == WIRE_LEN && s.field == 2) {
             r->range_end = s.bytes;
         } else if (s.type == WIRE_LEN && s.field == 5) {
-            err = filters_take(r, s.bytes);
+            err = add_packed_filters(r, s.bytes);
         }
     }
     return err != 0 ? err : s.err;
 }
 
-static int cancel_take(struct wire_watch_req *r, struct slice in)
+static int decode_cancel(struct wire_watch_req *r, struct slice in)
 {
     struct wire_scan s;
     for (wire_scan_init(&s, in); wire_scan_next(&s);) {
@@ -70,15 +70,15 @@ static int cancel_take(struct wire_watch_req *r, struct slice in)
 }
 
 /* The last member of the oneof counts; one that comes twice is merged. */
-static int member_take(struct wire_watch_req *r, enum wire_watch_kind kind, struct slice in)
+static int decode_oneof_member(struct wire_watch_req *r, enum wire_watch_kind kind, struct slice in)
 {
     if (r->kind != kind) {
         *r = (struct wire_watch_req){.kind = kind};
     }
     if (kind == WIRE_WATCH_CREATE) {
-        return create_take(r, in);
+        return decode_create(r, in);
     }
-    return cancel_take(r, in);
+    return decode_cancel(r, in);
 }
 
 int wire_watch_req_decode(struct slice msg, struct wire_watch_req *out)
@@ -88,7 +88,7 @@ int wire_watch_req_decode(struct slice msg, struct wire_watch_req *out)
     int err = 0;
     for (wire_scan_init(&s, msg); err == 0 && wire_scan_next(&s);) {
         if (s.type == WIRE_LEN && s.field >= WIRE_WATCH_CREATE && s.field <= WIRE_WATCH_PROGRESS) {
-            err = member_take(&r, (enum wire_watch_kind)s.field, s.bytes);
+            err = decode_oneof_member(&r, (enum wire_watch_kind)s.field, s.bytes);
         }
     }
     err = err != 0 ? err : s.err;

@@ -18,7 +18,7 @@ struct field {
     struct slice bytes; /* length-delimited */
 };
 
-static bool take_varint(struct slice *in, uint64_t *out)
+static bool read_varint(struct slice *in, uint64_t *out)
 {
     size_t n = varint_get(in->data, in->len, out);
     *in = slice_skip(*in, n);
@@ -35,22 +35,22 @@ static bool skip_bytes(struct slice *in, size_t n)
 }
 
 /* One field off the front; in->len > 0. */
-static bool take_field(struct slice *in, struct field *f)
+static bool read_field(struct slice *in, struct field *f)
 {
     uint64_t key;
     ensure(in->len > 0);
     *f = (struct field){0};
-    if (!take_varint(in, &key) || key >> 3 == 0) {
+    if (!read_varint(in, &key) || key >> 3 == 0) {
         return false;
     }
     f->number = key >> 3;
     f->wire = (unsigned)(key & 7);
     switch (f->wire) {
-    case WIRE_VARINT: return take_varint(in, &f->value);
+    case WIRE_VARINT: return read_varint(in, &f->value);
     case WIRE_FIXED64: return skip_bytes(in, 8);
     case WIRE_FIXED32: return skip_bytes(in, 4);
     case WIRE_BYTES:
-        if (!take_varint(in, &f->value) || f->value > in->len) {
+        if (!read_varint(in, &f->value) || f->value > in->len) {
             return false;
         }
         f->bytes = slice_make(in->data, (size_t)f->value);
@@ -75,7 +75,7 @@ int raft_conf_change_v1_decode(struct slice data, struct raft_conf_change *out_c
     struct raft_conf_change cc = {0};
     struct field f;
     while (data.len > 0) {
-        if (!take_field(&data, &f)) {
+        if (!read_field(&data, &f)) {
             return ERR_MALFORMED;
         }
         if (is_field(&f, 1, WIRE_VARINT)) {
@@ -99,7 +99,7 @@ static int decode_single(struct slice data, struct raft_conf_single *out)
     struct field f;
     *out = (struct raft_conf_single){RAFT_CONF_ADD_NODE, 0};
     while (data.len > 0) {
-        if (!take_field(&data, &f)) {
+        if (!read_field(&data, &f)) {
             return ERR_MALFORMED;
         }
         if (is_field(&f, 1, WIRE_VARINT) && !to_type(f.value, &out->type)) {
@@ -135,7 +135,7 @@ static int decode_v2(struct slice data, struct raft_conf_change_v2 *cc)
 {
     struct field f;
     while (data.len > 0) {
-        if (!take_field(&data, &f)) {
+        if (!read_field(&data, &f)) {
             return ERR_MALFORMED;
         }
         int rv = decode_v2_field(&f, cc);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 #include <string.h>
 
@@ -25,11 +25,11 @@ void raft_tick(struct raft *r)
     r->election_elapsed++;
     if (raft_is_promotable(r) && r->election_elapsed >= r->election_timeout) {
         r->election_elapsed = 0;
-        r->is_early = false;
-        raft_campaign_maybe(r, r->config.pre_vote ? RAFT_CAMPAIGN_PRE_ELECTION
+        r->is_fast_election = false;
+        raft_maybe_campaign(r, r->config.pre_vote ? RAFT_CAMPAIGN_PRE_ELECTION
                                                   : RAFT_CAMPAIGN_ELECTION);
     } else {
-        raft_gone_tick(r);
+        raft_fast_election_tick(r);
     }
 }
 
@@ -74,7 +74,7 @@ static bool has_unapplied_conf_change(const struct raft *r)
     return false;
 }
 
-void raft_campaign_maybe(struct raft *r, enum raft_campaign kind)
+void raft_maybe_campaign(struct raft *r, enum raft_campaign kind)
 {
     uint64_t id = r->config.id;
     if (r->role == RAFT_LEADER) {
@@ -90,13 +90,14 @@ void raft_campaign_maybe(struct raft *r, enum raft_campaign kind)
 }
 
 /* Raft 5.4.1: only a log that is at least as complete as ours gets our vote. */
-static bool may_grant(const struct raft *r, const struct raft_message *m)
+static bool can_grant_vote(const struct raft *r, const struct raft_message *m)
 {
-    bool repeats = r->vote == m->from;
-    bool is_free = r->vote == 0 && r->leader == 0;
-    bool is_future = m->type == RAFT_MSG_PRE_VOTE && m->term > r->term;
+    bool is_repeat = r->vote == m->from;
+    bool is_vote_available = r->vote == 0 && r->leader == 0;
+    bool is_future_pre_vote = m->type == RAFT_MSG_PRE_VOTE && m->term > r->term;
     struct raft_entry_id last = {m->log_term, m->index};
-    return (repeats || is_free || is_future) && raft_log_is_up_to_date(&r->log, last);
+    return (is_repeat || is_vote_available || is_future_pre_vote) &&
+           raft_log_is_up_to_date(&r->log, last);
 }
 
 /*
@@ -107,22 +108,22 @@ static bool may_grant(const struct raft *r, const struct raft_message *m)
 int raft_on_vote(struct raft *r, const struct raft_message *m)
 {
     struct raft_entry_id last = raft_log_last_id(&r->log);
-    bool is_real = m->type == RAFT_MSG_VOTE;
-    bool grant = may_grant(r, m);
+    bool is_real_vote = m->type == RAFT_MSG_VOTE;
+    bool grant = can_grant_vote(r, m);
     RAFT_TRACE(&r->tracer, grant ? RAFT_TRACE_VOTE_CAST : RAFT_TRACE_VOTE_REJECTED, r->config.id,
                last.term, last.index, r->vote, m->type, m->from, m->log_term, m->index, r->term);
     if (!grant && r->term == 0) {
         return 0; /* a refusal names our term, and there is none yet */
     }
-    raft_send(r,
-              &(struct raft_message){.type = is_real ? RAFT_MSG_VOTE_RESP : RAFT_MSG_PRE_VOTE_RESP,
-                                     .to = m->from,
-                                     .term = grant ? m->term : r->term,
-                                     .reject = !grant});
-    if (!grant && !is_real) {
-        raft_gone_refused(r, m);
+    raft_send(r, &(struct raft_message){.type = is_real_vote ? RAFT_MSG_VOTE_RESP
+                                                             : RAFT_MSG_PRE_VOTE_RESP,
+                                        .to = m->from,
+                                        .term = grant ? m->term : r->term,
+                                        .reject = !grant});
+    if (!grant && !is_real_vote) {
+        raft_fast_election_on_rejected(r, m);
     }
-    if (grant && is_real) {
+    if (grant && is_real_vote) {
         r->election_elapsed = 0;
         ensure(m->term == r->term);
         ensure(r->vote == 0 || r->vote == m->from);
@@ -139,7 +140,8 @@ int raft_on_vote_resp(struct raft *r, const struct raft_message *m)
         !(r->role == RAFT_PRE_CANDIDATE && m->type == RAFT_MSG_PRE_VOTE_RESP)) {
         return 0;
     }
-    RAFT_TRACE(&r->tracer, m->reject ? RAFT_TRACE_VOTE_REFUSED : RAFT_TRACE_VOTE_RECEIVED,
+    RAFT_TRACE(&r->tracer,
+               m->reject ? RAFT_TRACE_VOTE_REJECTION_RECEIVED : RAFT_TRACE_VOTE_RECEIVED,
                r->config.id, m->type, m->from, r->term);
     raft_tracker_record_vote(&r->tracker, m->from, !m->reject);
     struct raft_tally tally = raft_tracker_tally(&r->tracker);
@@ -162,7 +164,7 @@ int raft_on_timeout_now(struct raft *r, const struct raft_message *m)
     if (r->role == RAFT_FOLLOWER) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_TIMEOUT_NOW, r->config.id, r->term, m->from);
         /* The leader itself asks, so it is no partition that ends: no pre-vote. */
-        raft_campaign_maybe(r, RAFT_CAMPAIGN_TRANSFER);
+        raft_maybe_campaign(r, RAFT_CAMPAIGN_TRANSFER);
     } else if (r->role != RAFT_LEADER) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_TIMEOUT_NOW_IGNORED, r->config.id, r->term, r->role,
                    m->from);
@@ -180,11 +182,11 @@ static void reset(struct raft *r, raft_term term)
         r->vote = 0;
     }
     r->leader = 0;
-    r->has_agreed = false;
+    r->leader_log_verified = false;
     r->election_elapsed = 0;
     r->heartbeat_elapsed = 0;
-    r->gone_ticks = 0;
-    r->is_early = false;
+    r->fast_election_ticks = 0;
+    r->is_fast_election = false;
     r->election_timeout =
         r->config.election_ticks + (uint32_t)prng_below(&r->prng, r->config.election_ticks);
     r->transferee = 0;
@@ -213,7 +215,7 @@ static void become_pre_candidate(struct raft *r)
     ensure(r->role != RAFT_LEADER);
     raft_tracker_reset_votes(&r->tracker);
     r->leader = 0;
-    r->gone_ticks = 0;
+    r->fast_election_ticks = 0;
     r->role = RAFT_PRE_CANDIDATE;
     RAFT_TRACE(&r->tracer, RAFT_TRACE_BECAME_PRE_CANDIDATE, r->config.id, r->term);
 }
@@ -251,17 +253,17 @@ static void send_vote_request(struct raft *r, uint64_t to, struct raft_message *
 static void campaign(struct raft *r, enum raft_campaign kind)
 {
     const struct raft_members *members = &r->tracker.members;
-    bool is_pre = kind == RAFT_CAMPAIGN_PRE_ELECTION;
+    bool is_pre_vote = kind == RAFT_CAMPAIGN_PRE_ELECTION;
     ensure(r->role != RAFT_LEADER);
     ensure(!r->log.has_snapshot); /* or it would stand for a log that it does not have yet */
-    if (is_pre) {
+    if (is_pre_vote) {
         become_pre_candidate(r);
     } else {
         become_candidate(r);
     }
     struct raft_entry_id last = raft_log_last_id(&r->log);
-    struct raft_message m = {.type = is_pre ? RAFT_MSG_PRE_VOTE : RAFT_MSG_VOTE,
-                             .term = is_pre ? r->term + 1 : r->term,
+    struct raft_message m = {.type = is_pre_vote ? RAFT_MSG_PRE_VOTE : RAFT_MSG_VOTE,
+                             .term = is_pre_vote ? r->term + 1 : r->term,
                              .log_term = last.term,
                              .index = last.index};
     if (kind == RAFT_CAMPAIGN_TRANSFER) {
@@ -278,21 +280,21 @@ static void campaign(struct raft *r, enum raft_campaign kind)
             continue;
         }
         /* Our own vote counts when it is durable, so it goes the way of an answer. */
-        raft_send(
-            r, &(struct raft_message){.type = is_pre ? RAFT_MSG_PRE_VOTE_RESP : RAFT_MSG_VOTE_RESP,
-                                      .to = id,
-                                      .term = m.term});
+        raft_send(r, &(struct raft_message){.type = is_pre_vote ? RAFT_MSG_PRE_VOTE_RESP
+                                                                : RAFT_MSG_VOTE_RESP,
+                                            .to = id,
+                                            .term = m.term});
     }
 }
 
 /* Who has asked before his time waits no longer for it: his own time-out runs on. */
 static void campaign_lost(struct raft *r)
 {
-    bool is_early = r->is_early;
+    bool is_fast_election = r->is_fast_election;
     uint32_t elapsed = r->election_elapsed, timeout = r->election_timeout;
     ensure(r->role == RAFT_CANDIDATE || r->role == RAFT_PRE_CANDIDATE);
     raft_become_follower(r, r->term, 0);
-    if (is_early) {
+    if (is_fast_election) {
         r->election_elapsed = elapsed;
         r->election_timeout = timeout;
     }

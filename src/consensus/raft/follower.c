@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 static int handle_append(struct raft *r, const struct raft_message *m);
 static int handle_heartbeat(struct raft *r, const struct raft_message *m);
@@ -7,7 +7,7 @@ static int handle_snapshot(struct raft *r, const struct raft_message *m);
 
 /* A message of this term's leader: a candidate has lost, a follower knows now.  False on a leader
  * (there is no other one in its term). */
-static bool follow(struct raft *r, const struct raft_message *m)
+static bool accept_leader(struct raft *r, const struct raft_message *m)
 {
     ensure(m->term == r->term);
     if (r->role == RAFT_LEADER) {
@@ -17,24 +17,24 @@ static bool follow(struct raft *r, const struct raft_message *m)
         raft_become_follower(r, m->term, m->from);
     }
     r->election_elapsed = 0;
-    r->gone_ticks = 0;
+    r->fast_election_ticks = 0;
     r->leader = m->from;
     return true;
 }
 
 int raft_on_append(struct raft *r, const struct raft_message *m)
 {
-    return follow(r, m) ? handle_append(r, m) : 0;
+    return accept_leader(r, m) ? handle_append(r, m) : 0;
 }
 
 int raft_on_heartbeat(struct raft *r, const struct raft_message *m)
 {
-    return follow(r, m) ? handle_heartbeat(r, m) : 0;
+    return accept_leader(r, m) ? handle_heartbeat(r, m) : 0;
 }
 
 int raft_on_snapshot(struct raft *r, const struct raft_message *m)
 {
-    return follow(r, m) ? handle_snapshot(r, m) : 0;
+    return accept_leader(r, m) ? handle_snapshot(r, m) : 0;
 }
 
 static void acknowledge(struct raft *r, uint64_t to, raft_index index)
@@ -65,10 +65,11 @@ static void reject_append(struct raft *r, const struct raft_message *m)
                                         .log_term = hint_term});
 }
 
-static int contradiction(struct raft *r, uint64_t from, struct raft_entry_id theirs)
+static int report_conflict(struct raft *r, uint64_t from, struct raft_entry_id leader_entry)
 {
-    raft_term ours = raft_log_term_or_zero(&r->log, theirs.index);
-    r->contradiction = (struct raft_contradiction){from, theirs.index, ours, theirs.term};
+    raft_term local_term = raft_log_term_or_zero(&r->log, leader_entry.index);
+    r->conflict =
+        (struct raft_log_conflict){from, leader_entry.index, local_term, leader_entry.term};
     return ERR_CORRUPT;
 }
 
@@ -78,29 +79,29 @@ static int contradiction(struct raft *r, uint64_t from, struct raft_entry_id the
  * majority came back with older copies, and has committed other entries since.  Whoever went on
  * here would show two truths, and count towards commits with entries that it does not have.
  */
-static int compare_committed(struct raft *r, const struct raft_message *m)
+static int check_committed_prefix(struct raft *r, const struct raft_message *m)
 {
     struct raft_entry_id id = {m->log_term, m->index};
-    for (size_t i = 0; !raft_log_contradicts(&r->log, id); i++) {
+    for (size_t i = 0; !raft_log_conflicts_with_committed(&r->log, id); i++) {
         if (i == m->entry_count || m->entries[i].index > r->log.committed) {
             return 0;
         }
         id = (struct raft_entry_id){m->entries[i].term, m->entries[i].index};
     }
-    return contradiction(r, m->from, id);
+    return report_conflict(r, m->from, id);
 }
 
 static int handle_append(struct raft *r, const struct raft_message *m)
 {
     struct raft_log *l = &r->log;
-    if (compare_committed(r, m) != 0) {
+    if (check_committed_prefix(r, m) != 0) {
         return ERR_CORRUPT;
     }
     if (m->index < l->committed) {
         /* No more than it has shown: behind that its log may be another one. */
-        raft_index shown = m->index + m->entry_count;
-        r->has_agreed = r->has_agreed || shown >= l->committed;
-        acknowledge(r, m->from, shown < l->committed ? shown : l->committed);
+        raft_index last_sent = m->index + m->entry_count;
+        r->leader_log_verified = r->leader_log_verified || last_sent >= l->committed;
+        acknowledge(r, m->from, last_sent < l->committed ? last_sent : l->committed);
         return 0;
     }
     if (!raft_log_matches(l, (struct raft_entry_id){m->log_term, m->index})) {
@@ -110,15 +111,15 @@ static int handle_append(struct raft *r, const struct raft_message *m)
     raft_index conflict = raft_log_find_conflict(l, m->entries, m->entry_count);
     if (conflict != 0) {
         if (conflict <= l->committed) { /* an entry without a term */
-            return contradiction(r, m->from, (struct raft_entry_id){0, conflict});
+            return report_conflict(r, m->from, (struct raft_entry_id){0, conflict});
         }
-        size_t known = (size_t)(conflict - m->index - 1);
+        size_t present_count = (size_t)(conflict - m->index - 1);
         ensure(conflict > m->index);
-        ensure(known < m->entry_count);
-        raft_log_append(l, m->entries + known, m->entry_count - known);
+        ensure(present_count < m->entry_count);
+        raft_log_append(l, m->entries + present_count, m->entry_count - present_count);
     }
     raft_index last_new = m->index + m->entry_count;
-    r->has_agreed = true;
+    r->leader_log_verified = true;
     raft_log_commit_to(l, m->commit < last_new ? m->commit : last_new);
     acknowledge(r, m->from, last_new);
     return 0;
@@ -127,14 +128,15 @@ static int handle_append(struct raft *r, const struct raft_message *m)
 static int handle_heartbeat(struct raft *r, const struct raft_message *m)
 {
     ensure(m->commit <= raft_log_last(&r->log)); /* or message_validate refused it */
-    r->has_agreed = r->has_agreed || m->commit >= r->log.committed; /* we have acknowledged that */
+    r->leader_log_verified =
+        r->leader_log_verified || m->commit >= r->log.committed; /* we have acknowledged that */
     raft_log_commit_to(&r->log, m->commit);
     raft_send(r, &(struct raft_message){
                      .type = RAFT_MSG_HEARTBEAT_RESP, .to = m->from, .context = m->context});
     return 0;
 }
 
-static bool conf_has(const struct raft_conf_state *cs, uint64_t id)
+static bool conf_contains(const struct raft_conf_state *cs, uint64_t id)
 {
     ensure(id != 0);
     return raft_ids_contains(&cs->voters, id) || raft_ids_contains(&cs->learners, id) ||
@@ -153,7 +155,7 @@ static bool restore(struct raft *r, const struct raft_snapshot *s)
     raft_ids_normalize(&cs.voters);
     raft_ids_normalize(&cs.learners);
     raft_ids_normalize(&cs.voters_outgoing);
-    if (!conf_has(&cs, r->config.id) ||
+    if (!conf_contains(&cs, r->config.id) ||
         raft_members_restore(r, &s->meta.conf, id.index, &members) != RAFT_CHANGER_OK) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_SNAPSHOT_NOT_MEMBER, r->config.id);
         return false;
@@ -181,8 +183,8 @@ static int handle_snapshot(struct raft *r, const struct raft_message *m)
 {
     const struct raft_snapshot_meta *meta = &m->snapshot->meta;
     struct raft_entry_id id = {meta->term, meta->index};
-    if (raft_log_contradicts(&r->log, id)) {
-        return contradiction(r, m->from, id);
+    if (raft_log_conflicts_with_committed(&r->log, id)) {
+        return report_conflict(r, m->from, id);
     }
     if (restore(r, m->snapshot)) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_SNAPSHOT_RESTORED, r->config.id, r->log.committed,

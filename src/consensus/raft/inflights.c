@@ -2,7 +2,7 @@
 #include "raft/inflights.h"
 
 static void grow(struct raft_inflights *in);
-static struct raft_inflight *at(const struct raft_inflights *in, uint32_t i);
+static struct raft_inflight *slot_at(const struct raft_inflights *in, uint32_t i);
 
 void raft_inflights_init(struct raft_inflights *in, uint32_t count_max, uint64_t bytes_max)
 {
@@ -32,20 +32,20 @@ bool raft_inflights_is_full(const struct raft_inflights *in)
 void raft_inflights_add(struct raft_inflights *in, raft_index index, uint64_t bytes)
 {
     ensure(!raft_inflights_is_full(in));
-    ensure(in->count == 0 || at(in, in->count - 1)->index < index);
+    ensure(in->count == 0 || slot_at(in, in->count - 1)->index < index);
     if (in->count == in->cap) {
         grow(in);
     }
     in->count++;
-    *at(in, in->count - 1) = (struct raft_inflight){index, bytes};
+    *slot_at(in, in->count - 1) = (struct raft_inflight){index, bytes};
     in->bytes += bytes;
 }
 
 void raft_inflights_free_to(struct raft_inflights *in, raft_index to)
 {
-    while (in->count > 0 && at(in, 0)->index <= to) {
-        ensure(in->bytes >= at(in, 0)->bytes);
-        in->bytes -= at(in, 0)->bytes;
+    while (in->count > 0 && slot_at(in, 0)->index <= to) {
+        ensure(in->bytes >= slot_at(in, 0)->bytes);
+        in->bytes -= slot_at(in, 0)->bytes;
         in->start = in->start + 1 == in->cap ? 0 : in->start + 1;
         in->count--;
     }
@@ -57,13 +57,13 @@ void raft_inflights_check(const struct raft_inflights *in)
     ensure(in->count <= in->cap);
     ensure(in->cap <= in->count_max);
     for (uint32_t i = 0; i < in->count; i++) {
-        bytes += at(in, i)->bytes;
-        ensure(i == 0 || at(in, i - 1)->index < at(in, i)->index);
+        bytes += slot_at(in, i)->bytes;
+        ensure(i == 0 || slot_at(in, i - 1)->index < slot_at(in, i)->index);
     }
     ensure(bytes == in->bytes);
 }
 
-static struct raft_inflight *at(const struct raft_inflights *in, uint32_t i)
+static struct raft_inflight *slot_at(const struct raft_inflights *in, uint32_t i)
 {
     uint64_t pos = (uint64_t)in->start + i;
     ensure(i < in->cap);
@@ -78,7 +78,7 @@ static void grow(struct raft_inflights *in)
     cap = cap > in->count_max ? in->count_max : cap;
     struct raft_inflight *ring = mem_alloc_array((size_t)cap, sizeof(*ring));
     for (uint32_t i = 0; i < in->count; i++) {
-        ring[i] = *at(in, i);
+        ring[i] = *slot_at(in, i);
     }
     mem_free(in->ring);
     in->ring = ring;

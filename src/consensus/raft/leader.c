@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 static bool maybe_send_snapshot(struct raft *r, struct raft_progress *pr);
 static bool send_entries(struct raft *r, struct raft_progress *pr, raft_term prev_term,
@@ -40,8 +40,9 @@ bool raft_maybe_send_append(struct raft *r, struct raft_progress *pr, bool send_
         return maybe_send_snapshot(r, pr); /* compacted away */
     }
     raft_index last = raft_log_last(l);
-    bool has_room = pr->state != RAFT_PROGRESS_REPLICATE || !raft_inflights_is_full(&pr->inflights);
-    if (has_room && pr->next <= last) {
+    bool window_is_open =
+        pr->state != RAFT_PROGRESS_REPLICATE || !raft_inflights_is_full(&pr->inflights);
+    if (window_is_open && pr->next <= last) {
         if (pr->next < l->mem_first) {
             request_log_read(r, pr);
             return false;
@@ -153,7 +154,7 @@ void raft_on_unreachable(struct raft *r, uint64_t member)
     if (pr->state == RAFT_PROGRESS_REPLICATE) {
         raft_progress_become_probe(pr);
     }
-    RAFT_TRACE_ABOUT(&r->tracer, RAFT_TRACE_UNREACHABLE, pr, r->config.id, member);
+    RAFT_TRACE_WITH_SUBJECT(&r->tracer, RAFT_TRACE_UNREACHABLE, pr, r->config.id, member);
 }
 
 void raft_on_snapshot_status(struct raft *r, uint64_t member, bool failed)
@@ -167,9 +168,9 @@ void raft_on_snapshot_status(struct raft *r, uint64_t member, bool failed)
         pr->pending_snapshot = 0; /* or probing would go on from what never arrived */
     }
     raft_progress_become_probe(pr);
-    RAFT_TRACE_ABOUT(&r->tracer,
-                     failed ? RAFT_TRACE_SNAPSHOT_FAILED : RAFT_TRACE_SNAPSHOT_SUCCEEDED, pr,
-                     r->config.id, member);
+    RAFT_TRACE_WITH_SUBJECT(&r->tracer,
+                            failed ? RAFT_TRACE_SNAPSHOT_FAILED : RAFT_TRACE_SNAPSHOT_SUCCEEDED, pr,
+                            r->config.id, member);
     /* Success: its MsgAppResp comes; failure: the next heartbeat is soon enough. */
     pr->flow_paused = true;
 }
@@ -208,7 +209,7 @@ int raft_on_entries_read(struct raft *r, const struct raft_event *ev)
         return ERR_CORRUPT;
     }
     for (size_t i = 0; i < ev->entry_count; i++) {
-        raft_outbox_hold(&r->outbox, ev->entries[i].owner);
+        raft_outbox_retain(&r->outbox, ev->entries[i].owner);
     }
     (void)send_entries(r, pr, prev_term, ev->entries, ev->entry_count);
     while (raft_maybe_send_append(r, pr, false)) {
@@ -228,10 +229,11 @@ static bool maybe_send_snapshot(struct raft *r, struct raft_progress *pr)
         RAFT_TRACE(&r->tracer, RAFT_TRACE_SNAPSHOT_NONE, r->config.id, pr->id);
         return false;
     }
-    RAFT_TRACE_ABOUT(&r->tracer, RAFT_TRACE_SNAPSHOT_SENT, pr, r->config.id, r->log.base.index + 1,
-                     r->log.committed, s->meta.index, s->meta.term, pr->id);
+    RAFT_TRACE_WITH_SUBJECT(&r->tracer, RAFT_TRACE_SNAPSHOT_SENT, pr, r->config.id,
+                            r->log.base.index + 1, r->log.committed, s->meta.index, s->meta.term,
+                            pr->id);
     raft_progress_become_snapshot(pr, s->meta.index);
-    RAFT_TRACE_ABOUT(&r->tracer, RAFT_TRACE_PAUSED, pr, r->config.id, pr->id);
+    RAFT_TRACE_WITH_SUBJECT(&r->tracer, RAFT_TRACE_PAUSED, pr, r->config.id, pr->id);
     raft_send(r, &(struct raft_message){.type = RAFT_MSG_SNAP, .to = pr->id, .snapshot = s});
     return true;
 }
@@ -288,7 +290,7 @@ static void handle_rejection(struct raft *r, struct raft_progress *pr, const str
     if (!raft_progress_maybe_decrease(pr, m->index, hint)) {
         return;
     }
-    RAFT_TRACE_ABOUT(&r->tracer, RAFT_TRACE_PROGRESS_DECREASED, pr, r->config.id, m->from);
+    RAFT_TRACE_WITH_SUBJECT(&r->tracer, RAFT_TRACE_PROGRESS_DECREASED, pr, r->config.id, m->from);
     if (pr->state == RAFT_PROGRESS_REPLICATE) {
         raft_progress_become_probe(pr);
     }
@@ -310,7 +312,8 @@ static void advance_state(struct raft *r, struct raft_progress *pr, raft_index i
     case RAFT_PROGRESS_PROBE: raft_progress_become_replicate(pr); break;
     case RAFT_PROGRESS_SNAPSHOT:
         if (has_recovered(r, pr)) {
-            RAFT_TRACE_ABOUT(&r->tracer, RAFT_TRACE_SNAPSHOT_RECOVERED, pr, r->config.id, pr->id);
+            RAFT_TRACE_WITH_SUBJECT(&r->tracer, RAFT_TRACE_SNAPSHOT_RECOVERED, pr, r->config.id,
+                                    pr->id);
             raft_progress_become_probe(pr);
             raft_progress_become_replicate(pr);
         }
@@ -323,14 +326,14 @@ static void handle_acceptance(struct raft *r, struct raft_progress *pr,
                               const struct raft_message *m)
 {
     bool is_self = m->from == r->config.id;
-    bool is_news = raft_progress_maybe_update(pr, m->index);
+    bool is_updated = raft_progress_maybe_update(pr, m->index);
     ensure(pr->match <= raft_log_last(&r->log));
-    if (!is_news && !(pr->match == m->index && pr->state == RAFT_PROGRESS_PROBE)) {
+    if (!is_updated && !(pr->match == m->index && pr->state == RAFT_PROGRESS_PROBE)) {
         return;
     }
     advance_state(r, pr, m->index);
     if (raft_maybe_commit(r)) {
-        raft_release_early_reads(r);
+        raft_release_deferred_reads(r);
         raft_broadcast_append(r);
     } else if (!is_self && raft_progress_can_bump_commit(pr, r->log.committed)) {
         send_append(r, pr); /* sooner than the next heartbeat */

@@ -9,7 +9,7 @@
 
 enum { LOG_CAP_MIN = 64 };
 
-static void make_room(struct raft_log *l, size_t count);
+static void reserve_capacity(struct raft_log *l, size_t count);
 static void truncate_from(struct raft_log *l, raft_index from);
 static void drop_front(struct raft_log *l);
 static void add_run(struct raft_log *l, raft_index first, raft_term term);
@@ -87,22 +87,22 @@ bool raft_log_matches(const struct raft_log *l, struct raft_entry_id id)
     return raft_log_term_at(l, id.index, &term) && term == id.term;
 }
 
-bool raft_log_contradicts(const struct raft_log *l, struct raft_entry_id id)
+bool raft_log_conflicts_with_committed(const struct raft_log *l, struct raft_entry_id id)
 {
-    raft_term ours;
+    raft_term local;
     if (id.index > l->committed || id.term == 0) {
         return false;
     }
-    if (raft_log_term_at(l, id.index, &ours)) {
-        return ours != 0 && ours != id.term;
+    if (raft_log_term_at(l, id.index, &local)) {
+        return local != 0 && local != id.term;
     }
     return l->base.term != 0 && id.term > l->base.term; /* terms never fall along a log */
 }
 
 bool raft_log_is_up_to_date(const struct raft_log *l, struct raft_entry_id last)
 {
-    struct raft_entry_id ours = raft_log_last_id(l);
-    return last.term > ours.term || (last.term == ours.term && last.index >= ours.index);
+    struct raft_entry_id local = raft_log_last_id(l);
+    return last.term > local.term || (last.term == local.term && last.index >= local.index);
 }
 
 struct raft_entry *raft_log_at(const struct raft_log *l, raft_index index)
@@ -160,7 +160,7 @@ bool raft_log_has_unstable(const struct raft_log *l)
 struct raft_entry *raft_log_reserve(struct raft_log *l, size_t count)
 {
     ensure(count > 0);
-    make_room(l, count);
+    reserve_capacity(l, count);
     return &l->array[l->head + l->len];
 }
 
@@ -343,7 +343,7 @@ void raft_log_snapshot_installed(struct raft_log *l, raft_index index)
     }
 }
 
-void raft_log_forget_to(struct raft_log *l, raft_index index)
+void raft_log_compact_to(struct raft_log *l, raft_index index)
 {
     if (index <= l->base.index) {
         return;
@@ -355,12 +355,12 @@ void raft_log_forget_to(struct raft_log *l, raft_index index)
         drop_front(l);
     }
     l->mem_first = l->mem_first > index ? l->mem_first : index + 1;
-    size_t gone = 0;
-    while (gone + 1 < l->run_count && l->runs[gone + 1].first <= index + 1) {
-        gone++;
+    size_t dropped_runs = 0;
+    while (dropped_runs + 1 < l->run_count && l->runs[dropped_runs + 1].first <= index + 1) {
+        dropped_runs++;
     }
-    l->run_count -= gone;
-    memmove(l->runs, l->runs + gone, l->run_count * sizeof(l->runs[0]));
+    l->run_count -= dropped_runs;
+    memmove(l->runs, l->runs + dropped_runs, l->run_count * sizeof(l->runs[0]));
     ensure(l->mem_first > l->base.index);
 }
 
@@ -392,15 +392,15 @@ void raft_log_check_order(const struct raft_log *l)
 void raft_log_check(const struct raft_log *l)
 {
     size_t bytes = 0;
-    raft_term before = l->base.term;
+    raft_term prev_term = l->base.term;
     raft_log_check_order(l);
     for (raft_index i = l->mem_first; i <= raft_log_last(l); i++) {
         const struct raft_entry *e = raft_log_at(l, i);
         bytes += raft_entry_memory(e);
         ensure(e->index == i);
-        ensure(e->term >= before);
+        ensure(e->term >= prev_term);
         ensure(l->runs[run_at(l, i)].term == e->term);
-        before = e->term;
+        prev_term = e->term;
     }
     ensure(bytes == l->bytes);
     for (size_t i = 1; i < l->run_count; i++) {
@@ -417,7 +417,7 @@ uint64_t raft_entry_encoded_size(const struct raft_entry *e)
 }
 
 /* Room for count entries behind the last one. */
-static void make_room(struct raft_log *l, size_t count)
+static void reserve_capacity(struct raft_log *l, size_t count)
 {
     size_t needed = l->len + count;
     ensure(l->head + l->len <= l->cap);
@@ -447,7 +447,7 @@ static void truncate_from(struct raft_log *l, raft_index from)
         struct raft_entry *e = raft_log_at(l, raft_log_last(l));
         l->bytes -= raft_entry_memory(e);
         if (l->len == 1 || e[-1].owner != e->owner) {
-            raft_outbox_bury(l->outbox, e->owner);
+            raft_outbox_defer_release(l->outbox, e->owner);
         }
         l->len--;
     }
@@ -463,7 +463,7 @@ static void drop_front(struct raft_log *l)
     ensure(l->bytes >= raft_entry_memory(e));
     l->bytes -= raft_entry_memory(e);
     if (l->len == 1 || e[1].owner != e->owner) {
-        raft_outbox_bury(l->outbox, e->owner);
+        raft_outbox_defer_release(l->outbox, e->owner);
     }
     l->head++;
     l->len--;
@@ -476,7 +476,7 @@ static void add_run(struct raft_log *l, raft_index first, raft_term term)
         return;
     }
     ensure(l->run_count == 0 ? term >= l->base.term : l->runs[l->run_count - 1].term < term);
-    ARRAY_ROOM(l->runs, l->run_count, l->run_cap, 8);
+    ARRAY_RESERVE(l->runs, l->run_count, l->run_cap, 8);
     l->runs[l->run_count++] = (struct raft_term_run){first, term};
 }
 

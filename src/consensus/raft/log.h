@@ -85,7 +85,7 @@ bool raft_log_matches(const struct raft_log *l, struct raft_entry_id id);
 /* Can the log of this term's leader have that entry, when ours is right?  False for certain only up
  * to the commit index: there another term, or one above that of what follows, is another history.
  * Of compacted entries only the second is known; term 0 is "not known" too (etcd 3.5). */
-bool raft_log_contradicts(const struct raft_log *l, struct raft_entry_id id);
+bool raft_log_conflicts_with_committed(const struct raft_log *l, struct raft_entry_id id);
 /* Would a voter with this log vote for a candidate whose log ends there? */
 bool raft_log_is_up_to_date(const struct raft_log *l, struct raft_entry_id last);
 /* Pointer to an entry in memory. */
@@ -123,10 +123,10 @@ void raft_log_stable_to(struct raft_log *l, struct raft_entry_id id);
 void raft_log_snapshot_installed(struct raft_log *l, raft_index index);
 
 /* Shrinking. */
-void raft_log_forget_to(struct raft_log *l, raft_index index);
+void raft_log_compact_to(struct raft_log *l, raft_index index);
 void raft_log_maybe_evict(struct raft_log *l);
 
-/* L1 to L3, a few comparisons: raft_take does it each time.  The other walks the entries. */
+/* L1 to L3, a few comparisons: raft_ready does it each time.  The other walks the entries. */
 void raft_log_check_order(const struct raft_log *l);
 void raft_log_check(const struct raft_log *l);
 

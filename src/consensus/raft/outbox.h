@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/outbox: what accumulates between two raft_take(): messages, reads, and references that must
+ * raft/outbox: what accumulates between two raft_ready(): messages, reads, and references that must
  * outlive them.
  *
  * Problem     One update carries what many events caused, and its entries may be cut from the log
@@ -32,8 +32,8 @@
     }
 
 struct raft_message_refs { /* beside each message */
-    size_t entry_at;
-    size_t snapshot_at;
+    size_t entry_offset;
+    size_t snapshot_offset;
 };
 
 struct raft_outbox {
@@ -44,8 +44,8 @@ struct raft_outbox {
     RAFT_VEC(struct raft_snapshot) snapshots;
     RAFT_VEC(struct raft_read_state) reads;
     RAFT_VEC(struct raft_log_read) log_reads;
-    RAFT_VEC(struct rcbuf *) graveyard;
-    bool is_taken; /* an update points here */
+    RAFT_VEC(struct rcbuf *) deferred_refs;
+    bool is_borrowed; /* an update points here */
 };
 
 void raft_outbox_deinit(struct raft_outbox *o);
@@ -61,16 +61,16 @@ void raft_outbox_push_read(struct raft_outbox *o, raft_index index,
                            const struct raft_context *context);
 void raft_outbox_push_log_read(struct raft_outbox *o, const struct raft_log_read *read);
 /* Keeps data of a borrowed entry alive until the update dies. */
-void raft_outbox_hold(struct raft_outbox *o, struct rcbuf *owner);
+void raft_outbox_retain(struct raft_outbox *o, struct rcbuf *owner);
 /* Takes over a reference: released when no message can need it any more. */
-void raft_outbox_bury(struct raft_outbox *o, struct rcbuf *owner);
+void raft_outbox_defer_release(struct raft_outbox *o, struct rcbuf *owner);
 /* Fills the message and read parts of an update. */
-void raft_outbox_resolve(struct raft_outbox *o, struct raft_update *out);
+void raft_outbox_resolve(struct raft_outbox *o, struct raft_ready *out);
 
 /* For RAFT_VEC. */
 #define RAFT_VEC_PUSH(vec, value)                                                                  \
     do {                                                                                           \
-        ARRAY_ROOM((vec)->data, (vec)->len, (vec)->cap, 8);                                        \
+        ARRAY_RESERVE((vec)->data, (vec)->len, (vec)->cap, 8);                                     \
         (vec)->data[(vec)->len++] = (value);                                                       \
     } while (0)
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 static int propose_as_leader(struct raft *r, const struct raft_message *m);
 
@@ -17,7 +17,7 @@ int raft_on_propose(struct raft *r, const struct raft_message *m)
     forward.to = r->leader;
     forward.term = 0;
     for (size_t i = 0; i < m->entry_count; i++) {
-        raft_outbox_hold(&r->outbox, m->entries[i].owner);
+        raft_outbox_retain(&r->outbox, m->entries[i].owner);
     }
     raft_send(r, &forward);
     return 0;

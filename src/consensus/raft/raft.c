@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "raft/state.h"
+#include "raft/internal.h"
 
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
 
 /* No cluster gets to such a term or index; from a peer or a file that names a greater one, sums
  * could come out as small numbers. */
-#define NUMBER_MAX (UINT64_MAX / 2)
+#define TERM_INDEX_MAX (UINT64_MAX / 2)
 
 static int config_validate(const struct raft_config *c);
 static int boot_validate(const struct raft_boot *boot);
@@ -16,7 +16,7 @@ static bool handle_higher_term(struct raft *r, const struct raft_message *m);
 static void handle_lower_term(struct raft *r, const struct raft_message *m);
 static void handle_appended(struct raft *r, const struct raft_append_ack *ack);
 static void handle_applied(struct raft *r, raft_index index);
-static void take_storage(struct raft *r, struct raft_update *out);
+static void fill_storage_write(struct raft *r, struct raft_ready *out);
 
 static struct raft_hard_state hard_state(const struct raft *r)
 {
@@ -76,7 +76,7 @@ int raft_create(const struct raft_config *config, const struct raft_boot *boot,
                 struct raft **out_raft)
 {
     struct raft_members members;
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     int rv = config_validate(config);
     if (rv == 0) {
         rv = boot_validate(boot);
@@ -94,7 +94,7 @@ int raft_create(const struct raft_config *config, const struct raft_boot *boot,
     raft_switch_config(r, &members);
     load_log(r, boot);
     raft_become_follower(r, r->term, 0);
-    r->taken_hard = hard_state(r);
+    r->prev_hard = hard_state(r);
     struct raft_entry_id end = raft_log_last_id(&r->log);
     RAFT_TRACE(&r->tracer, RAFT_TRACE_CREATED, config->id, r->term, r->log.committed,
                r->log.applied, end.index, end.term);
@@ -107,7 +107,7 @@ void raft_destroy(struct raft *r)
     if (r == NULL) {
         return;
     }
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     raft_log_deinit(&r->log);
     raft_outbox_deinit(&r->outbox);
     raft_readonly_deinit(&r->reads);
@@ -119,7 +119,7 @@ int raft_bootstrap(struct raft *r, const struct raft_entry *entries, size_t coun
 {
     struct raft_conf_state conf;
     struct raft_conf_change_v2 cc;
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     raft_outbox_recycle(&r->outbox);
     if (count == 0 || raft_log_last(&r->log) != 0) {
         return ERR_INVALID;
@@ -130,7 +130,7 @@ int raft_bootstrap(struct raft *r, const struct raft_entry *entries, size_t coun
             return ERR_INVALID;
         }
     }
-    r->taken_hard = (struct raft_hard_state){0};
+    r->prev_hard = (struct raft_hard_state){0};
     raft_become_follower(r, 1, 0);
     struct raft_entry *slots = raft_log_reserve(&r->log, count);
     for (size_t i = 0; i < count; i++) {
@@ -156,7 +156,7 @@ int raft_bootstrap(struct raft *r, const struct raft_entry *entries, size_t coun
 int raft_step(struct raft *r, const struct raft_event *ev)
 {
     struct raft_message m;
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     raft_outbox_recycle(&r->outbox);
     switch (ev->type) {
     case RAFT_EV_TICK: raft_tick(r); return 0;
@@ -169,7 +169,7 @@ int raft_step(struct raft *r, const struct raft_event *ev)
         ensure(m.entry_count > 0);
         return raft_on_propose(r, &m);
     case RAFT_EV_CAMPAIGN:
-        raft_campaign_maybe(r, r->config.pre_vote ? RAFT_CAMPAIGN_PRE_ELECTION
+        raft_maybe_campaign(r, r->config.pre_vote ? RAFT_CAMPAIGN_PRE_ELECTION
                                                   : RAFT_CAMPAIGN_ELECTION);
         return 0;
     case RAFT_EV_READ_INDEX:
@@ -184,7 +184,7 @@ int raft_step(struct raft *r, const struct raft_event *ev)
         m = (struct raft_message){.type = RAFT_MSG_TRANSFER_LEADER, .from = ev->member};
         return raft_on_transfer_leader(r, &m);
     case RAFT_EV_FORGET_LEADER: raft_forget_leader(r); return 0;
-    case RAFT_EV_GONE: raft_on_gone(r, ev->member); return 0;
+    case RAFT_EV_PEER_DOWN: raft_on_peer_down(r, ev->member); return 0;
     }
     return ERR_INVALID;
 }
@@ -194,9 +194,9 @@ enum raft_drop_reason raft_drop_reason(const struct raft *r)
     return r->drop_reason;
 }
 
-struct raft_contradiction raft_contradiction(const struct raft *r)
+struct raft_log_conflict raft_log_conflict(const struct raft *r)
 {
-    return r->contradiction;
+    return r->conflict;
 }
 
 int raft_drop(struct raft *r, enum raft_drop_reason reason)
@@ -206,31 +206,31 @@ int raft_drop(struct raft *r, enum raft_drop_reason reason)
     return ERR_DROPPED;
 }
 
-bool raft_has_update(const struct raft *r)
+bool raft_has_ready(const struct raft *r)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     struct raft_hard_state hard = hard_state(r);
-    return r->role != r->taken_role || r->leader != r->taken_leader ||
-           !hard_states_equal(&hard, &r->taken_hard) ||
+    return r->role != r->prev_role || r->leader != r->prev_leader ||
+           !hard_states_equal(&hard, &r->prev_hard) ||
            (r->log.has_snapshot && !r->log.snapshot_is_written) ||
            !raft_outbox_is_empty(&r->outbox) || r->log.unwritten_first <= raft_log_last(&r->log) ||
            raft_log_has_next_committed(&r->log, r->config.apply_unstable);
 }
 
-void raft_take(struct raft *r, struct raft_update *out)
+void raft_ready(struct raft *r, struct raft_ready *out)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     raft_outbox_recycle(&r->outbox);
     raft_log_check_order(&r->log);
-    *out = (struct raft_update){.role = r->role, .leader = r->leader};
-    out->soft_changed = r->role != r->taken_role || r->leader != r->taken_leader;
-    r->taken_role = r->role;
-    r->taken_leader = r->leader;
+    *out = (struct raft_ready){.role = r->role, .leader = r->leader};
+    out->soft_changed = r->role != r->prev_role || r->leader != r->prev_leader;
+    r->prev_role = r->role;
+    r->prev_leader = r->leader;
     out->committed =
         raft_log_next_committed(&r->log, r->config.apply_unstable, &out->committed_count);
     ensure(out->committed_count == 0 || out->committed->index == r->log.applying + 1);
     raft_outbox_resolve(&r->outbox, out);
-    take_storage(r, out);
+    fill_storage_write(r, out);
     if (out->committed_count > 0) {
         raft_log_accept_applying(&r->log, r->log.applying + out->committed_count,
                                  r->config.apply_unstable);
@@ -239,7 +239,7 @@ void raft_take(struct raft *r, struct raft_update *out)
 
 void raft_set_snapshot(struct raft *r, const struct raft_snapshot *snapshot)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(snapshot->meta.index <= r->log.committed);
     raft_outbox_recycle(&r->outbox);
     r->snapshot = *snapshot;
@@ -247,9 +247,9 @@ void raft_set_snapshot(struct raft *r, const struct raft_snapshot *snapshot)
 
 void raft_log_compact(struct raft *r, raft_index index)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     raft_outbox_recycle(&r->outbox);
-    raft_log_forget_to(&r->log, index);
+    raft_log_compact_to(&r->log, index);
 }
 
 void raft_send(struct raft *r, const struct raft_message *message)
@@ -268,7 +268,8 @@ void raft_send(struct raft *r, const struct raft_message *message)
      * votes does, too: the others can elect without our own, and whoever forgets that it has led
      * this term would lead it a second time, with other entries. */
     if (m.type == RAFT_MSG_APP_RESP || m.type == RAFT_MSG_VOTE_RESP ||
-        m.type == RAFT_MSG_PRE_VOTE_RESP || (m.type == RAFT_MSG_VOTE && !r->config.asks_unsynced)) {
+        m.type == RAFT_MSG_PRE_VOTE_RESP ||
+        (m.type == RAFT_MSG_VOTE && !r->config.unsafe_early_vote_requests)) {
         raft_outbox_push_synced(&r->outbox, &m);
         return;
     }
@@ -287,18 +288,19 @@ static int config_validate(const struct raft_config *c)
 
 static int boot_validate(const struct raft_boot *boot)
 {
-    struct raft_entry_id before = boot->base;
-    if (before.index > NUMBER_MAX || before.term > NUMBER_MAX || boot->hard.term > NUMBER_MAX) {
+    struct raft_entry_id prev = boot->base;
+    if (prev.index > TERM_INDEX_MAX || prev.term > TERM_INDEX_MAX ||
+        boot->hard.term > TERM_INDEX_MAX) {
         return ERR_CORRUPT;
     }
     for (size_t i = 0; i < boot->entry_count; i++) {
         const struct raft_entry *e = &boot->entries[i];
-        if (e->index != before.index + 1 || e->term < before.term || e->term > NUMBER_MAX) {
+        if (e->index != prev.index + 1 || e->term < prev.term || e->term > TERM_INDEX_MAX) {
             return ERR_CORRUPT;
         }
-        before = (struct raft_entry_id){e->term, e->index};
+        prev = (struct raft_entry_id){e->term, e->index};
     }
-    if (boot->hard.commit > before.index || boot->applied > before.index) {
+    if (boot->hard.commit > prev.index || boot->applied > prev.index) {
         return ERR_CORRUPT;
     }
     if (!raft_hard_state_is_empty(&boot->hard) && boot->hard.commit < boot->base.index &&
@@ -338,7 +340,7 @@ static int step_message(struct raft *r, const struct raft_message *m)
     int rv = message_validate(r, m);
     if (rv != 0) {
         if (rv == ERR_CORRUPT) { /* a heartbeat */
-            r->contradiction = (struct raft_contradiction){.from = m->from, .index = m->commit};
+            r->conflict = (struct raft_log_conflict){.from = m->from, .index = m->commit};
         }
         return rv;
     }
@@ -360,15 +362,15 @@ static int step_message(struct raft *r, const struct raft_message *m)
 /* Entries follow the one before them without a gap, and terms do not fall (I: a correct log). */
 static bool entries_are_valid(const struct raft_message *m)
 {
-    struct raft_entry_id before = {m->log_term, m->index};
+    struct raft_entry_id prev = {m->log_term, m->index};
     for (size_t i = 0; i < m->entry_count; i++) {
         const struct raft_entry *e = &m->entries[i];
-        if (e->index != before.index + 1 || e->term < before.term) {
+        if (e->index != prev.index + 1 || e->term < prev.term) {
             return false;
         }
-        before = (struct raft_entry_id){e->term, e->index};
+        prev = (struct raft_entry_id){e->term, e->index};
     }
-    return before.term <= m->term;
+    return prev.term <= m->term;
 }
 
 /* Our own acknowledgements, and what another member relays to us in its leader's name. */
@@ -382,7 +384,7 @@ static bool may_come_from_self(enum raft_message_type type)
 /* Our own name does not make a term true: it may come over the network, too. */
 static bool term_is_possible(const struct raft *r, const struct raft_message *m)
 {
-    return m->term <= (m->from == r->config.id ? r->term + 1 : NUMBER_MAX);
+    return m->term <= (m->from == r->config.id ? r->term + 1 : TERM_INDEX_MAX);
 }
 
 static int message_validate(const struct raft *r, const struct raft_message *m)
@@ -401,7 +403,8 @@ static int message_validate(const struct raft *r, const struct raft_message *m)
     case RAFT_MSG_APP: return m->term != 0 && entries_are_valid(m) ? 0 : ERR_MALFORMED;
     case RAFT_MSG_SNAP:
         return m->term != 0 && m->snapshot != NULL && m->snapshot->meta.index != 0 &&
-                       m->snapshot->meta.index <= NUMBER_MAX && m->snapshot->meta.term <= m->term
+                       m->snapshot->meta.index <= TERM_INDEX_MAX &&
+                       m->snapshot->meta.term <= m->term
                    ? 0
                    : ERR_MALFORMED;
     case RAFT_MSG_HEARTBEAT:
@@ -425,7 +428,7 @@ static int message_validate(const struct raft *r, const struct raft_message *m)
 
 /* Somebody heard a leader within an election timeout: votes cannot be wanted from us, unless the
  * leader itself hands over. */
-static bool is_in_lease(const struct raft *r, const struct raft_message *m)
+static bool is_in_leader_lease(const struct raft *r, const struct raft_message *m)
 {
     ensure(m->term > r->term);
     return r->config.check_quorum && r->leader != 0 &&
@@ -437,7 +440,7 @@ static bool handle_higher_term(struct raft *r, const struct raft_message *m)
 {
     bool is_vote = m->type == RAFT_MSG_VOTE || m->type == RAFT_MSG_PRE_VOTE;
     ensure(m->term > r->term);
-    if (is_vote && is_in_lease(r, m)) {
+    if (is_vote && is_in_leader_lease(r, m)) {
         struct raft_entry_id last = raft_log_last_id(&r->log);
         RAFT_TRACE(&r->tracer, RAFT_TRACE_VOTE_LEASE, r->config.id, last.term, last.index, r->vote,
                    m->type, m->from, m->log_term, m->index, r->term,
@@ -514,17 +517,17 @@ static void handle_applied(struct raft *r, raft_index index)
 }
 
 /* What is to be written, and what the write will be acknowledged with. */
-static void take_storage(struct raft *r, struct raft_update *out)
+static void fill_storage_write(struct raft *r, struct raft_ready *out)
 {
     struct raft_log *l = &r->log;
     struct raft_hard_state hard = hard_state(r);
     raft_index last = raft_log_last(l);
-    ensure(hard.term >= r->taken_hard.term);
-    ensure(hard.commit >= r->taken_hard.commit);
+    ensure(hard.term >= r->prev_hard.term);
+    ensure(hard.commit >= r->prev_hard.commit);
     /* One vote a term: what was promised to one is never given to another. */
-    out->hard_changed = !hard_states_equal(&hard, &r->taken_hard);
-    ensure(hard.term > r->taken_hard.term || r->taken_hard.vote == 0 ||
-           hard.vote == r->taken_hard.vote);
+    out->hard_changed = !hard_states_equal(&hard, &r->prev_hard);
+    ensure(hard.term > r->prev_hard.term || r->prev_hard.vote == 0 ||
+           hard.vote == r->prev_hard.vote);
     out->hard = hard;
     if (l->unwritten_first <= last) {
         out->entries = raft_log_at(l, l->unwritten_first);
@@ -534,7 +537,7 @@ static void take_storage(struct raft *r, struct raft_update *out)
         out->snapshot = &l->snapshot;
     }
     out->must_sync = out->entry_count > 0 || out->snapshot != NULL ||
-                     hard.term != r->taken_hard.term || hard.vote != r->taken_hard.vote;
+                     hard.term != r->prev_hard.term || hard.vote != r->prev_hard.vote;
     out->has_append = out->entry_count > 0 || out->hard_changed || out->snapshot != NULL ||
                       out->messages_synced_count > 0;
     out->ack.term = r->term;
@@ -547,6 +550,6 @@ static void take_storage(struct raft *r, struct raft_update *out)
     out->ack.snapshot_index = out->snapshot != NULL ? out->snapshot->meta.index : 0;
     out->needs_ack = (out->has_append || r->config.apply_unstable) &&
                      (out->ack.last.index != 0 || out->ack.snapshot_index != 0);
-    r->taken_hard = hard;
+    r->prev_hard = hard;
     raft_log_accept_unstable(l);
 }

@@ -5,8 +5,8 @@
  * Problem     A member needs elections, replication, membership changes and linearizable reads
  *             that interoperate with etcd 3.5-3.7 members, and that a simulator can replay from a
  *             seed.
- * Design      raft_step() feeds one event; what is to be done accumulates inside. raft_take() then
- *             hands out everything at once as a struct raft_update, so that a batch of events
+ * Design      raft_step() feeds one event; what is to be done accumulates inside. raft_ready() then
+ *             hands out everything at once as a struct raft_ready, so that a batch of events
  *             costs one append and one round of messages. Storage is asynchronous: the caller
  *             persists update.entries / hard / snapshot in the order in which updates were taken,
  *             and after that write (and all earlier ones) is durable
@@ -23,7 +23,7 @@
  * Invariants  Of what is handed out: term and commit index never fall; a term has one vote;
  *             nothing is acknowledged that is not in the log; committed entries follow each other
  *             without a gap. All hold whatever other members send: their messages are checked
- *             (Failure), only our own state is asserted. S1-S5 in state.h.
+ *             (Failure), only our own state is asserted. S1-S5 in internal.h.
  * Ownership   Entry data belong to rcbufs. raft takes its own references on what it keeps; events
  *             and everything they point to are borrowed for the call. Everything that an update
  *             points to lives until the next call of a function that takes a non-const raft; only
@@ -38,7 +38,7 @@
  *               ERR_MALFORMED  a message that no correct member sends: close the connection
  *               ERR_CORRUPT    this member's log contradicts the leader's where both are committed:
  *                              a disk was put back to an older state, or lost its end.  The member
- *                              must stop; raft_contradiction() says where
+ *                              must stop; raft_log_conflict() says where
  *             Every other wrong state aborts (ensure).
  * See         peer-protocol.md 5; test/unit/raft; golden scripts in ../shared/golden/raft.
  */
@@ -86,7 +86,8 @@ struct raft_config {
     bool step_down_on_removal;
     bool apply_unstable; /* hand out committed entries before they are locally durable: only for
                             callers that write before they apply (the golden scripts' sync form) */
-    bool asks_unsynced;  /* ask for votes before the term is durable.  Unsafe: etcd's raft does it
+    bool
+        unsafe_early_vote_requests; /* ask for votes before the term is durable.  Unsafe: etcd's raft does it
                             with asynchronous writes, and its golden scripts show it */
     /* Called with each decision, for log lines and golden scripts (trace.h); may be NULL. */
     void (*trace)(void *arg, const struct raft *r, const struct raft_trace_line *line);
@@ -124,7 +125,7 @@ enum raft_event_type {
     RAFT_EV_SNAPSHOT_STATUS, /* member, failed */
     RAFT_EV_TRANSFER_LEADER, /* member = the transferee */
     RAFT_EV_FORGET_LEADER,
-    RAFT_EV_GONE, /* member: its process has ended, as far as can be seen from here (gone.c) */
+    RAFT_EV_PEER_DOWN, /* member: its process has ended, as far as can be seen from here (fast_election.c) */
 };
 
 /* "Read entries [lo, hi) back from the WAL for member to, at least one, up to bytes_max." */
@@ -166,11 +167,11 @@ enum raft_drop_reason {
 };
 
 /* What a leader has shown, or counts on, that this member's log does not have. */
-struct raft_contradiction {
-    uint64_t from;    /* the leader; 0: there was none */
-    raft_index index; /* of the entry */
-    raft_term ours;   /* 0: we have none there, or do not know its term any more */
-    raft_term theirs; /* 0: not told */
+struct raft_log_conflict {
+    uint64_t from;         /* the leader; 0: there was none */
+    raft_index index;      /* of the entry */
+    raft_term local_term;  /* 0: we have none there, or do not know its term any more */
+    raft_term leader_term; /* 0: not told */
 };
 
 struct raft_read_state {
@@ -178,7 +179,7 @@ struct raft_read_state {
     struct raft_context context;
 };
 
-struct raft_update {
+struct raft_ready {
     bool soft_changed;
     enum raft_role role;
     uint64_t leader; /* 0 = none */
@@ -219,10 +220,10 @@ void raft_destroy(struct raft *r);
 MUST_USE int raft_bootstrap(struct raft *r, const struct raft_entry *entries, size_t count);
 
 MUST_USE int raft_step(struct raft *r, const struct raft_event *ev);
-enum raft_drop_reason raft_drop_reason(const struct raft *r);       /* of the last ERR_DROPPED */
-struct raft_contradiction raft_contradiction(const struct raft *r); /* of the last ERR_CORRUPT */
-bool raft_has_update(const struct raft *r);
-void raft_take(struct raft *r, struct raft_update *out_update);
+enum raft_drop_reason raft_drop_reason(const struct raft *r);     /* of the last ERR_DROPPED */
+struct raft_log_conflict raft_log_conflict(const struct raft *r); /* of the last ERR_CORRUPT */
+bool raft_has_ready(const struct raft *r);
+void raft_ready(struct raft *r, struct raft_ready *out_ready);
 
 /* A committed conf-change entry is being applied.  A refused change is passed with node_id 0.
  * ERR_INVALID: the change is impossible in this configuration; nothing was changed. */

@@ -34,12 +34,12 @@ static void put_bytes(struct buf *out, unsigned field, struct slice s)
 
 /* ---- Entry ---- */
 
-size_t raftpb_entry_head(const struct raft_entry *e, enum raftpb_emission em,
+size_t raftpb_entry_head(const struct raft_entry *e, enum raftpb_encoding encoding,
                          uint8_t out[RAFTPB_ENTRY_HEAD_MAX])
 {
     ensure(e->type <= RAFT_ENTRY_CONF_CHANGE_V2);
     size_t n = 0;
-    if (e->type != RAFT_ENTRY_NORMAL || em == RAFTPB_ZEROS) {
+    if (e->type != RAFT_ENTRY_NORMAL || encoding == RAFTPB_ZEROS) {
         out[n++] = TAG_VARINT(1);
         n += varint_put(out + n, (uint64_t)e->type);
     }
@@ -55,11 +55,11 @@ size_t raftpb_entry_head(const struct raft_entry *e, enum raftpb_emission em,
     return n;
 }
 
-void raftpb_entry_encode(struct buf *out, const struct raft_entry *e, enum raftpb_emission em)
+void raftpb_entry_encode(struct buf *out, const struct raft_entry *e, enum raftpb_encoding encoding)
 {
     uint8_t head[RAFTPB_ENTRY_HEAD_MAX];
     ensure(e->data.len == 0 || e->data.data != NULL);
-    size_t n = raftpb_entry_head(e, em, head);
+    size_t n = raftpb_entry_head(e, encoding, head);
     buf_append(out, head, n);
     buf_append_slice(out, e->data);
 }
@@ -124,10 +124,10 @@ static void put_ids(struct buf *out, unsigned field, const struct raft_ids *ids)
 }
 
 void raftpb_conf_state_encode(struct buf *out, const struct raft_conf_state *cs,
-                              enum raftpb_emission em)
+                              enum raftpb_encoding encoding)
 {
     ensure(cs->voters.count <= RAFT_MEMBERS_MAX);
-    (void)em; /* raft sets auto_leave in every version */
+    (void)encoding; /* raft sets auto_leave in every version */
     put_ids(out, 1, &cs->voters);
     put_ids(out, 2, &cs->learners);
     put_ids(out, 3, &cs->voters_outgoing);
@@ -206,18 +206,18 @@ int raftpb_conf_state_decode(struct slice in, struct raft_conf_state *out)
 
 /* Appends a sub-message: its length is not known before it is written. */
 static void put_conf_state(struct buf *out, unsigned field, const struct raft_conf_state *cs,
-                           enum raftpb_emission em)
+                           enum raftpb_encoding encoding)
 {
     struct buf sub = BUF_INIT;
-    raftpb_conf_state_encode(&sub, cs, em);
+    raftpb_conf_state_encode(&sub, cs, encoding);
     put_bytes(out, field, buf_slice(&sub));
     buf_deinit(&sub);
 }
 
 void raftpb_snapshot_meta_encode(struct buf *out, const struct raft_snapshot_meta *m,
-                                 enum raftpb_emission em)
+                                 enum raftpb_encoding encoding)
 {
-    put_conf_state(out, 1, &m->conf, em);
+    put_conf_state(out, 1, &m->conf, encoding);
     put_u64(out, 2, m->index);
     put_u64(out, 3, m->term);
 }
@@ -243,13 +243,13 @@ int raftpb_snapshot_meta_decode(struct slice in, struct raft_snapshot_meta *out)
 }
 
 void raftpb_snapshot_encode(struct buf *out, struct slice data, const struct raft_snapshot_meta *m,
-                            enum raftpb_emission em)
+                            enum raftpb_encoding encoding)
 {
     if (data.len > 0) {
         put_bytes(out, 1, data);
     }
     struct buf sub = BUF_INIT;
-    raftpb_snapshot_meta_encode(&sub, m, em);
+    raftpb_snapshot_meta_encode(&sub, m, encoding);
     put_bytes(out, 2, buf_slice(&sub));
     buf_deinit(&sub);
 }
@@ -279,10 +279,10 @@ int raftpb_snapshot_decode(struct slice in, struct raftpb_snapshot *out)
 /* ---- ConfChange ---- */
 
 void raftpb_conf_change_encode(struct buf *out, const struct raft_conf_change *cc,
-                               enum raftpb_emission em)
+                               enum raftpb_encoding encoding)
 {
     ensure(cc->type <= RAFT_CONF_ADD_LEARNER);
-    if (cc->id != 0 || em == RAFTPB_ZEROS) {
+    if (cc->id != 0 || encoding == RAFTPB_ZEROS) {
         put_u64(out, 1, cc->id);
     }
     put_u64(out, 2, (uint64_t)cc->type);
@@ -368,12 +368,12 @@ int raftpb_conf_change_v2_decode(struct slice in, struct raftpb_conf_change_v2 *
 /* ---- walpb.Snapshot, Metadata ---- */
 
 void raftpb_wal_snapshot_encode(struct buf *out, const struct raft_snapshot_meta *m,
-                                enum raftpb_emission em)
+                                enum raftpb_encoding encoding)
 {
     put_u64(out, 1, m->index);
     put_u64(out, 2, m->term);
     if (m->index > 0) {
-        put_conf_state(out, 3, &m->conf, em);
+        put_conf_state(out, 3, &m->conf, encoding);
     }
 }
 

@@ -20,7 +20,7 @@
 #include "base/buf.h"
 #include "raft/types.h"
 
-enum raftpb_emission {
+enum raftpb_encoding {
     RAFTPB_ZEROS,  /* 3.5, 3.6: scalars equal to 0 are written */
     RAFTPB_SPARSE, /* 3.7: Entry.Type of a normal entry and a ConfChange.id of 0 are left out */
 };
@@ -30,9 +30,10 @@ enum { RAFTPB_ENTRY_HEAD_MAX = 40 };
 /* ---- Entry ---- */
 
 /* Everything before the data bytes (tag and length of data included); returns the length. */
-size_t raftpb_entry_head(const struct raft_entry *e, enum raftpb_emission em,
+size_t raftpb_entry_head(const struct raft_entry *e, enum raftpb_encoding encoding,
                          uint8_t out[RAFTPB_ENTRY_HEAD_MAX]);
-void raftpb_entry_encode(struct buf *out, const struct raft_entry *e, enum raftpb_emission em);
+void raftpb_entry_encode(struct buf *out, const struct raft_entry *e,
+                         enum raftpb_encoding encoding);
 /* out->data borrows from in; out->owner is NULL. */
 MUST_USE int raftpb_entry_decode(struct slice in, struct raft_entry *out);
 
@@ -44,7 +45,7 @@ MUST_USE int raftpb_hard_state_decode(struct slice in, struct raft_hard_state *o
 /* ---- ConfState ---- */
 
 void raftpb_conf_state_encode(struct buf *out, const struct raft_conf_state *cs,
-                              enum raftpb_emission em);
+                              enum raftpb_encoding encoding);
 /* Lists come out ascending and unique, whatever the order in the input. */
 MUST_USE int raftpb_conf_state_decode(struct slice in, struct raft_conf_state *out);
 
@@ -56,16 +57,16 @@ struct raftpb_snapshot {
 };
 
 void raftpb_snapshot_meta_encode(struct buf *out, const struct raft_snapshot_meta *m,
-                                 enum raftpb_emission em);
+                                 enum raftpb_encoding encoding);
 MUST_USE int raftpb_snapshot_meta_decode(struct slice in, struct raft_snapshot_meta *out);
 void raftpb_snapshot_encode(struct buf *out, struct slice data, const struct raft_snapshot_meta *m,
-                            enum raftpb_emission em);
+                            enum raftpb_encoding encoding);
 MUST_USE int raftpb_snapshot_decode(struct slice in, struct raftpb_snapshot *out);
 
 /* ---- ConfChange ---- */
 
 void raftpb_conf_change_encode(struct buf *out, const struct raft_conf_change *cc,
-                               enum raftpb_emission em);
+                               enum raftpb_encoding encoding);
 MUST_USE int raftpb_conf_change_decode(struct slice in, struct raft_conf_change *out);
 
 enum { RAFTPB_CHANGES_MAX = RAFT_MEMBERS_MAX };
@@ -87,7 +88,7 @@ MUST_USE int raftpb_conf_change_v2_decode(struct slice in, struct raftpb_conf_ch
 
 /* conf_state is written for index > 0 (mandatory there, storage-formats 4.2). */
 void raftpb_wal_snapshot_encode(struct buf *out, const struct raft_snapshot_meta *m,
-                                enum raftpb_emission em);
+                                enum raftpb_encoding encoding);
 MUST_USE int raftpb_wal_snapshot_decode(struct slice in, struct raft_snapshot_meta *out);
 
 struct wal_metadata {

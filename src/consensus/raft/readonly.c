@@ -14,7 +14,7 @@ static size_t waiting_count(const struct raft_readonly *ro)
 void raft_readonly_deinit(struct raft_readonly *ro)
 {
     mem_free(ro->waiting.data);
-    mem_free(ro->early.data);
+    mem_free(ro->before_first_commit.data);
     *ro = (struct raft_readonly){0};
 }
 
@@ -28,7 +28,7 @@ void raft_readonly_reset(struct raft_readonly *ro)
 
 size_t raft_readonly_count(const struct raft_readonly *ro)
 {
-    return waiting_count(ro) + ro->early.len;
+    return waiting_count(ro) + ro->before_first_commit.len;
 }
 
 bool raft_readonly_is_full(const struct raft_readonly *ro)
@@ -36,10 +36,10 @@ bool raft_readonly_is_full(const struct raft_readonly *ro)
     return raft_readonly_count(ro) >= RAFT_PENDING_READS_MAX;
 }
 
-void raft_readonly_add_early(struct raft_readonly *ro, const struct raft_read_request *req)
+void raft_readonly_defer(struct raft_readonly *ro, const struct raft_read_request *req)
 {
     ensure(!raft_readonly_is_full(ro));
-    RAFT_VEC_PUSH(&ro->early, *req);
+    RAFT_VEC_PUSH(&ro->before_first_commit, *req);
 }
 
 void raft_readonly_add(struct raft_readonly *ro, const struct raft_read_request *req)
@@ -69,13 +69,13 @@ struct raft_context raft_readonly_context(const struct raft_readonly *ro)
     return context;
 }
 
-static raft_index acked_number(const void *arg, uint64_t id)
+static raft_index acked_seq(const void *arg, uint64_t id)
 {
     const struct raft_readonly *ro = arg;
     ensure(ro->ack_count <= RAFT_PROGRESS_MAX);
     for (uint32_t i = 0; i < ro->ack_count; i++) {
         if (ro->acks[i].id == id) {
-            return ro->acks[i].number;
+            return ro->acks[i].seq;
         }
     }
     return 0;
@@ -87,18 +87,18 @@ void raft_readonly_ack(struct raft_readonly *ro, uint64_t from, const struct raf
     if (context->len != READ_CONTEXT_BYTES) {
         return;
     }
-    uint64_t number = load_le64(context->bytes);
-    if (number > ro->confirmed + waiting_count(ro)) {
+    uint64_t seq = load_le64(context->bytes);
+    if (seq > ro->confirmed + waiting_count(ro)) {
         return; /* never asked */
     }
     for (uint32_t i = 0; i < ro->ack_count; i++) {
         if (ro->acks[i].id == from) {
-            ro->acks[i].number = number > ro->acks[i].number ? number : ro->acks[i].number;
+            ro->acks[i].seq = seq > ro->acks[i].seq ? seq : ro->acks[i].seq;
             return;
         }
     }
     if (ro->ack_count < RAFT_PROGRESS_MAX) {
-        ro->acks[ro->ack_count++] = (struct raft_read_ack){from, number};
+        ro->acks[ro->ack_count++] = (struct raft_read_ack){from, seq};
     }
 }
 
@@ -107,7 +107,7 @@ const struct raft_read_request *raft_readonly_advance(struct raft_readonly *ro,
                                                       size_t *out_count)
 {
     uint64_t confirmed =
-        quorum_joint_committed(&conf->voters, &conf->voters_outgoing, acked_number, ro);
+        quorum_joint_committed(&conf->voters, &conf->voters_outgoing, acked_seq, ro);
     *out_count = 0;
     if (confirmed <= ro->confirmed || confirmed == RAFT_INDEX_MAX) {
         return NULL;
@@ -126,6 +126,6 @@ void raft_readonly_check(const struct raft_readonly *ro)
     ensure(ro->waiting_head <= ro->waiting.len);
     ensure(raft_readonly_count(ro) <= RAFT_PENDING_READS_MAX + 1);
     for (uint32_t i = 0; i < ro->ack_count; i++) {
-        ensure(ro->acks[i].number <= ro->confirmed + waiting_count(ro));
+        ensure(ro->acks[i].seq <= ro->confirmed + waiting_count(ro));
     }
 }

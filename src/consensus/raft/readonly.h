@@ -30,13 +30,13 @@ struct raft_read_request {
 
 struct raft_read_ack {
     uint64_t id;
-    uint64_t number;
+    uint64_t seq;
 };
 
 struct raft_readonly {
     RAFT_VEC(struct raft_read_request) waiting;
     size_t waiting_head; /* requests before it are answered */
-    RAFT_VEC(struct raft_read_request) early;
+    RAFT_VEC(struct raft_read_request) before_first_commit;
     uint64_t confirmed; /* number of the last request that left `waiting` */
     uint32_t ack_count;
     struct raft_read_ack acks[RAFT_PROGRESS_MAX];
@@ -47,7 +47,7 @@ void raft_readonly_deinit(struct raft_readonly *ro);
 void raft_readonly_reset(struct raft_readonly *ro);
 size_t raft_readonly_count(const struct raft_readonly *ro);
 bool raft_readonly_is_full(const struct raft_readonly *ro);
-void raft_readonly_add_early(struct raft_readonly *ro, const struct raft_read_request *req);
+void raft_readonly_defer(struct raft_readonly *ro, const struct raft_read_request *req);
 void raft_readonly_add(struct raft_readonly *ro, const struct raft_read_request *req);
 /* Context of heartbeats; empty when nothing waits. */
 struct raft_context raft_readonly_context(const struct raft_readonly *ro);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "base/lane.h"
-#include "raft/state.h"
+#include "base/thread_role.h"
+#include "raft/internal.h"
 
-enum { LOG_BOUND_ALONE_DIVISOR = 8 };
+enum { SINGLE_MEMBER_LOG_DIVISOR = 8 };
 
 static void catch_up_members(struct raft *r);
 
@@ -23,7 +23,7 @@ int raft_apply_conf_change(struct raft *r, const struct raft_conf_change_v2 *cc,
                                    r->config.inflight_bytes_max};
     enum raft_changer_error err;
     bool auto_leave = false;
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(cc->count <= RAFT_MEMBERS_MAX);
     raft_outbox_recycle(&r->outbox);
     if (raft_conf_change_leaves_joint(cc)) {
@@ -47,18 +47,18 @@ void raft_conf_state(const struct raft *r, struct raft_conf_state *out_conf)
 }
 
 /* Alone, nobody is ever sent an old entry: memory only holds what is not applied. */
-static void log_bound_set(struct raft *r)
+static void update_log_limit(struct raft *r)
 {
     const struct raft_members *m = &r->tracker.members;
-    bool is_alone = m->count == 1 && m->list[0].id == r->config.id;
-    r->log.bytes_max = r->config.log_bytes_max / (is_alone ? LOG_BOUND_ALONE_DIVISOR : 1);
+    bool is_single_member = m->count == 1 && m->list[0].id == r->config.id;
+    r->log.bytes_max = r->config.log_bytes_max / (is_single_member ? SINGLE_MEMBER_LOG_DIVISOR : 1);
 }
 
 void raft_switch_config(struct raft *r, const struct raft_members *members)
 {
     ensure(raft_members_are_consistent(members));
     raft_tracker_replace(&r->tracker, members);
-    log_bound_set(r);
+    update_log_limit(r);
     RAFT_TRACE(&r->tracer, RAFT_TRACE_CONFIG, r->config.id);
     const struct raft_progress *self = raft_members_get(&r->tracker.members, r->config.id);
     r->is_learner = self != NULL && self->is_learner;
@@ -109,16 +109,17 @@ int raft_conf_proposal_check(struct raft *r, const struct raft_entry *e, raft_in
     bool is_pending = r->pending_conf_index > r->log.applied;
     bool is_joint = r->tracker.members.conf.voters_outgoing.count > 0;
     bool wants_leave = cc.count == 0;
-    bool is_refused = is_pending || is_joint != wants_leave;
-    *out_keep = !is_refused || r->config.no_conf_validation;
+    bool is_rejected = is_pending || is_joint != wants_leave;
+    *out_keep = !is_rejected || r->config.no_conf_validation;
     if (*out_keep) {
         r->pending_conf_index = index;
     } else if (is_pending) {
-        RAFT_TRACE_ABOUT(&r->tracer, RAFT_TRACE_CONF_PENDING, &cc, r->config.id,
-                         r->pending_conf_index, r->log.applied);
+        RAFT_TRACE_WITH_SUBJECT(&r->tracer, RAFT_TRACE_CONF_PENDING, &cc, r->config.id,
+                                r->pending_conf_index, r->log.applied);
     } else {
-        RAFT_TRACE_ABOUT(&r->tracer, is_joint ? RAFT_TRACE_CONF_JOINT : RAFT_TRACE_CONF_EMPTY, &cc,
-                         r->config.id);
+        RAFT_TRACE_WITH_SUBJECT(&r->tracer,
+                                is_joint ? RAFT_TRACE_CONF_JOINT : RAFT_TRACE_CONF_EMPTY, &cc,
+                                r->config.id);
     }
     return 0;
 }

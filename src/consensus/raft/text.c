@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "raft/state.h"
+#include "raft/internal.h"
 
 struct trace_text {
     enum log_level level;
@@ -29,7 +29,8 @@ static const struct trace_text trace_texts[RAFT_TRACE_KIND_COUNT] = {
     [RAFT_TRACE_SENT_VOTE_REQUEST] =
         {LOG_INFO, "%x [logterm: %d, index: %d] sent %m request to %x at term %d"},
     [RAFT_TRACE_VOTE_RECEIVED] = {LOG_INFO, "%x received %m from %x at term %d"},
-    [RAFT_TRACE_VOTE_REFUSED] = {LOG_INFO, "%x received %m rejection from %x at term %d"},
+    [RAFT_TRACE_VOTE_REJECTION_RECEIVED] = {LOG_INFO,
+                                            "%x received %m rejection from %x at term %d"},
     [RAFT_TRACE_VOTE_COUNT] = {LOG_INFO, "%x has received %d %m votes and %d vote rejections"},
     [RAFT_TRACE_VOTE_LEASE] = {LOG_INFO,
                                "%x [logterm: %d, index: %d, vote: %x] ignored %m from %x "

@@ -22,14 +22,14 @@ enum raft_trace_kind {
     RAFT_TRACE_BECAME_PRE_CANDIDATE, /* id, term */
     RAFT_TRACE_BECAME_LEADER,        /* id, term */
     /* elections */
-    RAFT_TRACE_CAMPAIGN_AS_LEADER,    /* id */
-    RAFT_TRACE_UNPROMOTABLE,          /* id */
-    RAFT_TRACE_CAMPAIGN_PENDING_CONF, /* id, term */
-    RAFT_TRACE_CAMPAIGN,              /* id, term */
-    RAFT_TRACE_SENT_VOTE_REQUEST,     /* id, last term, last index, message type, to, term */
-    RAFT_TRACE_VOTE_RECEIVED,         /* id, message type, from, term */
-    RAFT_TRACE_VOTE_REFUSED,          /* id, message type, from, term */
-    RAFT_TRACE_VOTE_COUNT,            /* id, granted, message type, rejected */
+    RAFT_TRACE_CAMPAIGN_AS_LEADER,      /* id */
+    RAFT_TRACE_UNPROMOTABLE,            /* id */
+    RAFT_TRACE_CAMPAIGN_PENDING_CONF,   /* id, term */
+    RAFT_TRACE_CAMPAIGN,                /* id, term */
+    RAFT_TRACE_SENT_VOTE_REQUEST,       /* id, last term, last index, message type, to, term */
+    RAFT_TRACE_VOTE_RECEIVED,           /* id, message type, from, term */
+    RAFT_TRACE_VOTE_REJECTION_RECEIVED, /* id, message type, from, term */
+    RAFT_TRACE_VOTE_COUNT,              /* id, granted, message type, rejected */
     /* id, last term, last index, vote, type, from, its last term and index, term, ticks of lease */
     RAFT_TRACE_VOTE_LEASE,
     /* id, last term, last index, vote, type, from, its last term and index, term */
@@ -105,7 +105,7 @@ struct raft_tracer {
     const struct raft *raft;
 };
 
-#define RAFT_TRACE_ABOUT(tracer, what, about, ...)                                                 \
+#define RAFT_TRACE_WITH_SUBJECT(tracer, what, about, ...)                                          \
     do {                                                                                           \
         const struct raft_tracer *t_ = (tracer);                                                   \
         if (t_->fn != NULL) {                                                                      \
@@ -115,6 +115,6 @@ struct raft_tracer {
         }                                                                                          \
     } while (0)
 
-#define RAFT_TRACE(tracer, what, ...) RAFT_TRACE_ABOUT(tracer, what, NULL, __VA_ARGS__)
+#define RAFT_TRACE(tracer, what, ...) RAFT_TRACE_WITH_SUBJECT(tracer, what, NULL, __VA_ARGS__)
 
 #endif

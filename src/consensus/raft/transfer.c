@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "raft/state.h"
+#include "raft/internal.h"
 
 static void transfer_as_leader(struct raft *r, uint64_t to);
-static void start(struct raft *r, struct raft_progress *pr);
+static void start_transfer(struct raft *r, struct raft_progress *pr);
 
 /* m->from is the transferee. */
 int raft_on_transfer_leader(struct raft *r, const struct raft_message *m)
@@ -49,11 +49,11 @@ static void transfer_as_leader(struct raft *r, uint64_t to)
         RAFT_TRACE(&r->tracer, RAFT_TRACE_TRANSFER_SELF, id);
         return;
     }
-    start(r, pr);
+    start_transfer(r, pr);
 }
 
 /* It must be done in one election timeout, hence the clock starts anew. */
-static void start(struct raft *r, struct raft_progress *pr)
+static void start_transfer(struct raft *r, struct raft_progress *pr)
 {
     ensure(pr->id != r->config.id);
     ensure(!pr->is_learner);

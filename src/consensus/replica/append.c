@@ -15,7 +15,7 @@
 
 void replica_appends_init(struct replica *r, raft_index durable)
 {
-    list_init(&r->appends.out);
+    list_init(&r->appends.queued);
     list_init(&r->appends.free);
     r->appends.durable = durable;
 }
@@ -57,7 +57,7 @@ static void free_all(struct list *l)
 
 void replica_appends_deinit(struct replica *r)
 {
-    free_all(&r->appends.out);
+    free_all(&r->appends.queued);
     free_all(&r->appends.free);
     mem_free(r->appends.synced);
 }
@@ -71,24 +71,24 @@ void replica_appends_begin(struct replica *r)
     }
 }
 
-static struct replica_append *append_new(struct replica_appends *all)
+static struct replica_append *append_new(struct replica_appends *appends)
 {
-    struct list_node *n = list_first(&all->free);
+    struct list_node *n = list_first(&appends->free);
     if (n == NULL) {
         struct replica_append *a = mem_zalloc(sizeof(*a));
         list_node_init(&a->node);
         return a;
     }
-    ensure(all->free_count > 0);
+    ensure(appends->free_count > 0);
     list_remove(n);
-    all->free_count--;
+    appends->free_count--;
     return LIST_ENTRY(n, struct replica_append, node);
 }
 
-static void append_recycle(struct replica_appends *all, struct replica_append *a)
+static void append_recycle(struct replica_appends *appends, struct replica_append *a)
 {
     ensure(!list_node_is_linked(&a->node)); /* whoever wrote it has let it go */
-    if (all->free_count >= REPLICA_FREE_APPENDS_MAX) {
+    if (appends->free_count >= REPLICA_FREE_APPENDS_MAX) {
         append_free(a);
         return;
     }
@@ -98,62 +98,63 @@ static void append_recycle(struct replica_appends *all, struct replica_append *a
         replica_install_free(a->install);
         a->install = NULL;
     }
-    list_push_back(&all->free, &a->node);
-    all->free_count++;
+    list_push_back(&appends->free, &a->node);
+    appends->free_count++;
 }
 
 static void append_begin(struct replica *r, struct replica_append *a)
 {
     ensure(!list_node_is_linked(&a->node));
-    if (r->appends.running++ == 0) {
+    if (r->appends.in_flight++ == 0) {
         r->appends.progress_ms = r->now_ms;
     }
-    list_push_back(&r->appends.out, &a->node);
+    list_push_back(&r->appends.queued, &a->node);
 }
 
-void replica_append_push(struct replica *r, const struct raft_update *u,
+void replica_append_push(struct replica *r, const struct raft_ready *ready,
                          struct replica_install *install)
 {
     struct replica_append *a = append_new(&r->appends);
-    ensure(u->has_append);
-    ensure(u->must_sync || u->entry_count == 0); /* A1 */
+    ensure(ready->has_append);
+    ensure(ready->must_sync || ready->entry_count == 0); /* A1 */
     ensure(a->entry_count == 0);
-    if (u->entry_count > a->entry_cap) {
-        a->entry_cap = u->entry_count * 2;
+    if (ready->entry_count > a->entry_cap) {
+        a->entry_cap = ready->entry_count * 2;
         a->entries = mem_realloc(a->entries, a->entry_cap * sizeof(*a->entries));
     }
-    for (size_t i = 0; i < u->entry_count; i++) {
-        a->entries[i] = u->entries[i];
+    for (size_t i = 0; i < ready->entry_count; i++) {
+        a->entries[i] = ready->entries[i];
         if (has_reference(a, i)) {
             (void)rcbuf_ref(a->entries[i].owner);
         }
     }
-    a->entry_count = u->entry_count;
-    if (u->messages_synced_count > a->message_cap) {
-        a->message_cap = u->messages_synced_count;
+    a->entry_count = ready->entry_count;
+    if (ready->messages_synced_count > a->message_cap) {
+        a->message_cap = ready->messages_synced_count;
         a->messages = mem_realloc(a->messages, a->message_cap * sizeof(*a->messages));
     }
-    for (size_t i = 0; i < u->messages_synced_count; i++) {
-        a->messages[i] = u->messages_synced[i];
+    for (size_t i = 0; i < ready->messages_synced_count; i++) {
+        a->messages[i] = ready->messages_synced[i];
     }
-    a->message_count = u->messages_synced_count;
-    a->hard = u->hard;
-    a->has_hard = u->hard_changed;
-    a->must_sync = u->must_sync;
+    a->message_count = ready->messages_synced_count;
+    a->hard = ready->hard;
+    a->has_hard = ready->hard_changed;
+    a->must_sync = ready->must_sync;
     a->is_probe = false;
-    a->needs_ack = u->needs_ack;
-    a->ack = u->ack;
+    a->needs_ack = ready->needs_ack;
+    a->ack = ready->ack;
     a->install = install;
     append_begin(r, a);
 }
 
 void replica_append_probe(struct replica *r, uint64_t idle_ms)
 {
-    struct replica_appends *all = &r->appends;
-    if (all->progress_ms == 0) {
-        all->progress_ms = r->now_ms; /* the first look */
-    } else if (all->running == 0 && !r->is_ending && r->now_ms >= all->progress_ms + idle_ms) {
-        struct replica_append *a = append_new(all);
+    struct replica_appends *appends = &r->appends;
+    if (appends->progress_ms == 0) {
+        appends->progress_ms = r->now_ms; /* the first look */
+    } else if (appends->in_flight == 0 && !r->is_stopping &&
+               r->now_ms >= appends->progress_ms + idle_ms) {
+        struct replica_append *a = append_new(appends);
         ensure(a->entry_count == 0);
         ensure(a->message_count == 0);
         a->has_hard = a->needs_ack = false;
@@ -166,7 +167,7 @@ void replica_appends_take(struct replica *r, struct replica_work *out)
 {
     ensure(!r->appends.synced_taken); /* once a step */
     list_init(&out->appends);
-    list_splice_back(&out->appends, &r->appends.out);
+    list_splice_back(&out->appends, &r->appends.queued);
     out->synced = r->appends.synced;
     out->synced_count = r->appends.synced_count;
     r->appends.synced_taken = true;
@@ -175,34 +176,34 @@ void replica_appends_take(struct replica *r, struct replica_work *out)
 /* What had to wait for the write: to ourselves now, to others with the next work. */
 static void deliver(struct replica *r, const struct raft_message *m)
 {
-    struct replica_appends *all = &r->appends;
+    struct replica_appends *appends = &r->appends;
     if (m->to == r->config.member_id) {
         struct raft_event ev = {.type = RAFT_EV_MESSAGE, .message = m};
         int step = raft_step(r->raft, &ev);
         ensure(step == 0 || step == ERR_DROPPED || step == ERR_NOT_FOUND);
         return;
     }
-    ensure(!all->synced_taken); /* somebody reads it */
-    ARRAY_ROOM(all->synced, all->synced_count, all->synced_cap, 16);
-    all->synced[all->synced_count++] = *m;
+    ensure(!appends->synced_taken); /* somebody reads it */
+    ARRAY_RESERVE(appends->synced, appends->synced_count, appends->synced_cap, 16);
+    appends->synced[appends->synced_count++] = *m;
 }
 
-static void ended(struct replica *r)
+static void append_completed(struct replica *r)
 {
-    ensure(r->appends.running > 0);
-    r->appends.running--;
+    ensure(r->appends.in_flight > 0);
+    r->appends.in_flight--;
     r->appends.progress_ms = r->now_ms;
 }
 
 struct replica_install *replica_appended(struct replica *r, struct replica_append *a)
 {
-    struct replica_install *in = a->install;
+    struct replica_install *install = a->install;
     ensure(!replica_has_messages(r));
-    ended(r);
-    if (in != NULL) {
+    append_completed(r);
+    if (install != NULL) {
         a->install = NULL;
-        if (r->appends.durable < in->meta.index) {
-            r->appends.durable = in->meta.index;
+        if (r->appends.durable < install->meta.index) {
+            r->appends.durable = install->meta.index;
         }
     }
     if (a->entry_count > 0) {
@@ -217,33 +218,33 @@ struct replica_install *replica_appended(struct replica *r, struct replica_appen
         ensure(step == 0);
     }
     append_recycle(&r->appends, a);
-    return in;
+    return install;
 }
 
 void replica_append_failed(struct replica *r, struct replica_append *a)
 {
-    ended(r);
+    append_completed(r);
     append_recycle(&r->appends, a);
 }
 
-raft_index replica_durable(const struct replica *r)
+raft_index replica_durable_index(const struct replica *r)
 {
     return r->appends.durable;
 }
 
-size_t replica_appends_running(const struct replica *r)
+size_t replica_appends_in_flight(const struct replica *r)
 {
-    return r->appends.running;
+    return r->appends.in_flight;
 }
 
 uint64_t replica_appends_since_ms(const struct replica *r)
 {
-    return r->appends.running > 0 ? r->appends.progress_ms : UINT64_MAX;
+    return r->appends.in_flight > 0 ? r->appends.progress_ms : UINT64_MAX;
 }
 
 void replica_appends_pause(struct replica *r, uint64_t pause_ms)
 {
     ensure(r->appends.progress_ms <= r->now_ms);
-    uint64_t later = r->appends.progress_ms + pause_ms;
-    r->appends.progress_ms = later < r->now_ms ? later : r->now_ms;
+    uint64_t shifted_ms = r->appends.progress_ms + pause_ms;
+    r->appends.progress_ms = shifted_ms < r->now_ms ? shifted_ms : r->now_ms;
 }

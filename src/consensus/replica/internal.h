@@ -14,14 +14,14 @@ enum {
     REPLICA_INFLIGHT = 512,
     REPLICA_FREE_APPENDS_MAX = 8, /* appends kept for reuse */
     REPLICA_PEERS_MAX = 2 * RAFT_MEMBERS_MAX,
-    REPLICA_ADVANCE_MS = 5000, /* a start within which peers shorten the first election */
+    REPLICA_ADVANCE_WINDOW_MS = 5000, /* a start within which peers shorten the first election */
 };
 
 struct replica_appends {
-    struct list out; /* with the next work */
+    struct list queued; /* with the next work */
     struct list free;
     size_t free_count;
-    size_t running;
+    size_t in_flight;
     uint64_t progress_ms; /* since when the oldest is waited for; or the last ended */
     raft_index durable;
     struct raft_message *synced; /* to peers, with the next work */
@@ -31,19 +31,19 @@ struct replica_appends {
 };
 
 struct replica_disk {
-    uint64_t tick_ms;        /* when it was looked at; 0: never */
-    uint64_t hangs_since_ms; /* 0: it works */
-    uint64_t told_ms;
+    uint64_t last_tick_ms;     /* when it was looked at; 0: never */
+    uint64_t stalled_since_ms; /* 0: it works */
+    uint64_t last_log_ms;
 };
 
-enum replica_save_stage { REPLICA_SAVE_NONE, REPLICA_SAVE_WAITS, REPLICA_SAVE_RUNS };
+enum replica_save_stage { REPLICA_SAVE_NONE, REPLICA_SAVE_WAITING, REPLICA_SAVE_WRITING };
 
 struct replica_snapshots {
     struct replica_save *save; /* until it is given out */
     enum replica_save_stage stage;
     raft_index index; /* of the newest */
     bool is_forced;
-    bool is_whole;        /* with the next one nothing of the log stays */
+    bool compact_all;     /* with the next one nothing of the log stays */
     struct list received; /* stepped, not known yet whether raft takes it */
     bool is_installing;   /* raft took one, the state is not there yet */
 };
@@ -67,9 +67,9 @@ struct replica_leadership {
     uint64_t lost_ms;
     uint64_t expected_until_ms; /* see replica_is_replacing_leader */
     bool has_campaigned;
-    uint64_t leaving_ms; /* stopping: until then for the transferee to lead; 0: not */
+    uint64_t step_down_deadline_ms; /* stopping: until then for the transferee to lead; 0: not */
     uint64_t transferee;
-    unsigned offers; /* to the transferee */
+    unsigned transfer_attempts; /* to the transferee */
     bool has_resigned;
 };
 
@@ -79,12 +79,12 @@ struct replica {
     struct raft_conf_state conf;
     uint64_t started_ms;
     uint64_t now_ms;
-    bool is_ending;
+    bool is_stopping;
     bool has_advanced_ticks;
     const struct raft_message *messages;
     size_t message_count;
     struct replica_appends appends;       /* append.c */
-    struct replica_disk disk;             /* disk.c */
+    struct replica_disk disk;             /* disk_stall.c */
     struct replica_snapshots snapshots;   /* snapshot.c */
     struct replica_peers peers;           /* peers.c */
     struct replica_leadership leadership; /* leadership.c */
@@ -94,7 +94,7 @@ struct replica {
 void replica_appends_init(struct replica *r, raft_index durable);
 void replica_appends_deinit(struct replica *r);
 void replica_appends_begin(struct replica *r);
-void replica_append_push(struct replica *r, const struct raft_update *u,
+void replica_append_push(struct replica *r, const struct raft_ready *ready,
                          struct replica_install *install);
 /* An append of nothing, so that the disk is heard, when there was none for idle_ms. */
 void replica_append_probe(struct replica *r, uint64_t idle_ms);
@@ -114,17 +114,18 @@ void replica_received_clear(struct replica *r);
 struct replica_save *replica_save_take(struct replica *r);
 
 /* peers.c */
-void replica_peer_note(struct replica *r, uint64_t id, bool is_active);
+void replica_peer_record(struct replica *r, uint64_t id, bool is_active);
 size_t replica_active_count(const struct replica *r);
 /* The active voter that has been connected for longest; 0: there is none. */
-uint64_t replica_longest_connected(const struct replica *r, uint64_t but);
+uint64_t replica_longest_connected(const struct replica *r, uint64_t except_id);
 
-/* tell.c: for raft_config.trace; and when the leader is another (0: none). */
+/* logging.c: for raft_config.trace; and when the leader is another (0: none). */
 void replica_on_trace(void *arg, const struct raft *r, const struct raft_trace_line *line);
-void replica_tell_leader(const struct replica *r, uint64_t before, uint64_t now);
+void replica_log_leader_change(const struct replica *r, uint64_t old_leader, uint64_t new_leader);
 /* leadership.c */
 bool replica_has_resigned(const struct replica *r);
-void replica_soft_state(struct replica *r, const struct raft_update *u, struct replica_news *out);
+void replica_update_soft_state(struct replica *r, const struct raft_ready *ready,
+                               struct replica_ready *out);
 void replica_leader_unknown_since(struct replica *r, uint64_t now_ms);
 void replica_note_leader_contact(struct replica *r, const struct raft_message *m);
 

@@ -9,14 +9,14 @@
  * Design      The voter that has most of the log, at a stop the one that is connected for longest,
  *             is told to stand for election at once. At a stop it is offered twice, then it is
  *             enough.
- * Invariants  L1 the role is what the last news said; raft may be further (replica_leads_now). L2
- *             a stop waits for an heir until leaving_ms at most.
+ * Invariants  L1 the role is what the last news said; raft may be further (replica_raft_is_leader). L2
+ *             a stop waits for an heir until step_down_deadline_ms at most.
  */
 #include "base/log.h"
 #include "replica/internal.h"
 
 /* The first is lost on a member that stops too, or asks for pre-votes just then. */
-enum { OFFERS_MAX = 2 };
+enum { TRANSFER_ATTEMPTS_MAX = 2 };
 
 void replica_leader_unknown_since(struct replica *r, uint64_t now_ms)
 {
@@ -24,20 +24,21 @@ void replica_leader_unknown_since(struct replica *r, uint64_t now_ms)
     r->leadership.lost_ms = now_ms;
 }
 
-void replica_soft_state(struct replica *r, const struct raft_update *u, struct replica_news *out)
+void replica_update_soft_state(struct replica *r, const struct raft_ready *ready,
+                               struct replica_ready *out)
 {
     struct replica_leadership *l = &r->leadership;
-    ensure(u->soft_changed);
-    ensure(u->role != RAFT_LEADER || u->leader == r->config.member_id);
-    out->has_soft = true;
-    out->has_new_leader = u->leader != 0 && u->leader != l->leader;
+    ensure(ready->soft_changed);
+    ensure(ready->role != RAFT_LEADER || ready->leader == r->config.member_id);
+    out->soft_changed = true;
+    out->has_new_leader = ready->leader != 0 && ready->leader != l->leader;
     out->was_leader = l->role == RAFT_LEADER;
-    if (u->leader == 0 && l->leader != 0) {
+    if (ready->leader == 0 && l->leader != 0) {
         l->lost_ms = r->now_ms;
     }
-    replica_tell_leader(r, l->leader, u->leader);
-    l->leader = u->leader;
-    l->role = u->role;
+    replica_log_leader_change(r, l->leader, ready->leader);
+    l->leader = ready->leader;
+    l->role = ready->role;
     l->changes += out->has_new_leader;
     if (out->has_new_leader && l->role == RAFT_LEADER) {
         l->elected_ms = r->now_ms;
@@ -48,11 +49,11 @@ void replica_note_leader_contact(struct replica *r, const struct raft_message *m
 {
     if (m->from == r->leadership.leader &&
         (m->type == RAFT_MSG_HEARTBEAT || m->type == RAFT_MSG_APP)) {
-        r->leadership.expected_until_ms = r->now_ms + replica_election_ms(r);
+        r->leadership.expected_until_ms = r->now_ms + replica_election_timeout_ms(r);
     }
 }
 
-void replica_campaign_alone(struct replica *r)
+void replica_campaign_if_sole_voter(struct replica *r)
 {
     const struct raft_ids *voters = &r->conf.voters;
     if (r->leadership.has_campaigned || r->leadership.leader != 0 || voters->count != 1 ||
@@ -83,12 +84,12 @@ bool replica_is_replacing_leader(const struct replica *r)
     return r->leadership.leader == 0 && r->now_ms < r->leadership.expected_until_ms;
 }
 
-bool replica_leads(const struct replica *r)
+bool replica_is_leader(const struct replica *r)
 {
     return r->leadership.role == RAFT_LEADER;
 }
 
-bool replica_leads_now(const struct replica *r)
+bool replica_raft_is_leader(const struct replica *r)
 {
     struct raft_status st;
     raft_status(r->raft, &st);
@@ -110,7 +111,7 @@ uint64_t replica_leader_lost_ms(const struct replica *r)
     return r->leadership.lost_ms;
 }
 
-uint64_t replica_election_ms(const struct replica *r)
+uint64_t replica_election_timeout_ms(const struct replica *r)
 {
     return (uint64_t)r->config.election_ticks * r->config.heartbeat_ms;
 }
@@ -124,19 +125,19 @@ uint64_t replica_transferee(const struct replica *r)
     return st.transferee;
 }
 
-void replica_hand_over(struct replica *r, uint64_t to)
+void replica_transfer_leadership(struct replica *r, uint64_t to)
 {
     ensure(!replica_has_messages(r));
     log_info("leadership transfer starting", LOG_HEX("local-member-id", r->config.member_id),
              LOG_HEX("current-leader-member-id", r->leadership.leader),
              LOG_HEX("transferee-member-id", to));
-    r->leadership.expected_until_ms = r->now_ms + replica_election_ms(r);
+    r->leadership.expected_until_ms = r->now_ms + replica_election_timeout_ms(r);
     struct raft_event ev = {.type = RAFT_EV_TRANSFER_LEADER, .member = to};
     int err = raft_step(r->raft, &ev);
     ensure(err == 0);
 }
 
-void replica_log_handed_over(const struct replica *r)
+void replica_log_transfer_finished(const struct replica *r)
 {
     log_info("leadership transfer finished", LOG_HEX("local-member-id", r->config.member_id),
              LOG_HEX("old-leader-member-id", r->config.member_id),
@@ -161,23 +162,23 @@ static uint64_t best_voter(const struct replica *r)
     return best;
 }
 
-void replica_hand_over_for(struct replica *r, const char *why)
+void replica_transfer_to_best_voter(struct replica *r, const char *reason)
 {
-    if (!replica_leads(r) || replica_transferee(r) != 0) {
+    if (!replica_is_leader(r) || replica_transferee(r) != 0) {
         return;
     }
     uint64_t to = best_voter(r);
     if (to != 0) {
-        log_warn(why, LOG_HEX("local-member-id", r->config.member_id));
-        replica_hand_over(r, to);
+        log_warn(reason, LOG_HEX("local-member-id", r->config.member_id));
+        replica_transfer_leadership(r, to);
     }
 }
 
 /* ---- before a stop ---- */
 
-static void log_not_leaving(const struct replica *r)
+static void log_transfer_skipped(const struct replica *r)
 {
-    if (!replica_leads(r)) {
+    if (!replica_is_leader(r)) {
         log_info("skipped leadership transfer; local server is not leader",
                  LOG_HEX("local-member-id", r->config.member_id),
                  LOG_HEX("current-leader-member-id", r->leadership.leader));
@@ -192,66 +193,66 @@ static void log_not_leaving(const struct replica *r)
 }
 
 /* To another than the one who did not take it, if there is one.  False: enough was tried. */
-static bool offer_again(struct replica *r)
+static bool retry_transfer(struct replica *r)
 {
     struct replica_leadership *l = &r->leadership;
-    ensure(l->leaving_ms != 0);
-    ensure(l->offers > 0); /* the first by replica_leave_begin */
-    uint64_t heir = replica_longest_connected(r, l->transferee);
-    heir = heir != 0 ? heir : replica_longest_connected(r, 0);
-    if (l->role != RAFT_LEADER || heir == 0 || l->offers >= OFFERS_MAX) {
+    ensure(l->step_down_deadline_ms != 0);
+    ensure(l->transfer_attempts > 0); /* the first by replica_step_down_begin */
+    uint64_t target = replica_longest_connected(r, l->transferee);
+    target = target != 0 ? target : replica_longest_connected(r, 0);
+    if (l->role != RAFT_LEADER || target == 0 || l->transfer_attempts >= TRANSFER_ATTEMPTS_MAX) {
         return false;
     }
-    l->offers++;
-    l->transferee = heir;
-    replica_hand_over(r, heir);
+    l->transfer_attempts++;
+    l->transferee = target;
+    replica_transfer_leadership(r, target);
     return true;
 }
 
-void replica_leave_begin(struct replica *r, uint64_t timeout_ms)
+void replica_step_down_begin(struct replica *r, uint64_t timeout_ms)
 {
-    ensure(r->leadership.leaving_ms == 0); /* once */
+    ensure(r->leadership.step_down_deadline_ms == 0); /* once */
     r->leadership.has_resigned = true;
     uint64_t to = replica_longest_connected(r, 0);
-    if (!replica_leads(r) || r->is_ending || to == 0) {
-        log_not_leaving(r);
+    if (!replica_is_leader(r) || r->is_stopping || to == 0) {
+        log_transfer_skipped(r);
         return;
     }
     r->leadership.transferee = to;
-    r->leadership.leaving_ms = r->now_ms + timeout_ms;
-    r->leadership.offers = 1;
-    replica_hand_over(r, to);
+    r->leadership.step_down_deadline_ms = r->now_ms + timeout_ms;
+    r->leadership.transfer_attempts = 1;
+    replica_transfer_leadership(r, to);
 }
 
-bool replica_is_leaving(const struct replica *r)
+bool replica_is_stepping_down(const struct replica *r)
 {
-    return r->leadership.leaving_ms != 0;
+    return r->leadership.step_down_deadline_ms != 0;
 }
 
-bool replica_leave_step(struct replica *r)
+bool replica_step_down_poll(struct replica *r)
 {
     struct replica_leadership *l = &r->leadership;
-    ensure(l->offers <= OFFERS_MAX);
-    if (l->leaving_ms == 0) {
+    ensure(l->transfer_attempts <= TRANSFER_ATTEMPTS_MAX);
+    if (l->step_down_deadline_ms == 0) {
         return false;
     }
     bool is_done = l->leader != 0 && l->leader != r->config.member_id;
     if (is_done) {
-        replica_log_handed_over(r);
+        replica_log_transfer_finished(r);
     }
     /* Without a quorum raft would not even give it up. */
-    bool is_lost = replica_active_since_ms(r, l->transferee) == 0 ||
-                   (l->role == RAFT_LEADER && replica_transferee(r) != l->transferee);
-    if (is_lost && !is_done && offer_again(r)) {
-        is_lost = false;
+    bool has_failed = replica_active_since_ms(r, l->transferee) == 0 ||
+                      (l->role == RAFT_LEADER && replica_transferee(r) != l->transferee);
+    if (has_failed && !is_done && retry_transfer(r)) {
+        has_failed = false;
     }
-    if (is_done || is_lost || r->now_ms >= l->leaving_ms || r->is_ending) {
-        l->leaving_ms = 0;
+    if (is_done || has_failed || r->now_ms >= l->step_down_deadline_ms || r->is_stopping) {
+        l->step_down_deadline_ms = 0;
     }
-    return l->leaving_ms != 0;
+    return l->step_down_deadline_ms != 0;
 }
 
-void replica_leave_stop(struct replica *r)
+void replica_step_down_cancel(struct replica *r)
 {
-    r->leadership.leaving_ms = 0;
+    r->leadership.step_down_deadline_ms = 0;
 }

@@ -10,27 +10,27 @@
 #include "base/log.h"
 #include "replica/internal.h"
 
-static size_t peer_at(const struct replica_peers *all, uint64_t id)
+static size_t find_peer(const struct replica_peers *peers, uint64_t id)
 {
     size_t i = 0;
-    while (i < all->count && all->active[i].id != id) {
+    while (i < peers->count && peers->active[i].id != id) {
         i++;
     }
     return i;
 }
 
-void replica_peer_note(struct replica *r, uint64_t id, bool is_active)
+void replica_peer_record(struct replica *r, uint64_t id, bool is_active)
 {
-    struct replica_peers *all = &r->peers;
-    ensure(all->count <= REPLICA_PEERS_MAX);
-    size_t at = peer_at(all, id);
-    if (!is_active && at < all->count) {
+    struct replica_peers *peers = &r->peers;
+    ensure(peers->count <= REPLICA_PEERS_MAX);
+    size_t at = find_peer(peers, id);
+    if (!is_active && at < peers->count) {
         if (id == replica_leader(r)) {
-            all->leader_wait_until_ms = r->now_ms + replica_election_ms(r);
+            peers->leader_wait_until_ms = r->now_ms + replica_election_timeout_ms(r);
         }
-        all->active[at] = all->active[--all->count];
-    } else if (is_active && at == all->count && at < REPLICA_PEERS_MAX) {
-        all->active[all->count++] = (struct replica_peer){id, r->now_ms};
+        peers->active[at] = peers->active[--peers->count];
+    } else if (is_active && at == peers->count && at < REPLICA_PEERS_MAX) {
+        peers->active[peers->count++] = (struct replica_peer){id, r->now_ms};
     }
 }
 
@@ -42,7 +42,7 @@ void replica_unreachable(struct replica *r, uint64_t id)
     ensure(err == 0);
 }
 
-void replica_peer_gone(struct replica *r, uint64_t id)
+void replica_peer_down(struct replica *r, uint64_t id)
 {
     ensure(!replica_has_messages(r));
     ensure(id != 0);
@@ -50,10 +50,10 @@ void replica_peer_gone(struct replica *r, uint64_t id)
         log_warn("the leader's process has ended: another one is elected",
                  LOG_HEX("local-member-id", r->config.member_id), LOG_HEX("leader-member-id", id));
     }
-    if (r->is_ending || replica_has_resigned(r)) {
+    if (r->is_stopping || replica_has_resigned(r)) {
         return; /* the others do it */
     }
-    struct raft_event ev = {.type = RAFT_EV_GONE, .member = id};
+    struct raft_event ev = {.type = RAFT_EV_PEER_DOWN, .member = id};
     int err = raft_step(r->raft, &ev);
     ensure(err == 0);
 }
@@ -73,7 +73,7 @@ size_t replica_active_count(const struct replica *r)
 
 uint64_t replica_active_since_ms(const struct replica *r, uint64_t id)
 {
-    size_t at = peer_at(&r->peers, id);
+    size_t at = find_peer(&r->peers, id);
     return at < r->peers.count ? r->peers.active[at].active_since_ms : 0;
 }
 
@@ -90,13 +90,13 @@ size_t replica_connected_voters(const struct replica *r, uint64_t since_ms)
     return n;
 }
 
-uint64_t replica_longest_connected(const struct replica *r, uint64_t but)
+uint64_t replica_longest_connected(const struct replica *r, uint64_t except_id)
 {
     const struct raft_ids *voters = &r->conf.voters;
     uint64_t longest = 0, oldest = 0;
     for (uint32_t i = 0; i < voters->count; i++) {
         uint64_t since = replica_active_since_ms(r, voters->ids[i]);
-        if (since != 0 && voters->ids[i] != but && (oldest == 0 || since < oldest)) {
+        if (since != 0 && voters->ids[i] != except_id && (oldest == 0 || since < oldest)) {
             oldest = since;
             longest = voters->ids[i];
         }

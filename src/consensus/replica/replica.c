@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "replica/replica.h"
 
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "replica/internal.h"
 
 enum { REPLICA_APPLYING_BYTES = 64 << 20 };
 
-static int make_raft(struct replica *r, const struct raft_boot *boot)
+static int create_raft(struct replica *r, const struct raft_boot *boot)
 {
     uint64_t message_max = r->config.message_bytes_max;
     struct raft_config rc = {
@@ -32,7 +32,7 @@ int replica_create(const struct replica_config *config, const struct raft_boot *
     struct replica *r = mem_zalloc(sizeof(*r));
     r->config = *config;
     r->conf = boot->conf;
-    int err = make_raft(r, boot);
+    int err = create_raft(r, boot);
     if (err != 0) {
         mem_free(r);
         return err;
@@ -59,9 +59,9 @@ int replica_bootstrap(struct replica *r, const struct raft_entry *entries, size_
     return raft_bootstrap(r->raft, entries, count);
 }
 
-void replica_begin(struct replica *r, uint64_t now_ms)
+void replica_begin_step(struct replica *r, uint64_t now_ms)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     now_ms = now_ms > r->now_ms ? now_ms : r->now_ms; /* a clock of a bad host may step back */
     r->now_ms = now_ms;
     r->messages = NULL;
@@ -73,9 +73,9 @@ void replica_begin(struct replica *r, uint64_t now_ms)
     }
 }
 
-void replica_end(struct replica *r)
+void replica_stop(struct replica *r)
 {
-    r->is_ending = true;
+    r->is_stopping = true;
 }
 
 /* ---- to raft ---- */
@@ -91,8 +91,8 @@ void replica_tick(struct replica *r)
 /* Peers answer: the first election need not wait for its whole time (peer-protocol 5.1). */
 static void advance_ticks(struct replica *r)
 {
-    bool is_early = r->now_ms < r->started_ms + REPLICA_ADVANCE_MS;
-    if (r->has_advanced_ticks || !is_early || replica_active_count(r) < 2 ||
+    bool is_in_window = r->now_ms < r->started_ms + REPLICA_ADVANCE_WINDOW_MS;
+    if (r->has_advanced_ticks || !is_in_window || replica_active_count(r) < 2 ||
         replica_leader(r) != 0 || !r->config.advance_ticks) {
         return;
     }
@@ -104,7 +104,7 @@ static void advance_ticks(struct replica *r)
 
 void replica_peer_active(struct replica *r, uint64_t id, bool is_active)
 {
-    replica_peer_note(r, id, is_active);
+    replica_peer_record(r, id, is_active);
     if (is_active) {
         advance_ticks(r);
     }
@@ -114,9 +114,9 @@ void replica_peer_active(struct replica *r, uint64_t id, bool is_active)
 static int proposal_result(const struct replica *r, int err)
 {
     ensure(err != ERR_AGAIN); /* has a meaning here, none in raft */
-    enum raft_drop_reason why = raft_drop_reason(r->raft);
-    bool is_passing = why == RAFT_DROP_NO_LEADER || why == RAFT_DROP_TRANSFERRING;
-    return err == ERR_DROPPED && is_passing ? ERR_AGAIN : err;
+    enum raft_drop_reason reason = raft_drop_reason(r->raft);
+    bool is_transient = reason == RAFT_DROP_NO_LEADER || reason == RAFT_DROP_TRANSFERRING;
+    return err == ERR_DROPPED && is_transient ? ERR_AGAIN : err;
 }
 
 int replica_message(struct replica *r, const struct raft_message *m)
@@ -126,7 +126,7 @@ int replica_message(struct replica *r, const struct raft_message *m)
     if (m->type == RAFT_MSG_SNAP) {
         return ERR_MALFORMED; /* comes with its database only */
     }
-    if (m->type == RAFT_MSG_TIMEOUT_NOW && (r->is_ending || replica_has_resigned(r))) {
+    if (m->type == RAFT_MSG_TIMEOUT_NOW && (r->is_stopping || replica_has_resigned(r))) {
         return 0; /* who hands over to a member that stops as well offers it to the next one */
     }
     replica_note_leader_contact(r, m);
@@ -134,9 +134,9 @@ int replica_message(struct replica *r, const struct raft_message *m)
     return m->type == RAFT_MSG_PROP ? proposal_result(r, err) : err;
 }
 
-struct raft_contradiction replica_contradiction(const struct replica *r)
+struct raft_log_conflict replica_log_conflict(const struct replica *r)
 {
-    return raft_contradiction(r->raft);
+    return raft_log_conflict(r->raft);
 }
 
 int replica_propose(struct replica *r, const struct raft_entry *entries, size_t count)
@@ -158,7 +158,7 @@ int replica_read_index(struct replica *r, const struct raft_context *context)
 void replica_applied(struct replica *r, raft_index index)
 {
     ensure(!replica_has_messages(r));
-    ensure(index <= replica_durable(r));
+    ensure(index <= replica_durable_index(r));
     struct raft_event ev = {.type = RAFT_EV_APPLIED, .index = index};
     int err = raft_step(r->raft, &ev);
     ensure(err == 0);
@@ -182,41 +182,41 @@ int replica_entries_read(struct replica *r, const struct raft_log_read *read,
 
 /* ---- from raft ---- */
 
-bool replica_has_news(const struct replica *r)
+bool replica_has_ready(const struct replica *r)
 {
-    return raft_has_update(r->raft);
+    return raft_has_ready(r->raft);
 }
 
-bool replica_take(struct replica *r, struct replica_news *out)
+bool replica_ready(struct replica *r, struct replica_ready *out)
 {
     ensure(!replica_has_messages(r)); /* or they are lost */
-    if (!raft_has_update(r->raft)) {
+    if (!raft_has_ready(r->raft)) {
         return false;
     }
-    struct raft_update u;
-    raft_take(r->raft, &u);
-    ensure(u.snapshot == NULL || u.committed_count == 0); /* else: which comes first? */
-    *out = (struct replica_news){
-        .committed = u.committed,
-        .committed_count = u.committed_count,
-        .reads = u.reads,
-        .read_count = u.read_count,
-        .log_reads = u.log_reads,
-        .log_read_count = u.log_read_count,
-        .messages = u.messages,
-        .message_count = u.message_count,
+    struct raft_ready ready;
+    raft_ready(r->raft, &ready);
+    ensure(ready.snapshot == NULL || ready.committed_count == 0); /* else: which comes first? */
+    *out = (struct replica_ready){
+        .committed = ready.committed,
+        .committed_count = ready.committed_count,
+        .reads = ready.reads,
+        .read_count = ready.read_count,
+        .log_reads = ready.log_reads,
+        .log_read_count = ready.log_read_count,
+        .messages = ready.messages,
+        .message_count = ready.message_count,
     };
-    if (u.has_append) {
-        struct replica_install *in =
-            u.snapshot != NULL ? replica_install_accept(r, u.snapshot) : NULL;
-        replica_append_push(r, &u, in);
-        out->install = in;
+    if (ready.has_append) {
+        struct replica_install *install =
+            ready.snapshot != NULL ? replica_install_accept(r, ready.snapshot) : NULL;
+        replica_append_push(r, &ready, install);
+        out->install = install;
     }
     replica_received_clear(r);
-    r->messages = u.messages;
-    r->message_count = u.message_count;
-    if (u.soft_changed) {
-        replica_soft_state(r, &u, out);
+    r->messages = ready.messages;
+    r->message_count = ready.message_count;
+    if (ready.soft_changed) {
+        replica_update_soft_state(r, &ready, out);
     }
     return true;
 }
@@ -226,9 +226,9 @@ bool replica_has_messages(const struct replica *r)
     return r->message_count > 0;
 }
 
-void replica_work_take(struct replica *r, struct replica_work *out)
+void replica_take_work(struct replica *r, struct replica_work *out)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     out->messages = r->messages;
     out->message_count = r->message_count;
     out->save = replica_save_take(r);
@@ -259,6 +259,6 @@ const struct raft *replica_raft(const struct replica *r)
 
 void replica_check(const struct replica *r)
 {
-    ensure(replica_snapshot_index(r) <= replica_durable(r));
+    ensure(replica_snapshot_index(r) <= replica_durable_index(r));
     raft_check(r->raft);
 }

@@ -6,7 +6,7 @@
  * Problem     raft says what must be durable before what; a disk that hangs, peers that come and go
  *             and a stop want leadership elsewhere.  None of it depends on keys.
  * Design      A pure function of its events like raft itself: calls bring in what happened,
- *             replica_take() says what raft has decided, replica_work_take() what is to be done.
+ *             replica_ready() says what raft has decided, replica_take_work() what is to be done.
  *             Somebody else applies what is committed (state_machine/state_machine.h) and says how far he is.
  *
  *               propose -> append (write, sync) -> appended -> news.committed -> applied
@@ -14,7 +14,7 @@
  * Invariants  I1 appends are durable in the order in which they were given out. I2 a raft snapshot
  *             at i is written only when the state's own file holds i; the log is cut behind it
  *             only. I3 what speaks of durable state leaves when it is durable.
- * Ownership   What replica_work_take gives out comes back by replica_appended and replica_saved.
+ * Ownership   What replica_take_work gives out comes back by replica_appended and replica_saved.
  *             news and messages are raft's: borrowed until the next call that is not a query.
  * Thread      core.
  * Failure     ERR_CORRUPT: the own log contradicts what the cluster committed; the member must
@@ -55,7 +55,7 @@ struct replica_install {
     struct buf v2_json;
 };
 
-void replica_install_free(struct replica_install *in);
+void replica_install_free(struct replica_install *install);
 
 /* One storage write: entries, hard state, messages that wait for it. */
 struct replica_append {
@@ -99,9 +99,9 @@ void replica_destroy(struct replica *r);
 /* First start of a cluster: the ConfChange entries of all members (peer-protocol 6.1). */
 MUST_USE int replica_bootstrap(struct replica *r, const struct raft_entry *entries, size_t count);
 /* Before anything else that happens at now_ms.  What was given out last is dead. */
-void replica_begin(struct replica *r, uint64_t now_ms);
+void replica_begin_step(struct replica *r, uint64_t now_ms);
 /* The member ends: no more snapshots, and nobody is asked to lead. */
-void replica_end(struct replica *r);
+void replica_stop(struct replica *r);
 void replica_check(const struct replica *r);
 
 /* ---- to and from raft ---- */
@@ -110,7 +110,7 @@ void replica_tick(struct replica *r);
 /* 0, or as raft_step; ERR_AGAIN: proposals of another member that nobody can take now. */
 int replica_message(struct replica *r, const struct raft_message *m);
 /* Of the last ERR_CORRUPT of a message or a received snapshot. */
-struct raft_contradiction replica_contradiction(const struct replica *r);
+struct raft_log_conflict replica_log_conflict(const struct replica *r);
 /* 0; ERR_AGAIN: keep them, there is an election or leadership is being handed over; ERR_DROPPED. */
 MUST_USE int replica_propose(struct replica *r, const struct raft_entry *entries, size_t count);
 /* The context comes back in news.reads; ERR_DROPPED. */
@@ -120,10 +120,10 @@ void replica_applied(struct replica *r, raft_index index);
 /* A committed membership change, as raft_apply_conf_change. */
 MUST_USE int replica_change_members(struct replica *r, const struct raft_conf_change_v2 *cc);
 /* Nobody else can vote: do not wait for the election time-out.  Everything is applied. */
-void replica_campaign_alone(struct replica *r);
+void replica_campaign_if_sole_voter(struct replica *r);
 
 /* What raft has decided. */
-struct replica_news {
+struct replica_ready {
     const struct raft_entry *committed; /* to apply, in order */
     size_t committed_count;
     const struct raft_read_state *reads;
@@ -135,17 +135,17 @@ struct replica_news {
     const struct replica_install *install;
     const struct raft_message *messages; /* also in the work; MsgSnap among them want a database */
     size_t message_count;
-    bool has_soft;       /* the next three count */
+    bool soft_changed;   /* the next three count */
     bool has_new_leader; /* another one than the last that was known */
     bool was_leader;     /* this member, until now */
 };
 
-bool replica_has_news(const struct replica *r);
+bool replica_has_ready(const struct replica *r);
 /* False: nothing. */
-bool replica_take(struct replica *r, struct replica_news *out);
+bool replica_ready(struct replica *r, struct replica_ready *out);
 /* Messages are to leave before the next call, which would end them. */
 bool replica_has_messages(const struct replica *r);
-void replica_work_take(struct replica *r, struct replica_work *out);
+void replica_take_work(struct replica *r, struct replica_work *out);
 
 /* ---- durable (append.c) ---- */
 
@@ -153,21 +153,21 @@ void replica_work_take(struct replica *r, struct replica_work *out);
 MUST_USE struct replica_install *replica_appended(struct replica *r, struct replica_append *a);
 /* It failed: the member must stop. */
 void replica_append_failed(struct replica *r, struct replica_append *a);
-raft_index replica_durable(const struct replica *r);
-size_t replica_appends_running(const struct replica *r);
+raft_index replica_durable_index(const struct replica *r);
+size_t replica_appends_in_flight(const struct replica *r);
 
 /* ---- snapshots (snapshot.c) ---- */
 
 /* Enough was applied since the last one. */
-bool replica_wants_save(const struct replica *r, raft_index applied);
+bool replica_should_save(const struct replica *r, raft_index applied);
 /* The next one is due at once; is_whole: with it nothing of the log stays. */
-void replica_save_soon(struct replica *r, bool is_whole);
+void replica_force_save(struct replica *r, bool compact_all);
 /* v2_json is taken over. */
 void replica_save_begin(struct replica *r, raft_index applied, raft_term term, struct buf *v2_json);
 /* It waits for the file, which holds everything up to in_file. */
-void replica_save_step(struct replica *r, raft_index in_file);
-bool replica_save_waits(const struct replica *r);
-bool replica_save_runs(const struct replica *r);
+void replica_save_step(struct replica *r, raft_index db_index);
+bool replica_save_is_waiting(const struct replica *r);
+bool replica_save_is_writing(const struct replica *r);
 void replica_saved(struct replica *r, struct replica_save *save, int err);
 raft_index replica_snapshot_index(const struct replica *r);
 
@@ -187,8 +187,8 @@ MUST_USE int replica_entries_read(struct replica *r, const struct raft_log_read 
 void replica_peer_active(struct replica *r, uint64_t id, bool is_active);
 void replica_unreachable(struct replica *r, uint64_t id);
 /* Its process has ended, as far as can be seen from here: it has closed all connections and takes
- * no new one.  Of the leader: another one is elected before the time-out (raft/gone.c). */
-void replica_peer_gone(struct replica *r, uint64_t id);
+ * no new one.  Of the leader: another one is elected before the time-out (raft/fast_election.c). */
+void replica_peer_down(struct replica *r, uint64_t id);
 /* True when a proposal should be sent now. False without a leader, and while the connection to the
  * leader is broken: a proposal that has not left this member can still go to the next leader. That
  * wait ends after one election timeout, because a half-broken link may still carry messages. */
@@ -206,38 +206,38 @@ bool replica_is_replacing_leader(const struct replica *r);
 /* 0: none is known. */
 uint64_t replica_leader(const struct replica *r);
 /* As the last news said; raft itself may be further. */
-bool replica_leads(const struct replica *r);
-bool replica_leads_now(const struct replica *r);
+bool replica_is_leader(const struct replica *r);
+bool replica_raft_is_leader(const struct replica *r);
 uint64_t replica_leader_changes(const struct replica *r);
 /* When this member became the leader; 0: never. */
 uint64_t replica_elected_ms(const struct replica *r);
 /* When there was no leader any more, or the start. */
 uint64_t replica_leader_lost_ms(const struct replica *r);
-uint64_t replica_election_ms(const struct replica *r);
+uint64_t replica_election_timeout_ms(const struct replica *r);
 
-void replica_hand_over(struct replica *r, uint64_t to);
+void replica_transfer_leadership(struct replica *r, uint64_t to);
 /* 0: leadership is not being handed over. */
 uint64_t replica_transferee(const struct replica *r);
-void replica_log_handed_over(const struct replica *r);
+void replica_log_transfer_finished(const struct replica *r);
 /* To whoever has most of the log, if anybody.  why: a log line. */
-void replica_hand_over_for(struct replica *r, const char *why);
+void replica_transfer_to_best_voter(struct replica *r, const char *reason);
 /* Before a stop: this member takes no office any more, and hands over if it leads and somebody can
  * take it. */
-void replica_leave_begin(struct replica *r, uint64_t timeout_ms);
+void replica_step_down_begin(struct replica *r, uint64_t timeout_ms);
 /* Between begin and the end of it, which is when step is false. */
-bool replica_is_leaving(const struct replica *r);
-bool replica_leave_step(struct replica *r);
-void replica_leave_stop(struct replica *r);
+bool replica_is_stepping_down(const struct replica *r);
+bool replica_step_down_poll(struct replica *r);
+void replica_step_down_cancel(struct replica *r);
 
-/* ---- the own disk (disk.c) ---- */
+/* ---- the own disk (disk_stall.c) ---- */
 
 /* Time in which this member itself stood still says nothing about its disk: what others are waited
  * for since moves by it.  Each tick, before replica_disk_tick; mostly 0. */
-uint64_t replica_own_pause_ms(struct replica *r);
-/* file_since_ms: since when the state's file is waited for too long; UINT64_MAX: it is not. */
-void replica_disk_tick(struct replica *r, uint64_t file_since_ms);
+uint64_t replica_detect_pause_ms(struct replica *r);
+/* db_pending_since_ms: since when the state's file is waited for too long; UINT64_MAX: it is not. */
+void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms);
 /* For how long nothing has become durable that should have; 0: the disk works. */
-uint64_t replica_disk_hangs_ms(const struct replica *r);
+uint64_t replica_disk_stall_ms(const struct replica *r);
 
 /* ---- queries ---- */
 

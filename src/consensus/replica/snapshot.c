@@ -28,11 +28,11 @@ static void save_free(struct replica_save *save)
     mem_free(save);
 }
 
-void replica_install_free(struct replica_install *in)
+void replica_install_free(struct replica_install *install)
 {
-    ensure(!list_node_is_linked(&in->node));
-    buf_deinit(&in->v2_json);
-    mem_free(in);
+    ensure(!list_node_is_linked(&install->node));
+    buf_deinit(&install->v2_json);
+    mem_free(install);
 }
 
 void replica_snapshots_deinit(struct replica *r)
@@ -50,18 +50,18 @@ raft_index replica_snapshot_index(const struct replica *r)
 
 /* ---- the own ones ---- */
 
-bool replica_wants_save(const struct replica *r, raft_index applied)
+bool replica_should_save(const struct replica *r, raft_index applied)
 {
     const struct replica_snapshots *s = &r->snapshots;
-    ensure(s->stage != REPLICA_SAVE_WAITS || s->save != NULL);
-    return s->stage == REPLICA_SAVE_NONE && !r->is_ending && !s->is_installing &&
+    ensure(s->stage != REPLICA_SAVE_WAITING || s->save != NULL);
+    return s->stage == REPLICA_SAVE_NONE && !r->is_stopping && !s->is_installing &&
            applied > s->index && (s->is_forced || applied - s->index > r->config.snapshot_count);
 }
 
-void replica_save_soon(struct replica *r, bool is_whole)
+void replica_force_save(struct replica *r, bool compact_all)
 {
     r->snapshots.is_forced = true;
-    r->snapshots.is_whole = r->snapshots.is_whole || is_whole;
+    r->snapshots.compact_all = r->snapshots.compact_all || compact_all;
 }
 
 void replica_save_begin(struct replica *r, raft_index applied, raft_term term, struct buf *v2_json)
@@ -77,44 +77,44 @@ void replica_save_begin(struct replica *r, raft_index applied, raft_term term, s
     save->v2_json = *v2_json;
     *v2_json = BUF_INIT;
     r->snapshots.save = save;
-    r->snapshots.stage = REPLICA_SAVE_WAITS;
+    r->snapshots.stage = REPLICA_SAVE_WAITING;
     r->snapshots.is_forced = false;
 }
 
 static void save_drop(struct replica *r)
 {
-    ensure(r->snapshots.stage == REPLICA_SAVE_WAITS);
+    ensure(r->snapshots.stage == REPLICA_SAVE_WAITING);
     save_free(r->snapshots.save);
     r->snapshots.save = NULL;
     r->snapshots.stage = REPLICA_SAVE_NONE;
 }
 
-void replica_save_step(struct replica *r, raft_index in_file)
+void replica_save_step(struct replica *r, raft_index db_index)
 {
-    if (r->snapshots.stage != REPLICA_SAVE_WAITS) {
+    if (r->snapshots.stage != REPLICA_SAVE_WAITING) {
         return;
     }
     ensure(r->snapshots.save != NULL);
-    if (r->is_ending) {
+    if (r->is_stopping) {
         save_drop(r);
-    } else if (in_file >= r->snapshots.save->meta.index) {
-        r->snapshots.stage = REPLICA_SAVE_RUNS;
+    } else if (db_index >= r->snapshots.save->meta.index) {
+        r->snapshots.stage = REPLICA_SAVE_WRITING;
     }
 }
 
-bool replica_save_waits(const struct replica *r)
+bool replica_save_is_waiting(const struct replica *r)
 {
-    return r->snapshots.stage == REPLICA_SAVE_WAITS;
+    return r->snapshots.stage == REPLICA_SAVE_WAITING;
 }
 
-bool replica_save_runs(const struct replica *r)
+bool replica_save_is_writing(const struct replica *r)
 {
-    return r->snapshots.stage == REPLICA_SAVE_RUNS;
+    return r->snapshots.stage == REPLICA_SAVE_WRITING;
 }
 
 struct replica_save *replica_save_take(struct replica *r)
 {
-    struct replica_save *save = replica_save_runs(r) ? r->snapshots.save : NULL;
+    struct replica_save *save = replica_save_is_writing(r) ? r->snapshots.save : NULL;
     if (save != NULL) {
         r->snapshots.save = NULL;
     }
@@ -122,12 +122,12 @@ struct replica_save *replica_save_take(struct replica *r)
 }
 
 /* What followers may still need stays; all goes when something in it would end them. */
-static void cut_log(struct replica *r)
+static void compact_log(struct replica *r)
 {
     ensure(!r->snapshots.is_installing);
-    raft_index keep = r->snapshots.is_whole ? 0 : r->config.snapshot_catchup;
+    raft_index keep = r->snapshots.compact_all ? 0 : r->config.snapshot_catchup;
     raft_index index = r->snapshots.index;
-    r->snapshots.is_whole = false;
+    r->snapshots.compact_all = false;
     if (index > keep && index - keep >= raft_log_first_index(r->raft)) {
         raft_log_compact(r->raft, index - keep);
     }
@@ -136,7 +136,7 @@ static void cut_log(struct replica *r)
 void replica_saved(struct replica *r, struct replica_save *save, int err)
 {
     struct replica_snapshots *s = &r->snapshots;
-    ensure(s->stage == REPLICA_SAVE_RUNS);
+    ensure(s->stage == REPLICA_SAVE_WRITING);
     ensure(!replica_has_messages(r));
     ensure(s->save == NULL); /* it was given out */
     s->stage = REPLICA_SAVE_NONE;
@@ -144,7 +144,7 @@ void replica_saved(struct replica *r, struct replica_save *save, int err)
         struct raft_snapshot snapshot = {.meta = save->meta};
         s->index = save->meta.index;
         raft_set_snapshot(r->raft, &snapshot);
-        cut_log(r);
+        compact_log(r);
     }
     save_free(save);
 }
@@ -165,16 +165,16 @@ int replica_snapshot_received(struct replica *r, const struct raft_message *m, s
         m->snapshot->meta.conf.voters.count == 0) {
         return ERR_MALFORMED;
     }
-    if (r->snapshots.is_installing || r->is_ending) {
+    if (r->snapshots.is_installing || r->is_stopping) {
         return ERR_DROPPED; /* one at a time */
     }
     ensure(!replica_has_messages(r));
-    struct replica_install *in = mem_zalloc(sizeof(*in));
-    list_node_init(&in->node);
-    in->meta = m->snapshot->meta;
-    buf_append_slice(&in->v2_json, v2_json);
-    list_push_back(&r->snapshots.received, &in->node);
-    struct raft_snapshot snapshot = {.meta = in->meta, .handle = in};
+    struct replica_install *install = mem_zalloc(sizeof(*install));
+    list_node_init(&install->node);
+    install->meta = m->snapshot->meta;
+    buf_append_slice(&install->v2_json, v2_json);
+    list_push_back(&r->snapshots.received, &install->node);
+    struct raft_snapshot snapshot = {.meta = install->meta, .handle = install};
     struct raft_message copy = *m;
     copy.snapshot = &snapshot;
     struct raft_event ev = {.type = RAFT_EV_MESSAGE, .message = &copy};
@@ -183,16 +183,16 @@ int replica_snapshot_received(struct replica *r, const struct raft_message *m, s
 
 struct replica_install *replica_install_accept(struct replica *r, const struct raft_snapshot *s)
 {
-    struct replica_install *in = s->handle;
-    ensure(!r->snapshots.is_installing && in != NULL);
-    ensure(in->meta.index == s->meta.index);
-    ensure(in->meta.index > r->snapshots.index);
-    list_remove(&in->node);
+    struct replica_install *install = s->handle;
+    ensure(!r->snapshots.is_installing && install != NULL);
+    ensure(install->meta.index == s->meta.index);
+    ensure(install->meta.index > r->snapshots.index);
+    list_remove(&install->node);
     r->snapshots.is_installing = true;
-    if (replica_save_waits(r)) {
+    if (replica_save_is_waiting(r)) {
         save_drop(r);
     }
-    return in;
+    return install;
 }
 
 void replica_installed(struct replica *r, const struct raft_snapshot_meta *meta)

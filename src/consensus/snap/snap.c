@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
 
 enum { HEX_DIGITS = 16 };
@@ -20,7 +20,7 @@ enum { HEX_DIGITS = 16 };
 struct name_list {
     struct buf text; /* NUL-separated */
     size_t count;
-    bool (*is_ours)(const char *name);
+    bool (*filter)(const char *name);
 };
 
 static bool ends_with(const char *s, const char *end)
@@ -67,8 +67,8 @@ static bool is_tmp_name(const char *name)
 static int name_add(void *arg, const char *name)
 {
     struct name_list *l = arg;
-    ensure(l->is_ours != NULL);
-    if (l->is_ours(name)) {
+    ensure(l->filter != NULL);
+    if (l->filter(name)) {
         buf_append(&l->text, name, strlen(name) + 1);
         l->count++;
     }
@@ -76,10 +76,10 @@ static int name_add(void *arg, const char *name)
 }
 
 /* Ascending. */
-static int names_list(struct env_disk *disk, const char *dir, bool (*is_ours)(const char *name),
+static int names_list(struct env_disk *disk, const char *dir, bool (*filter)(const char *name),
                       struct name_list *l)
 {
-    *l = (struct name_list){BUF_INIT, 0, is_ours};
+    *l = (struct name_list){BUF_INIT, 0, filter};
     int err = disk->ops->list(disk, dir, name_add, l);
     if (err != 0) {
         buf_deinit(&l->text);
@@ -126,10 +126,10 @@ void snap_name(struct buf *out, raft_term term, raft_index index)
 }
 
 void snap_encode(struct buf *out, struct slice data, const struct raft_snapshot_meta *meta,
-                 enum raftpb_emission em)
+                 enum raftpb_encoding encoding)
 {
     struct buf inner = BUF_INIT;
-    raftpb_snapshot_encode(&inner, data, meta, em);
+    raftpb_snapshot_encode(&inner, data, meta, encoding);
     buf_append_byte(out, 1 << 3);
     buf_append_varint(out, crc32c(0, inner.data, inner.len));
     buf_append_byte(out, 2 << 3 | 2);
@@ -219,13 +219,13 @@ static int write_tmp(struct env_disk *disk, const char *tmp, struct slice bytes)
 }
 
 int snap_save(struct env_disk *disk, const char *dir, struct slice data,
-              const struct raft_snapshot_meta *meta, enum raftpb_emission em)
+              const struct raft_snapshot_meta *meta, enum raftpb_encoding encoding)
 {
     struct buf bytes = BUF_INIT;
     struct buf name = BUF_INIT;
     struct buf tmp_name = BUF_INIT;
-    ensure_lane(LANE_WORK | LANE_LOG | LANE_BACKEND);
-    snap_encode(&bytes, data, meta, em);
+    assert_thread(THREAD_WORKER | THREAD_WAL | THREAD_BACKEND);
+    snap_encode(&bytes, data, meta, encoding);
     snap_name(&name, meta->term, meta->index);
     buf_printf(&tmp_name, "tmp.%s", buf_cstr(&name));
     char *path = env_path_join(dir, buf_cstr(&name));
@@ -260,11 +260,11 @@ int snap_read(struct env_disk *disk, const char *path, struct snap_file *out)
     return err;
 }
 
-static void mark_broken(struct env_disk *disk, const char *path, int why)
+static void mark_broken(struct env_disk *disk, const char *path, int read_err)
 {
     struct buf broken = BUF_INIT;
     buf_printf(&broken, "%s.broken", path);
-    log_warn("failed to read a snap file", LOG_STR("path", path), LOG_ERR(why));
+    log_warn("failed to read a snap file", LOG_STR("path", path), LOG_ERR(read_err));
     int err = disk->ops->rename(disk, path, buf_cstr(&broken));
     if (err != 0) {
         log_warn("failed to rename a broken snap file", LOG_STR("path", path),
@@ -276,8 +276,8 @@ static void mark_broken(struct env_disk *disk, const char *path, int why)
     buf_deinit(&broken);
 }
 
-static bool is_wanted(const struct snap_file *s, const struct raft_snapshot_meta *wal_snaps,
-                      size_t count)
+static bool matches_wal(const struct snap_file *s, const struct raft_snapshot_meta *wal_snaps,
+                        size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         if (wal_snaps[i].term == s->meta.term && wal_snaps[i].index == s->meta.index) {
@@ -301,7 +301,7 @@ static int try_file(struct env_disk *disk, const char *path,
         mark_broken(disk, path, err);
         return 0;
     }
-    *out_found = is_wanted(out, wal_snaps, count);
+    *out_found = matches_wal(out, wal_snaps, count);
     return 0;
 }
 
@@ -386,7 +386,7 @@ int snap_db_install(struct env_disk *disk, const char *dir, raft_index index)
 {
     char *from = snap_db_path(dir, index);
     char *to = env_path_join(dir, "db");
-    ensure_lane(LANE_WORK | LANE_LOG | LANE_BACKEND);
+    assert_thread(THREAD_WORKER | THREAD_WAL | THREAD_BACKEND);
     int err = disk->ops->rename(disk, from, to);
     if (err == 0) {
         err = disk->ops->sync_dir(disk, dir);
@@ -401,17 +401,17 @@ int snap_db_install(struct env_disk *disk, const char *dir, raft_index index)
 }
 
 /* For whoever looks into the file; bbolt calls it an invalid database. */
-static const char reservation[] =
+static const char placeholder_text[] =
     "A `snapshot restore` into this directory has not come to its end.\n"
     "If none is running any more: remove what is in the data directory and in\n"
     "that of the log, and restore again.\n";
 
-static_assert(sizeof(reservation) <= SNAP_RESERVATION_BYTES_MAX,
+static_assert(sizeof(placeholder_text) <= SNAP_PLACEHOLDER_BYTES_MAX,
               "it is told from a database by its size");
 
-int snap_reserve(struct env_disk *disk, const char *path)
+int snap_create_placeholder(struct env_disk *disk, const char *path)
 {
-    const struct slice text = SLICE_LIT(reservation);
+    const struct slice text = SLICE_LIT(placeholder_text);
     struct env_file *f;
     int err =
         disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL, 0600, &f);
@@ -424,9 +424,9 @@ int snap_reserve(struct env_disk *disk, const char *path)
     return err;
 }
 
-bool snap_is_reserved(struct env_disk *disk, const char *path)
+bool snap_is_placeholder(struct env_disk *disk, const char *path)
 {
-    char text[sizeof(reservation)];
+    char text[sizeof(placeholder_text)];
     struct env_file *f;
     size_t n = 0;
     if (disk->ops->open(disk, path, ENV_OPEN_READ, 0, &f) != 0) {
@@ -434,19 +434,20 @@ bool snap_is_reserved(struct env_disk *disk, const char *path)
     }
     int err = f->ops->read_at(f, text, sizeof(text), 0, &n);
     f->ops->close(f);
-    return err == 0 && slice_equal_cstr(slice_make(text, n), reservation);
+    return err == 0 && slice_equal_cstr(slice_make(text, n), placeholder_text);
 }
 
 int snap_db_begin(struct snap_db_writer *w, struct env_disk *disk, const char *dir, uint64_t random)
 {
     struct buf name = BUF_INIT;
-    ensure_lane(LANE_WORK | LANE_LOG | LANE_BACKEND);
+    assert_thread(THREAD_WORKER | THREAD_WAL | THREAD_BACKEND);
     buf_printf(&name, "tmp%" PRIu64, random);
     char *path = env_path_join(dir, buf_cstr(&name));
     buf_deinit(&name);
     struct env_file *f;
     int err = disk->ops->open(
-        disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL | ENV_OPEN_GENTLE, 0600, &f);
+        disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL | ENV_OPEN_BACKGROUND, 0600,
+        &f);
     if (err != 0) {
         mem_free(path);
         return err;

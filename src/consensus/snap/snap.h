@@ -40,11 +40,11 @@ void snap_file_deinit(struct snap_file *s);
 void snap_name(struct buf *out, raft_term term, raft_index index);
 /* The bytes of a `.snap` file and back. */
 void snap_encode(struct buf *out, struct slice data, const struct raft_snapshot_meta *meta,
-                 enum raftpb_emission em);
+                 enum raftpb_encoding encoding);
 MUST_USE int snap_decode(struct slice in, struct snap_file *out);
 
 MUST_USE int snap_save(struct env_disk *disk, const char *dir, struct slice data,
-                       const struct raft_snapshot_meta *meta, enum raftpb_emission em);
+                       const struct raft_snapshot_meta *meta, enum raftpb_encoding encoding);
 MUST_USE int snap_read(struct env_disk *disk, const char *path, struct snap_file *out);
 /* The newest readable file whose (term, index) is among wal_snaps (all when wal_snaps is NULL). */
 MUST_USE int snap_load_newest(struct env_disk *disk, const char *dir,
@@ -68,12 +68,12 @@ char *snap_db_path(const char *dir, raft_index index);
  * when there is none.  Nobody may have `db` open for writing. */
 MUST_USE int snap_db_install(struct env_disk *disk, const char *dir, raft_index index);
 
-enum { SNAP_RESERVATION_BYTES_MAX = 256 };
+enum { SNAP_PLACEHOLDER_BYTES_MAX = 256 };
 
 /* A restore keeps the place of the database with a file that says so, on which no etcd starts,
  * until the database is renamed over it.  Path: of that file, which must not be there. */
-MUST_USE int snap_reserve(struct env_disk *disk, const char *path);
-bool snap_is_reserved(struct env_disk *disk, const char *path);
+MUST_USE int snap_create_placeholder(struct env_disk *disk, const char *path);
+bool snap_is_placeholder(struct env_disk *disk, const char *path);
 
 struct snap_db_writer {
     struct env_disk *disk;

@@ -25,14 +25,14 @@
 #include <stdatomic.h>
 
 #include "base/bytes.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
 #include "wal/internal.h"
 
 enum {
-    ZERO_BYTES = ENV_WAY_STEP_MOST,
-    EXHAUSTED_PART = 64, /* with less of a segment free on the disk, all writes stop */
-    LITTLE_PART = 4,     /* so much of a segment is kept for the log's own needs */
+    ZERO_BYTES = IO_PRIORITY_CHUNK_MAX,
+    DISK_RESERVE_DIVISOR = 64,   /* with less of a segment free on the disk, all writes stop */
+    SEGMENT_RESERVE_DIVISOR = 4, /* so much of a segment is kept for the log's own needs */
 };
 
 #define REUSED_NAME "reused.tmp" /* an old segment while it is zeroed */
@@ -44,30 +44,31 @@ static int publish(struct wal *w, struct wal_name name);
 
 void wal_keep_free_set(struct wal *w, uint64_t bytes)
 {
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     w->keep_free_bytes = bytes;
 }
 
-bool wal_spare_begin(struct wal *w, struct wal_spare_job *job)
+bool wal_prealloc_begin(struct wal *w, struct wal_prealloc_job *job)
 {
-    ensure_lane(LANE_LOG);
-    if (w->spare != NULL || w->spare_is_under_way || w->failed != 0 || w->mode != WAL_MODE_APPEND) {
+    assert_thread(THREAD_WAL);
+    if (w->prealloc_file != NULL || w->prealloc_in_flight || w->failed != 0 ||
+        w->mode != WAL_MODE_APPEND) {
         return false;
     }
     /* Two names in turn: the one published last may still be in use under its old name. */
-    const char *name = w->spare_number % 2 == 0 ? "0.tmp" : "1.tmp";
-    *job = (struct wal_spare_job){
+    const char *name = w->prealloc_count % 2 == 0 ? "0.tmp" : "1.tmp";
+    *job = (struct wal_prealloc_job){
         .disk = w->disk,
         .dir = w->dir,
         .path = env_path_join(w->dir, name),
         .bytes = w->segment_bytes,
         .keep_free_bytes = w->keep_free_bytes,
-        .zero = w->zero_spares,
+        .zero = w->zero_segments,
         .is_closing = &w->is_closing,
         /* Not the first: the snapshot record that a start has found may not be durable yet. */
-        .kept = w->zero_spares && w->spare_number > 0 ? w->kept : 0,
+        .max_segments = w->zero_segments && w->prealloc_count > 0 ? w->max_segments : 0,
     };
-    w->spare_is_under_way = true;
+    w->prealloc_in_flight = true;
     return true;
 }
 
@@ -78,7 +79,7 @@ void wal_prepare_close(struct wal *w)
 
 /* Zeros at [off, end), a step and a sync at a time: one large sync would stand in the way of the
  * appends of that time. ERR_CLOSED: interrupted by wal_prepare_close. */
-static int zero_range(const struct wal_spare_job *job, struct env_file *f, const uint8_t *zeros,
+static int zero_range(const struct wal_prealloc_job *job, struct env_file *f, const uint8_t *zeros,
                       uint64_t off, uint64_t end)
 {
     int err = 0;
@@ -87,7 +88,7 @@ static int zero_range(const struct wal_spare_job *job, struct env_file *f, const
         if (atomic_load(job->is_closing)) {
             return ERR_CLOSED;
         }
-        uint64_t n = u64_min(end - off, env_way_step(&job->disk->way));
+        uint64_t n = u64_min(end - off, io_priority_chunk_size(&job->disk->io_priority));
         struct slice part = slice_make(zeros, (size_t)n);
         err = f->ops->write_at(f, &part, 1, off);
         err = err == 0 ? f->ops->sync_data(f) : err;
@@ -98,7 +99,7 @@ static int zero_range(const struct wal_spare_job *job, struct env_file *f, const
 
 /* Past the page cache, which these zeros would only fill (and copying them there costs as much as
  * the log's own writes); what is not a multiple of the alignment goes through f. */
-static int zero_fill(const struct wal_spare_job *job, const char *path, struct env_file *f)
+static int zero_fill(const struct wal_prealloc_job *job, const char *path, struct env_file *f)
 {
     struct env_file *direct;
     int err =
@@ -106,20 +107,20 @@ static int zero_fill(const struct wal_spare_job *job, const char *path, struct e
     if (err != 0) {
         return err;
     }
-    uint64_t even = job->bytes - job->bytes % ENV_DIRECT_ALIGN;
+    uint64_t aligned_bytes = job->bytes - job->bytes % ENV_DIRECT_ALIGN;
     uint8_t *memory = mem_zalloc(ZERO_BYTES + ENV_DIRECT_ALIGN);
     const uint8_t *zeros =
         memory + (ENV_DIRECT_ALIGN - (uintptr_t)memory % ENV_DIRECT_ALIGN) % ENV_DIRECT_ALIGN;
     ensure((uintptr_t)zeros % ENV_DIRECT_ALIGN == 0);
-    ensure(even % ENV_DIRECT_ALIGN == 0);
-    err = zero_range(job, direct, zeros, 0, even);
-    err = err == 0 ? zero_range(job, f, zeros, even, job->bytes) : err;
+    ensure(aligned_bytes % ENV_DIRECT_ALIGN == 0);
+    err = zero_range(job, direct, zeros, 0, aligned_bytes);
+    err = err == 0 ? zero_range(job, f, zeros, aligned_bytes, job->bytes) : err;
     direct->ops->close(direct);
     mem_free(memory);
     return err;
 }
 
-static int zero_old(const struct wal_spare_job *job, const char *path, struct env_file *f)
+static int zero_recycled(const struct wal_prealloc_job *job, const char *path, struct env_file *f)
 {
     int err = f->ops->truncate(f, job->bytes);
     err = err != 0 ? err : f->ops->preallocate(f, job->bytes); /* it may have been left early */
@@ -127,14 +128,14 @@ static int zero_old(const struct wal_spare_job *job, const char *path, struct en
 }
 
 /* Whatever goes wrong here, a new file will tell if it matters. */
-static struct env_file *spare_of_old(const struct wal_spare_job *job)
+static struct env_file *recycle_oldest(const struct wal_prealloc_job *job)
 {
     struct env_disk *disk = job->disk;
     char *path = env_path_join(job->dir, REUSED_NAME);
     (void)env_remove_large(disk, path); /* left by a crash */
-    struct env_file *f = wal_oldest_take(disk, job->dir, job->kept, path);
+    struct env_file *f = wal_claim_oldest(disk, job->dir, job->max_segments, path);
     if (f != NULL &&
-        (zero_old(job, path, f) != 0 || disk->ops->rename(disk, path, job->path) != 0)) {
+        (zero_recycled(job, path, f) != 0 || disk->ops->rename(disk, path, job->path) != 0)) {
         (void)disk->ops->unlink(disk, path);
         f->ops->close(f);
         f = NULL;
@@ -144,21 +145,21 @@ static struct env_file *spare_of_old(const struct wal_spare_job *job)
 }
 
 /* The free space is checked first: a failing fallocate briefly takes all of it from the database. */
-static int spare_allocate(struct wal_spare_job *job, struct env_file *f)
+static int allocate_blocks(struct wal_prealloc_job *job, struct env_file *f)
 {
     const struct env_disk_ops *ops = job->disk->ops;
-    uint64_t little = job->bytes / EXHAUSTED_PART, free_bytes;
-    if (ops->room != NULL && ops->room(job->disk, job->dir, &free_bytes) == 0 &&
+    uint64_t reserve_bytes = job->bytes / DISK_RESERVE_DIVISOR, free_bytes;
+    if (ops->free_space != NULL && ops->free_space(job->disk, job->dir, &free_bytes) == 0 &&
         free_bytes < job->bytes + job->keep_free_bytes) {
-        job->is_out = free_bytes < little;
+        job->is_out_of_space = free_bytes < reserve_bytes;
         return ERR_NO_SPACE;
     }
     int err = f->ops->preallocate(f, job->bytes);
-    job->is_out = err == ERR_NO_SPACE && f->ops->preallocate(f, little) != 0;
+    job->is_out_of_space = err == ERR_NO_SPACE && f->ops->preallocate(f, reserve_bytes) != 0;
     return err;
 }
 
-static void spare_new(struct wal_spare_job *job)
+static void create_segment_file(struct wal_prealloc_job *job)
 {
     struct env_file *f;
     int err = job->disk->ops->open(job->disk, job->path,
@@ -172,7 +173,7 @@ static void spare_new(struct wal_spare_job *job)
         err = f->ops->truncate(f, 0); /* a crash may have left records of a cut in it */
     }
     if (err == 0) {
-        err = spare_allocate(job, f);
+        err = allocate_blocks(job, f);
     }
     if (err == 0 && job->zero) {
         err = zero_fill(job, job->path, f);
@@ -189,42 +190,42 @@ static void spare_new(struct wal_spare_job *job)
     job->err = err;
 }
 
-void wal_spare_run(struct wal_spare_job *job)
+void wal_prealloc_run(struct wal_prealloc_job *job)
 {
-    ensure_lane(LANE_WORK | LANE_LOG);
+    assert_thread(THREAD_WORKER | THREAD_WAL);
     ensure(job->file == NULL);
     ensure(job->path != NULL);
-    job->file = spare_of_old(job);
+    job->file = recycle_oldest(job);
     if (job->file == NULL) {
-        spare_new(job);
+        create_segment_file(job);
     }
 }
 
-int wal_spare_end(struct wal *w, struct wal_spare_job *job)
+int wal_prealloc_end(struct wal *w, struct wal_prealloc_job *job)
 {
-    ensure(w->spare_is_under_way);
-    ensure(w->spare == NULL);
-    ensure_lane(LANE_LOG);
+    ensure(w->prealloc_in_flight);
+    ensure(w->prealloc_file == NULL);
+    assert_thread(THREAD_WAL);
     ensure((job->err == 0) == (job->file != NULL));
     int err = job->err;
-    w->spare_is_under_way = false;
+    w->prealloc_in_flight = false;
     if (err == 0) {
-        w->spare = job->file;
-        w->spare_path = job->path;
-        w->spare_number++;
+        w->prealloc_file = job->file;
+        w->prealloc_path = job->path;
+        w->prealloc_count++;
         w->is_short_of_space = w->is_out_of_space = false;
     } else {
         mem_free(job->path);
         if (err == ERR_NO_SPACE) {
             w->is_short_of_space = true;
-            w->is_out_of_space = job->is_out;
+            w->is_out_of_space = job->is_out_of_space;
         }
     }
-    if (err != 0 && err != w->spare_err) { /* it is retried every second */
+    if (err != 0 && err != w->prealloc_err) { /* it is retried every second */
         log_error("failed to preallocate space when creating a new WAL",
                   LOG_U64("size", w->segment_bytes), LOG_ERR(err));
     }
-    w->spare_err = err;
+    w->prealloc_err = err;
     job->file = NULL;
     job->path = NULL;
     return err;
@@ -237,41 +238,43 @@ bool wal_is_short_of_space(const struct wal *w)
 
 bool wal_is_out_of_space(const struct wal *w)
 {
-    uint64_t little = w->segment_bytes / LITTLE_PART;
-    return w->is_short_of_space && (w->is_out_of_space || w->offset + little > w->segment_bytes);
+    uint64_t reserve_bytes = w->segment_bytes / SEGMENT_RESERVE_DIVISOR;
+    return w->is_short_of_space &&
+           (w->is_out_of_space || w->offset + reserve_bytes > w->segment_bytes);
 }
 
-void wal_spare_drop(struct wal *w)
+void wal_prealloc_discard(struct wal *w)
 {
-    if (w->spare == NULL) {
+    if (w->prealloc_file == NULL) {
         return;
     }
-    ensure(w->spare_path != NULL);
-    if (!wal_is_unlinked(w->spare, w->spare_path, NULL)) { /* else the name is another file's */
-        (void)w->disk->ops->unlink(w->disk, w->spare_path);
+    ensure(w->prealloc_path != NULL);
+    if (!wal_is_unlinked(w->prealloc_file, w->prealloc_path,
+                         NULL)) { /* else the name is another file's */
+        (void)w->disk->ops->unlink(w->disk, w->prealloc_path);
     }
-    w->spare->ops->close(w->spare);
-    mem_free(w->spare_path);
-    w->spare = NULL;
-    w->spare_path = NULL;
+    w->prealloc_file->ops->close(w->prealloc_file);
+    mem_free(w->prealloc_path);
+    w->prealloc_file = NULL;
+    w->prealloc_path = NULL;
 }
 
 /* ---- cut ---- */
 
 /* A spare now, whatever it costs. */
-static int spare_need(struct wal *w)
+static int ensure_preallocated(struct wal *w)
 {
-    struct wal_spare_job job;
+    struct wal_prealloc_job job;
     ensure(w->failed == 0);
-    if (w->spare != NULL && wal_is_unlinked(w->spare, w->spare_path, NULL)) {
-        wal_spare_drop(w);
+    if (w->prealloc_file != NULL && wal_is_unlinked(w->prealloc_file, w->prealloc_path, NULL)) {
+        wal_prealloc_discard(w);
     }
-    if (w->spare != NULL || !wal_spare_begin(w, &job)) {
-        return w->spare != NULL ? 0 : ERR_BUSY;
+    if (w->prealloc_file != NULL || !wal_prealloc_begin(w, &job)) {
+        return w->prealloc_file != NULL ? 0 : ERR_BUSY;
     }
-    env_way_idle(&w->disk->way); /* it is the log that waits for it */
-    wal_spare_run(&job);
-    return wal_spare_end(w, &job);
+    io_priority_on_wal_idle(&w->disk->io_priority); /* it is the log that waits for it */
+    wal_prealloc_run(&job);
+    return wal_prealloc_end(w, &job);
 }
 
 int wal_cut(struct wal *w)
@@ -282,14 +285,14 @@ int wal_cut(struct wal *w)
     if (err != 0) {
         return wal_fail(w, err, "the active segment was removed or replaced");
     }
-    err = spare_need(w);
+    err = ensure_preallocated(w);
     if (err == ERR_NO_SPACE || err == ERR_BUSY) {
         return 0; /* put off: the next append tries again */
     }
     if (err != 0) {
         return wal_fail(w, err, "no next segment");
     }
-    ensure(w->spare != NULL);
+    ensure(w->prealloc_file != NULL);
     struct wal_source *tail = wal_tail(w);
     err = tail->file->ops->truncate(tail->file, w->offset);
     if (err != 0) {
@@ -302,24 +305,25 @@ int wal_cut(struct wal *w)
     }
     ensure(!w->is_dirty); /* nothing of the old segment may be lost behind the new one */
     struct wal_name name = {tail->name.seq + 1, w->last_index + 1};
-    err = header_write(w, w->spare);
+    err = header_write(w, w->prealloc_file);
     return err != 0 ? err : publish(w, name);
 }
 
 static int header_write(struct wal *w, struct env_file *f)
 {
     ensure(w->metadata.len > 0);
-    w->whole_to = 0;
+    w->padded_to = 0;
     w->offset = 0;
-    wal_record_put_crc(&w->out, w->chain);
-    wal_record_put(&w->out, WAL_RECORD_METADATA, buf_slice(&w->metadata), SLICE_NULL, &w->chain);
+    wal_record_put_crc(&w->write_buf, w->crc);
+    wal_record_put(&w->write_buf, WAL_RECORD_METADATA, buf_slice(&w->metadata), SLICE_NULL,
+                   &w->crc);
     if (!raft_hard_state_is_empty(&w->hard_state)) {
         struct buf hs = BUF_INIT;
         raftpb_hard_state_encode(&hs, &w->hard_state);
-        wal_record_put(&w->out, WAL_RECORD_STATE, buf_slice(&hs), SLICE_NULL, &w->chain);
+        wal_record_put(&w->write_buf, WAL_RECORD_STATE, buf_slice(&hs), SLICE_NULL, &w->crc);
         buf_deinit(&hs);
     }
-    int err = wal_write_out(w, f);
+    int err = wal_write_buffer(w, f);
     if (err == 0 && !w->no_sync) {
         err = f->ops->sync_data(f);
         err = err == 0 ? 0 : wal_fail(w, err, "fdatasync failed");
@@ -330,10 +334,10 @@ static int header_write(struct wal *w, struct env_file *f)
 /* The spare, header durable, becomes the tail. */
 static int publish(struct wal *w, struct wal_name name)
 {
-    ensure(w->spare != NULL);
-    ensure(w->spare_path != NULL);
+    ensure(w->prealloc_file != NULL);
+    ensure(w->prealloc_path != NULL);
     char *path = wal_name_path(w->dir, name);
-    int err = w->disk->ops->rename(w->disk, w->spare_path, path);
+    int err = w->disk->ops->rename(w->disk, w->prealloc_path, path);
     if (err == 0 && !w->no_sync) {
         err = w->disk->ops->sync_dir(w->disk, w->dir);
     }
@@ -342,11 +346,11 @@ static int publish(struct wal *w, struct wal_name name)
         mem_free(path);
         return err;
     }
-    wal_segment_push(w, (struct wal_source){.file = w->spare, .name = name});
-    mem_free(w->spare_path);
-    w->spare = NULL;
-    w->spare_path = NULL;
-    w->tail_is_zeroed = w->zero_spares;
+    wal_segment_push(w, (struct wal_source){.file = w->prealloc_file, .name = name});
+    mem_free(w->prealloc_path);
+    w->prealloc_file = NULL;
+    w->prealloc_path = NULL;
+    w->tail_is_zeroed = w->zero_segments;
     w->is_dirty = false;
     w->needs_sync = false;
     w->sync_count++;

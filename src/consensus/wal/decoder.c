@@ -15,20 +15,20 @@ static int record_check(struct wal_decoder *d, struct slice framed, struct wal_r
                         int parse_err);
 
 void wal_decoder_init(struct wal_decoder *d, const struct wal_source *sources, size_t count,
-                      struct wal_detail *detail)
+                      struct wal_error_text *detail)
 {
     ensure(count == 0 || sources != NULL);
     *d = (struct wal_decoder){.sources = sources, .count = count, .detail = detail};
 }
 
-void wal_decoder_seek(struct wal_decoder *d, uint64_t off, uint32_t chain)
+void wal_decoder_seek(struct wal_decoder *d, uint64_t off, uint32_t crc)
 {
     ensure(d->chunk == NULL);
-    ensure(d->at == 0);
+    ensure(d->source_index == 0);
     ensure(off % 8 == 0);
     ensure(d->count > 0);
     d->valid_off = off;
-    d->chain = chain;
+    d->crc = crc;
 }
 
 void wal_decoder_deinit(struct wal_decoder *d)
@@ -70,12 +70,12 @@ int wal_decoder_next(struct wal_decoder *d, struct wal_record *out)
 
 static const char *source_name(const struct wal_decoder *d, char out[WAL_NAME_MAX])
 {
-    ensure(d->at < d->count);
-    wal_name_format(out, d->sources[d->at].name);
+    ensure(d->source_index < d->count);
+    wal_name_format(out, d->sources[d->source_index].name);
     return out;
 }
 
-static int torn(struct wal_decoder *d, const char *what)
+static int torn_error(struct wal_decoder *d, const char *what)
 {
     char name[WAL_NAME_MAX];
     wal_detail_set(d->detail, "unexpected EOF: %s in file '%s' at position: %" PRIu64, what,
@@ -85,7 +85,7 @@ static int torn(struct wal_decoder *d, const char *what)
 
 /* Every etcd since 3.0 pads to 8; nothing else covers the frame, so this is where its damage shows.
  */
-static int misaligned(struct wal_decoder *d)
+static int misaligned_error(struct wal_decoder *d)
 {
     char name[WAL_NAME_MAX];
     wal_detail_set(d->detail, "wal: record is not aligned: in file '%s' at position: %" PRIu64,
@@ -103,7 +103,7 @@ static int fill(struct wal_decoder *d, size_t need)
     if (left >= need) {
         return 0;
     }
-    const struct wal_source *src = &d->sources[d->at];
+    const struct wal_source *src = &d->sources[d->source_index];
     uint64_t rest = src->size - d->valid_off;
     ensure(need <= rest);
     size_t cap = need > WAL_CHUNK_BYTES ? need : WAL_CHUNK_BYTES;
@@ -135,16 +135,16 @@ static int fill(struct wal_decoder *d, size_t need)
         return err;
     }
     next->len = left + n;
-    return next->len < need ? torn(d, "short read") : 0;
+    return next->len < need ? torn_error(d, "short read") : 0;
 }
 
 static bool next_source(struct wal_decoder *d)
 {
     ensure(d->count > 0);
-    if (d->at + 1 >= d->count) {
+    if (d->source_index + 1 >= d->count) {
         return false;
     }
-    d->at++;
+    d->source_index++;
     d->valid_off = 0;
     if (d->chunk != NULL) {
         d->begin = d->chunk->len; /* nothing of it belongs to the new file */
@@ -159,10 +159,10 @@ static int frame_read(struct wal_decoder *d, uint64_t *out_len, uint64_t *out_pa
         if (d->count == 0) {
             return ERR_END;
         }
-        ensure(d->valid_off <= d->sources[d->at].size);
-        uint64_t rest = d->sources[d->at].size - d->valid_off;
+        ensure(d->valid_off <= d->sources[d->source_index].size);
+        uint64_t rest = d->sources[d->source_index].size - d->valid_off;
         if (rest > 0 && rest < WAL_FRAME_BYTES) {
-            return torn(d, "length field");
+            return torn_error(d, "length field");
         }
         uint64_t field = 0;
         if (rest > 0) {
@@ -178,12 +178,12 @@ static int frame_read(struct wal_decoder *d, uint64_t *out_len, uint64_t *out_pa
             }
             return ERR_END;
         }
-        wal_frame_split(field, out_len, out_pad);
+        wal_frame_decode(field, out_len, out_pad);
         rest -= WAL_FRAME_BYTES;
         if (*out_pad > rest || *out_len > rest - *out_pad) {
-            return torn(d, "max entry size limit exceeded");
+            return torn_error(d, "max entry size limit exceeded");
         }
-        return (*out_len + *out_pad) % 8 == 0 ? 0 : misaligned(d);
+        return (*out_len + *out_pad) % 8 == 0 ? 0 : misaligned_error(d);
     }
 }
 
@@ -192,20 +192,20 @@ static int record_check(struct wal_decoder *d, struct slice framed, struct wal_r
                         int parse_err)
 {
     char name[WAL_NAME_MAX];
-    bool is_last = d->at + 1 == d->count;
+    bool is_last = d->source_index + 1 == d->count;
     bool is_bad = parse_err != 0;
-    uint32_t chain = d->chain;
+    uint32_t crc = d->crc;
     ensure(framed.len % 8 == 0);
     if (!is_bad && rec->type != WAL_RECORD_CRC) {
-        chain = crc32c(chain, rec->data.data, rec->data.len);
-        is_bad = chain != rec->crc;
+        crc = crc32c(crc, rec->data.data, rec->data.len);
+        is_bad = crc != rec->crc;
     }
     if (is_bad && is_last && wal_record_is_torn(framed, d->valid_off + WAL_FRAME_BYTES)) {
-        return torn(d, "torn record");
+        return torn_error(d, "torn record");
     }
     if (!is_bad && rec->type == WAL_RECORD_CRC) {
-        is_bad = chain != 0 && chain != rec->crc;
-        chain = rec->crc;
+        is_bad = crc != 0 && crc != rec->crc;
+        crc = rec->crc;
     }
     if (is_bad) {
         wal_detail_set(d->detail, "%s: in file '%s' at position: %" PRIu64,
@@ -213,7 +213,7 @@ static int record_check(struct wal_decoder *d, struct slice framed, struct wal_r
                        source_name(d, name), d->valid_off);
         return parse_err != 0 ? parse_err : ERR_CHECKSUM;
     }
-    d->chain = chain;
+    d->crc = crc;
     return 0;
 }
 
@@ -229,7 +229,7 @@ void wal_sources_close(struct wal_source *sources, size_t count)
 }
 
 static int source_open(struct env_disk *disk, const char *dir, bool write, struct wal_source *s,
-                       struct wal_detail *detail)
+                       struct wal_error_text *detail)
 {
     ensure(s->file == NULL);
     char *path = wal_name_path(dir, s->name);
@@ -246,7 +246,7 @@ static int source_open(struct env_disk *disk, const char *dir, bool write, struc
     if (err == ERR_LOCKED) {
         wal_detail_set(detail, "fileutil: file already locked: %s", path);
     } else if (err != 0) {
-        wal_detail_set(detail, "open %s: %s", path, disk->ops->last_text(disk));
+        wal_detail_set(detail, "open %s: %s", path, disk->ops->last_error_text(disk));
     }
     mem_free(path);
     return err;
@@ -254,7 +254,7 @@ static int source_open(struct env_disk *disk, const char *dir, bool write, struc
 
 int wal_sources_open(struct env_disk *disk, const char *dir, const struct wal_names *names,
                      size_t first, bool write, struct wal_source **out, size_t *out_count,
-                     struct wal_detail *detail)
+                     struct wal_error_text *detail)
 {
     ensure(first < names->count);
     size_t count = names->count - first;

@@ -36,25 +36,25 @@ enum { WAL_CHUNK_BYTES = 1 << 20 };
 struct wal_decoder {
     const struct wal_source *sources;
     size_t count;
-    size_t at;          /* source being read */
-    uint64_t valid_off; /* in it, behind the last whole record */
-    uint32_t chain;
+    size_t source_index; /* source being read */
+    uint64_t valid_off;  /* in it, behind the last whole record */
+    uint32_t crc;
     struct rcbuf *chunk;
     size_t begin; /* chunk[begin] is the byte at valid_off */
-    struct wal_detail *detail;
+    struct wal_error_text *detail;
 };
 
 void wal_decoder_init(struct wal_decoder *d, const struct wal_source *sources, size_t count,
-                      struct wal_detail *detail);
+                      struct wal_error_text *detail);
 /* Goes on at an offset of the first source, where the chain is known. */
-void wal_decoder_seek(struct wal_decoder *d, uint64_t off, uint32_t chain);
+void wal_decoder_seek(struct wal_decoder *d, uint64_t off, uint32_t crc);
 void wal_decoder_deinit(struct wal_decoder *d);
 MUST_USE int wal_decoder_next(struct wal_decoder *d, struct wal_record *out);
 
 /* Opens names[first..] into a new array; write: read-write and locked. */
 MUST_USE int wal_sources_open(struct env_disk *disk, const char *dir, const struct wal_names *names,
                               size_t first, bool write, struct wal_source **out, size_t *out_count,
-                              struct wal_detail *detail);
+                              struct wal_error_text *detail);
 void wal_sources_close(struct wal_source *sources, size_t count);
 
 #endif

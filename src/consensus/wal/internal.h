@@ -29,11 +29,11 @@ struct wal {
     struct env_disk *disk;
     char *dir;
     uint64_t segment_bytes;
-    enum raftpb_emission emission;
+    enum raftpb_encoding encoding;
     enum wal_mode mode;
     bool no_sync;
-    bool zero_spares;
-    unsigned kept;
+    bool zero_segments;
+    unsigned max_segments;
     int failed; /* first error of a write or sync; nothing is written after it */
 
     struct wal_source *segments; /* ascending; the last is the tail */
@@ -45,10 +45,10 @@ struct wal {
     struct raft_hard_state hard_state;
     raft_index last_index;
     uint64_t offset;     /* behind the last record that was written to the tail */
-    uint64_t whole_to;   /* pages of the tail up to here were written, the last one to its end */
+    uint64_t padded_to;  /* pages of the tail up to here were written, the last one to its end */
     bool tail_is_zeroed; /* all its blocks were written once */
-    uint32_t chain;
-    struct buf out; /* records that wait for a write; kept warm */
+    uint32_t crc;
+    struct buf write_buf; /* records that wait for a write; kept warm */
     bool is_dirty;
     bool needs_sync;
     struct {
@@ -57,37 +57,37 @@ struct wal {
         size_t len;        /* 0: nothing was written since the WAL was opened */
     } last_write;
 
-    struct env_file *spare;
-    char *spare_path;
-    unsigned spare_number; /* of files made so far: names alternate */
-    bool spare_is_under_way;
+    struct env_file *prealloc_file;
+    char *prealloc_path;
+    unsigned prealloc_count; /* of files made so far: names alternate */
+    bool prealloc_in_flight;
     _Atomic bool is_closing;
-    int spare_err;            /* of the last attempt */
+    int prealloc_err;         /* of the last attempt */
     uint64_t keep_free_bytes; /* wal_keep_free_set */
     bool is_short_of_space;
     bool is_out_of_space; /* implies it */
 
     uint64_t bytes_written;
     uint64_t sync_count;
-    struct wal_detail detail;
+    struct wal_error_text detail;
 };
 
 struct wal *wal_new(const struct wal_options *opts, enum wal_mode mode);
 /* Closes the files without another word to the disk. */
 void wal_free(struct wal *w);
 /* w->out goes into f at offset, which moves behind it. */
-MUST_USE int wal_write_out(struct wal *w, struct env_file *f);
+MUST_USE int wal_write_buffer(struct wal *w, struct env_file *f);
 MUST_USE COLD int wal_fail(struct wal *w, int err, const char *what);
 void wal_segment_push(struct wal *w, struct wal_source s);
 void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap);
 MUST_USE int wal_cut(struct wal *w);
 /* True if `path` no longer names the open file; *out_err (may be NULL) is then as of check_path. */
 bool wal_is_unlinked(struct env_file *f, const char *path, int *out_err);
-void wal_spare_drop(struct wal *w);
+void wal_prealloc_discard(struct wal *w);
 /* The segment that wal_purge would remove first is named `to` instead, durably: locked, and the
  * caller's to write and to close.  NULL: there is none, or it cannot be had. */
-struct env_file *wal_oldest_take(struct env_disk *disk, const char *dir, unsigned kept,
-                                 const char *to);
+struct env_file *wal_claim_oldest(struct env_disk *disk, const char *dir, unsigned max_segments,
+                                  const char *to);
 
 static inline struct wal_source *wal_tail(const struct wal *w)
 {

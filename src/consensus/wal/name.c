@@ -12,7 +12,7 @@
 
 enum { HEX_DIGITS = 16 };
 
-void wal_detail_set(struct wal_detail *d, const char *fmt, ...)
+void wal_detail_set(struct wal_error_text *d, const char *fmt, ...)
 {
     if (d == NULL) {
         return;
@@ -67,7 +67,7 @@ void wal_names_deinit(struct wal_names *n)
 
 /* What may lie beside segments, and in the place of a log to come: spares, the write test, and what
  * a file system has in its root. */
-static bool is_bystander(const char *text)
+static bool is_ignorable(const char *text)
 {
     size_t len = strlen(text);
     return (len >= 4 && strcmp(text + len - 4, ".tmp") == 0) || strcmp(text, ".touch") == 0 ||
@@ -79,25 +79,25 @@ static int names_add(void *arg, const char *text)
     struct wal_names *n = arg;
     struct wal_name name;
     if (!wal_name_parse(text, &name)) {
-        if (!is_bystander(text)) {
+        if (!is_ignorable(text)) {
             log_warn("ignored file in WAL directory", LOG_STR("path", text));
         }
         return 0;
     }
     ensure(n->count == 0 || n->items[n->count - 1].seq <= name.seq); /* the disk lists in order */
-    ARRAY_ROOM(n->items, n->count, n->cap, 16);
+    ARRAY_RESERVE(n->items, n->count, n->cap, 16);
     n->items[n->count++] = name;
     return 0;
 }
 
 int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out,
-                   struct wal_detail *detail)
+                   struct wal_error_text *detail)
 {
     *out = (struct wal_names){NULL, 0, 0};
     int err = disk->ops->list(disk, dir, names_add, out);
     if (err != 0) {
         wal_detail_set(detail, "[readWALNames] cannot list %s: %s", dir,
-                       disk->ops->last_text(disk));
+                       disk->ops->last_error_text(disk));
     } else if (out->count == 0) {
         wal_detail_set(detail, "wal: file not found");
         err = ERR_NOT_FOUND;
@@ -108,21 +108,21 @@ int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out
     return err;
 }
 
-int wal_names_select(const struct wal_names *n, raft_index at, size_t *out_first,
-                     struct wal_detail *detail)
+int wal_names_select(const struct wal_names *n, raft_index index, size_t *out_first,
+                     struct wal_error_text *detail)
 {
     size_t first = n->count;
-    while (first > 0 && n->items[first - 1].index > at) {
+    while (first > 0 && n->items[first - 1].index > index) {
         first--;
     }
     if (first == 0) {
         wal_detail_set(detail, "wal: file not found which matches the snapshot index '%" PRIu64 "'",
-                       at);
+                       index);
         return ERR_NOT_FOUND;
     }
     first--;
     ensure(first < n->count);
-    ensure(n->items[first].index <= at);
+    ensure(n->items[first].index <= index);
     for (size_t i = first + 1; i < n->count; i++) {
         if (n->items[i].seq != n->items[i - 1].seq + 1) {
             wal_detail_set(
@@ -144,24 +144,24 @@ struct foreign {
 static int foreign_find(void *arg, const char *name)
 {
     struct foreign *f = arg;
-    if (is_bystander(name)) {
+    if (is_ignorable(name)) {
         return 0;
     }
     (void)snprintf(f->text, f->size, "%s", name);
     return ERR_NOT_EMPTY;
 }
 
-int wal_names_foreign(struct env_disk *disk, const char *dir, char *out, size_t size)
+int wal_find_foreign_file(struct env_disk *disk, const char *dir, char *out, size_t size)
 {
     struct foreign f = {out, size};
     ensure(size > 0);
     return disk->ops->list(disk, dir, foreign_find, &f);
 }
 
-char *wal_dir_of(const char *data_dir, const char *given)
+char *wal_dir_of(const char *data_dir, const char *wal_dir_flag)
 {
-    bool is_given = given != NULL && given[0] != 0;
-    return is_given ? mem_strdup(given) : env_path_join(data_dir, "member/wal");
+    bool is_set = wal_dir_flag != NULL && wal_dir_flag[0] != 0;
+    return is_set ? mem_strdup(wal_dir_flag) : env_path_join(data_dir, "member/wal");
 }
 
 char *wal_name_path(const char *dir, struct wal_name name)

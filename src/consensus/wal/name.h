@@ -32,14 +32,14 @@ void wal_names_deinit(struct wal_names *n);
 /* Ascending. Names that do not parse are ignored with a warning; ERR_NOT_FOUND when none is left.
  */
 MUST_USE int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out,
-                            struct wal_detail *detail);
+                            struct wal_error_text *detail);
 /* ERR_NOT_EMPTY, and the first of them in out, when there are names that are neither a log's nor a
  * file system's. */
-MUST_USE int wal_names_foreign(struct env_disk *disk, const char *dir, char *out, size_t size);
+MUST_USE int wal_find_foreign_file(struct env_disk *disk, const char *dir, char *out, size_t size);
 /* Position of the last name with index <= at; from there on the sequence must be gapless. */
-MUST_USE int wal_names_select(const struct wal_names *n, raft_index at, size_t *out_first,
-                              struct wal_detail *detail);
+MUST_USE int wal_names_select(const struct wal_names *n, raft_index index, size_t *out_first,
+                              struct wal_error_text *detail);
 
-PRINTF_LIKE(2, 3) void wal_detail_set(struct wal_detail *d, const char *fmt, ...);
+PRINTF_LIKE(2, 3) void wal_detail_set(struct wal_error_text *d, const char *fmt, ...);
 
 #endif

@@ -14,7 +14,7 @@
 #include <stdio.h>
 
 #include "base/array.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
 #include "wal/internal.h"
 
@@ -60,7 +60,7 @@ void wal_contents_deinit(struct wal_contents *c)
 /* ---- create ---- */
 
 /* A file in the way must not be written through: it may be a link. */
-static int segment_file(struct wal *w, const char *path)
+static int create_segment_file(struct wal *w, const char *path)
 {
     struct env_disk *disk = w->disk;
     struct env_file *f;
@@ -77,25 +77,26 @@ static int segment_file(struct wal *w, const char *path)
     }
     if (err != 0) {
         wal_detail_set(&w->detail, "failed to make the initial WAL file %s: %s", path,
-                       disk->ops->last_text(disk));
+                       disk->ops->last_error_text(disk));
     }
     return err;
 }
 
-static int first_segment(struct wal *w, const char *path, const struct wal_metadata *metadata)
+static int write_first_segment(struct wal *w, const char *path, const struct wal_metadata *metadata)
 {
     ensure(w->offset == 0);
-    ensure(w->chain == 0);
-    int err = segment_file(w, path);
+    ensure(w->crc == 0);
+    int err = create_segment_file(w, path);
     if (err != 0) {
         return err;
     }
     const struct raft_snapshot_meta none = {.index = 0};
     raftpb_metadata_encode(&w->metadata, metadata);
-    wal_record_put_crc(&w->out, 0);
-    wal_record_put(&w->out, WAL_RECORD_METADATA, buf_slice(&w->metadata), SLICE_NULL, &w->chain);
+    wal_record_put_crc(&w->write_buf, 0);
+    wal_record_put(&w->write_buf, WAL_RECORD_METADATA, buf_slice(&w->metadata), SLICE_NULL,
+                   &w->crc);
     wal_put_snapshot(w, &none);
-    err = wal_write_out(w, wal_tail(w)->file);
+    err = wal_write_buffer(w, wal_tail(w)->file);
     return err != 0 ? err : wal_sync(w);
 }
 
@@ -115,13 +116,13 @@ static int create_in(struct wal *w, const struct wal_metadata *metadata)
     ensure(w->mode == WAL_MODE_APPEND);
     char *tmp = env_path_join(w->dir, "0.tmp");
     char *path = wal_first_path(w->dir);
-    int err = first_segment(w, tmp, metadata);
+    int err = write_first_segment(w, tmp, metadata);
     if (err == 0) {
         err = w->disk->ops->rename(w->disk, tmp, path);
         err = err == 0 ? sync_names(w) : err;
         if (err != 0) {
             wal_detail_set(&w->detail, "failed to publish the initial WAL file %s: %s", path,
-                           w->disk->ops->last_text(w->disk));
+                           w->disk->ops->last_error_text(w->disk));
             (void)w->disk->ops->unlink(w->disk, path);
         }
     }
@@ -134,11 +135,11 @@ static int create_in(struct wal *w, const struct wal_metadata *metadata)
 }
 
 /* The directory is there and holds nothing of somebody else's. */
-static int prepare_dir(struct env_disk *disk, const char *dir, struct wal_detail *detail)
+static int prepare_dir(struct env_disk *disk, const char *dir, struct wal_error_text *detail)
 {
     char foreign[WAL_DETAIL_MAX / 2] = "";
     int err = env_mkdir_all(disk, dir, 0700);
-    err = err == 0 ? wal_names_foreign(disk, dir, foreign, sizeof(foreign)) : err;
+    err = err == 0 ? wal_find_foreign_file(disk, dir, foreign, sizeof(foreign)) : err;
     if (foreign[0] != '\0') {
         wal_detail_set(detail,
                        "%s holds no WAL but other files (%s), which are not touched: give another "
@@ -148,12 +149,12 @@ static int prepare_dir(struct env_disk *disk, const char *dir, struct wal_detail
     }
     if (err != 0) {
         wal_detail_set(detail, "cannot use the WAL directory %s: %s", dir,
-                       disk->ops->last_text(disk));
+                       disk->ops->last_error_text(disk));
     }
     return err;
 }
 
-static void detail_out(const struct wal_options *opts, const struct wal *w)
+static void copy_error_text(const struct wal_options *opts, const struct wal *w)
 {
     ensure(w->detail.text[WAL_DETAIL_MAX - 1] == '\0');
     if (opts->detail != NULL) {
@@ -164,7 +165,7 @@ static void detail_out(const struct wal_options *opts, const struct wal *w)
 int wal_create(const struct wal_options *opts, const struct wal_metadata *metadata,
                struct wal **out)
 {
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     if (wal_exists(opts->disk, opts->dir)) {
         wal_detail_set(opts->detail, "file already exists");
         return ERR_EXISTS;
@@ -176,7 +177,7 @@ int wal_create(const struct wal_options *opts, const struct wal_metadata *metada
     struct wal *w = wal_new(opts, WAL_MODE_APPEND);
     err = create_in(w, metadata);
     if (err != 0) {
-        detail_out(opts, w);
+        copy_error_text(opts, w);
         wal_free(w);
         return err;
     }
@@ -186,9 +187,10 @@ int wal_create(const struct wal_options *opts, const struct wal_metadata *metada
 
 /* ---- open ---- */
 
-int wal_open(const struct wal_options *opts, struct raft_entry_id at, bool write, struct wal **out)
+int wal_open(const struct wal_options *opts, struct raft_entry_id snapshot, bool write,
+             struct wal **out)
 {
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     struct wal_names names;
     int err = wal_names_list(opts->disk, opts->dir, &names, opts->detail);
     if (err != 0) {
@@ -197,7 +199,7 @@ int wal_open(const struct wal_options *opts, struct raft_entry_id at, bool write
     size_t first;
     struct wal_source *sources;
     size_t count;
-    err = wal_names_select(&names, at.index, &first, opts->detail);
+    err = wal_names_select(&names, snapshot.index, &first, opts->detail);
     if (err == 0) {
         err = wal_sources_open(opts->disk, opts->dir, &names, first, write, &sources, &count,
                                opts->detail);
@@ -207,7 +209,7 @@ int wal_open(const struct wal_options *opts, struct raft_entry_id at, bool write
         return err;
     }
     struct wal *w = wal_new(opts, write ? WAL_MODE_REPLAY : WAL_MODE_READ);
-    w->start = at;
+    w->start = snapshot;
     w->segments = sources;
     w->segment_count = w->segment_cap = count;
     *out = w;
@@ -280,7 +282,7 @@ static int replay_entry(struct wal *w, struct wal_decoder *d, const struct wal_r
     }
     wal_contents_truncate(c, (size_t)k);
     ensure(c->count == k); /* entries[k] is start.index + 1 + k */
-    ARRAY_ROOM(c->entries, c->count, c->cap, 256);
+    ARRAY_RESERVE(c->entries, c->count, c->cap, 256);
     e.owner = e.data.len > 0 ? rcbuf_ref(d->chunk) : NULL;
     c->entries[c->count++] = e;
     return 0;
@@ -359,7 +361,7 @@ static int zero_to_end(struct wal *w, struct wal_source *tail)
     }
     if (err != 0) {
         wal_detail_set(&w->detail, "wal: cannot zero the end of the last segment: %s",
-                       w->disk->ops->last_text(w->disk));
+                       w->disk->ops->last_error_text(w->disk));
     }
     return err;
 }
@@ -372,10 +374,10 @@ static int replay_end(struct wal *w, struct wal_decoder *d, int end)
     if (end != ERR_END) {
         return end;
     }
-    ensure(d->at + 1 == w->segment_count);
+    ensure(d->source_index + 1 == w->segment_count);
     ensure(d->valid_off % 8 == 0);
     w->offset = d->valid_off;
-    w->chain = d->chain;
+    w->crc = d->crc;
     w->is_dirty = true; /* the first sync also covers what was read but perhaps never synced */
     return zero_to_end(w, wal_tail(w));
 }

@@ -11,14 +11,14 @@
  *             another name: a hard link is somebody's copy.
  * Thread      work lane, or the log's.
  */
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
-#include "base/strs.h"
+#include "base/strv.h"
 #include "wal/internal.h"
 
 struct listing {
     const char *dir;
-    struct strs *paths;
+    struct strv *paths;
 };
 
 static int listing_add(void *arg, const char *name)
@@ -27,25 +27,25 @@ static int listing_add(void *arg, const char *name)
     struct wal_name parsed;
     if (wal_name_parse(name, &parsed)) {
         char *path = env_path_join(l->dir, name);
-        strs_add(l->paths, slice_cstr(path));
+        strv_add(l->paths, slice_cstr(path));
         mem_free(path);
     }
     return 0;
 }
 
 /* *out_count: so many of the first of them are more than kept. */
-static int list_surplus(struct env_disk *disk, const char *dir, unsigned kept, struct strs *paths,
-                        size_t *out_count)
+static int list_surplus(struct env_disk *disk, const char *dir, unsigned max_segments,
+                        struct strv *paths, size_t *out_count)
 {
     struct listing l = {dir, paths};
-    int err = kept == 0 ? 0 : disk->ops->list(disk, dir, listing_add, &l);
-    *out_count = err == 0 && paths->count > kept ? paths->count - kept : 0;
+    int err = max_segments == 0 ? 0 : disk->ops->list(disk, dir, listing_add, &l);
+    *out_count = err == 0 && paths->count > max_segments ? paths->count - max_segments : 0;
     return err;
 }
 
 /* Its name becomes `to`, or none.  ERR_LOCKED: somebody still needs it. */
-static int name_take(struct env_disk *disk, const char *dir, struct env_file *f, const char *path,
-                     const char *to)
+static int retire_segment(struct env_disk *disk, const char *dir, struct env_file *f,
+                          const char *path, const char *to)
 {
     int err = f->ops->lock(f, ENV_LOCK_OFD);
     err = err != 0 ? err : disk->ops->sync_dir(disk, dir);
@@ -62,9 +62,9 @@ static int name_take(struct env_disk *disk, const char *dir, struct env_file *f,
 static int purge_one(struct env_disk *disk, const char *dir, const char *path)
 {
     struct env_file *f;
-    int err = disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_GENTLE, 0600, &f);
+    int err = disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_BACKGROUND, 0600, &f);
     if (err == 0) {
-        err = name_take(disk, dir, f, path, NULL);
+        err = retire_segment(disk, dir, f, path, NULL);
         f->ops->close(f);
     }
     return err;
@@ -72,9 +72,9 @@ static int purge_one(struct env_disk *disk, const char *dir, const char *path)
 
 int wal_purge(struct env_disk *disk, const char *dir, unsigned max)
 {
-    struct strs paths = {0};
+    struct strv paths = {0};
     size_t count;
-    ensure_lane(LANE_WORK | LANE_LOG);
+    assert_thread(THREAD_WORKER | THREAD_WAL);
     int err = list_surplus(disk, dir, max, &paths, &count);
     for (size_t i = 0; err == 0 && i < count; i++) {
         err = purge_one(disk, dir, paths.items[i]);
@@ -83,12 +83,12 @@ int wal_purge(struct env_disk *disk, const char *dir, unsigned max)
         }
         err = err == ERR_NOT_FOUND ? 0 : err; /* it is the spare now */
     }
-    strs_deinit(&paths);
+    strv_deinit(&paths);
     return err == ERR_LOCKED ? 0 : err;
 }
 
-static struct env_file *take_one(struct env_disk *disk, const char *dir, const char *path,
-                                 const char *to)
+static struct env_file *claim_segment(struct env_disk *disk, const char *dir, const char *path,
+                                      const char *to)
 {
     struct env_stat st;
     struct env_file *f;
@@ -96,8 +96,8 @@ static struct env_file *take_one(struct env_disk *disk, const char *dir, const c
         return NULL;
     }
     /* P2. Only now: as long as it has its name, somebody may still give it another. */
-    if (name_take(disk, dir, f, path, to) != 0 || disk->ops->stat(disk, to, &st) != 0 ||
-        st.has_other_name) {
+    if (retire_segment(disk, dir, f, path, to) != 0 || disk->ops->stat(disk, to, &st) != 0 ||
+        st.is_aliased) {
         (void)disk->ops->unlink(disk, to);
         f->ops->close(f);
         return NULL;
@@ -105,14 +105,14 @@ static struct env_file *take_one(struct env_disk *disk, const char *dir, const c
     return f;
 }
 
-struct env_file *wal_oldest_take(struct env_disk *disk, const char *dir, unsigned kept,
-                                 const char *to)
+struct env_file *wal_claim_oldest(struct env_disk *disk, const char *dir, unsigned max_segments,
+                                  const char *to)
 {
-    struct strs paths = {0};
+    struct strv paths = {0};
     size_t count;
-    ensure_lane(LANE_WORK | LANE_LOG);
-    bool has_one = list_surplus(disk, dir, kept, &paths, &count) == 0 && count > 0;
-    struct env_file *f = has_one ? take_one(disk, dir, paths.items[0], to) : NULL;
-    strs_deinit(&paths);
+    assert_thread(THREAD_WORKER | THREAD_WAL);
+    bool has_one = list_surplus(disk, dir, max_segments, &paths, &count) == 0 && count > 0;
+    struct env_file *f = has_one ? claim_segment(disk, dir, paths.items[0], to) : NULL;
+    strv_deinit(&paths);
     return f;
 }

@@ -16,7 +16,7 @@
 #include <inttypes.h>
 
 #include "base/array.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "wal/internal.h"
 
 /* ---- the newest snapshot ---- */
@@ -25,9 +25,9 @@ struct snap_search {
     struct raft_snapshot_meta *items; /* all records seen */
     size_t count;
     size_t cap;
-    raft_index commit; /* of the log's last hard state */
-    bool has_commit;   /* it stands in a newer segment */
-    bool is_seen;      /* or in this one */
+    raft_index commit;      /* of the log's last hard state */
+    bool commit_is_final;   /* it stands in a newer segment */
+    bool commit_in_segment; /* or in this one */
 };
 
 static int search_record(struct snap_search *s, const struct wal_record *rec)
@@ -36,9 +36,9 @@ static int search_record(struct snap_search *s, const struct wal_record *rec)
     if (rec->type == WAL_RECORD_STATE) {
         struct raft_hard_state hs;
         int err = raftpb_hard_state_decode(rec->data, &hs);
-        if (err == 0 && !s->has_commit) {
+        if (err == 0 && !s->commit_is_final) {
             s->commit = hs.commit;
-            s->is_seen = true;
+            s->commit_in_segment = true;
         }
         return err;
     }
@@ -48,7 +48,7 @@ static int search_record(struct snap_search *s, const struct wal_record *rec)
     struct raft_snapshot_meta snap;
     int err = raftpb_wal_snapshot_decode(rec->data, &snap);
     if (err == 0) {
-        ARRAY_ROOM(s->items, s->count, s->cap, 4);
+        ARRAY_RESERVE(s->items, s->count, s->cap, 4);
         s->items[s->count++] = snap;
     }
     return err;
@@ -72,7 +72,7 @@ static int search_segment(struct snap_search *s, const struct wal_options *opts,
     }
     wal_decoder_deinit(&d);
     wal_sources_close(src, count);
-    s->has_commit = s->has_commit || s->is_seen;
+    s->commit_is_final = s->commit_is_final || s->commit_in_segment;
     return err == ERR_END || err == ERR_TRUNCATED ? 0 : err;
 }
 
@@ -80,7 +80,7 @@ static int search_segment(struct snap_search *s, const struct wal_options *opts,
 static bool search_best(const struct snap_search *s, struct raft_snapshot_meta *out)
 {
     bool is_found = false;
-    for (size_t i = 0; s->has_commit && i < s->count; i++) {
+    for (size_t i = 0; s->commit_is_final && i < s->count; i++) {
         if (s->items[i].index <= s->commit && (!is_found || s->items[i].index > out->index)) {
             *out = s->items[i];
             is_found = true;
@@ -91,20 +91,20 @@ static bool search_best(const struct snap_search *s, struct raft_snapshot_meta *
 
 int wal_newest_snapshot(const struct wal_options *opts, struct raft_snapshot_meta *out)
 {
-    ensure_lane(LANE_WORK | LANE_LOG);
+    assert_thread(THREAD_WORKER | THREAD_WAL);
     struct wal_names names;
     struct snap_search s = {.items = NULL};
-    bool is_over = false;
+    bool is_done = false;
     *out = (struct raft_snapshot_meta){.index = 0};
     int err = wal_names_list(opts->disk, opts->dir, &names, opts->detail);
     if (err != 0) {
         return err;
     }
-    for (size_t i = names.count; err == 0 && i > 0 && !is_over; i--) {
+    for (size_t i = names.count; err == 0 && i > 0 && !is_done; i--) {
         const struct wal_names one = {.items = &names.items[i - 1], .count = 1};
         err = search_segment(&s, opts, &one);
         /* Whatever index was recorded before this segment was begun is below that in its name. */
-        is_over = search_best(&s, out) && out->index + 1 >= names.items[i - 1].index;
+        is_done = search_best(&s, out) && out->index + 1 >= names.items[i - 1].index;
     }
     if (err != 0) {
         out->index = 0;
@@ -148,18 +148,18 @@ static void range_drop(struct range *r, size_t keep)
     r->cursor.next_index = 0;
 }
 
-static void range_take(struct range *r, const struct wal_decoder *d, struct raft_entry e)
+static void range_add(struct range *r, const struct wal_decoder *d, struct raft_entry e)
 {
     struct wal_contents *c = r->out;
     ensure(e.index == range_next(r));
     ensure(!r->is_full);
-    ARRAY_ROOM(c->entries, c->count, c->cap, 64);
+    ARRAY_RESERVE(c->entries, c->count, c->cap, 64);
     e.owner = e.data.len > 0 ? rcbuf_ref(d->chunk) : NULL;
     c->entries[c->count++] = e;
     r->bytes += e.data.len;
     r->is_full = r->bytes >= r->max_bytes || range_next(r) == r->hi;
-    r->cursor =
-        (struct wal_cursor){d->sources[d->at].name.seq, d->valid_off, d->chain, e.index + 1};
+    r->cursor = (struct wal_cursor){d->sources[d->source_index].name.seq, d->valid_off, d->crc,
+                                    e.index + 1};
 }
 
 static int range_entry(struct range *r, const struct wal_decoder *d, struct slice data)
@@ -177,7 +177,7 @@ static int range_entry(struct range *r, const struct wal_decoder *d, struct slic
         range_drop(r, (size_t)(e.index - r->lo));
     }
     if (e.index == range_next(r) && !r->is_full) {
-        range_take(r, d, e);
+        range_add(r, d, e);
     }
     return 0;
 }
@@ -202,7 +202,7 @@ static int range_record(struct range *r, const struct wal_decoder *d, const stru
 /* Position of the segment to start in; *out_seek when the cursor says where in it. */
 static int range_start(const struct wal_names *names, raft_index lo,
                        const struct wal_cursor *cursor, size_t *out_first, bool *out_seek,
-                       struct wal_detail *detail)
+                       struct wal_error_text *detail)
 {
     ensure(names->count > 0);
     if (cursor != NULL && cursor->next_index == lo) {
@@ -230,7 +230,7 @@ static int range_scan(struct range *r, struct wal_decoder *d)
         }
     }
     /* The log lane may be in the middle of a record behind what is durable. */
-    bool is_tail = d->at + 1 == d->count;
+    bool is_tail = d->source_index + 1 == d->count;
     bool is_end =
         err == ERR_END ||
         (is_tail && (err == ERR_TRUNCATED || err == ERR_CHECKSUM || err == ERR_MALFORMED));
@@ -247,15 +247,15 @@ static int range_scan(struct range *r, struct wal_decoder *d)
 static bool is_purged(const struct wal_options *opts, struct wal_name name)
 {
     char *path = wal_name_path(opts->dir, name);
-    bool is_there = env_exists(opts->disk, path);
+    bool exists = env_exists(opts->disk, path);
     mem_free(path);
-    return !is_there;
+    return !exists;
 }
 
 int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi, size_t max_bytes,
                    struct wal_cursor *cursor, struct wal_contents *out)
 {
-    ensure_lane(LANE_WORK);
+    assert_thread(THREAD_WORKER);
     ensure(lo < hi);
     struct wal_names names;
     struct wal_source *src;
@@ -279,7 +279,7 @@ int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
     struct range r = {.lo = lo, .hi = hi, .max_bytes = max_bytes, .base = out->count, .out = out};
     wal_decoder_init(&d, src, count, opts->detail);
     if (is_seek && cursor->offset <= src[0].size) {
-        wal_decoder_seek(&d, cursor->offset, cursor->chain);
+        wal_decoder_seek(&d, cursor->offset, cursor->crc);
     }
     err = range_scan(&r, &d);
     err = is_purged(opts, src[0].name) ? ERR_NOT_FOUND : err;

@@ -14,14 +14,14 @@
 
 static_assert(WAL_FRAME_BYTES == sizeof(uint64_t), "the length field is 8 bytes");
 
-void wal_frame_split(uint64_t field, uint64_t *out_len, uint64_t *out_pad)
+void wal_frame_decode(uint64_t field, uint64_t *out_len, uint64_t *out_pad)
 {
     *out_len = field & LEN_MASK;
     *out_pad = (field >> 63) != 0 ? (field >> 56) & 7 : 0;
     ensure(*out_pad < 8);
 }
 
-uint64_t wal_frame_join(size_t len)
+uint64_t wal_frame_encode(size_t len)
 {
     uint64_t pad = (8 - len % 8) % 8;
     ensure(len <= LEN_MASK);
@@ -49,18 +49,18 @@ static size_t record_head(enum wal_record_type type, uint32_t crc, size_t data_l
 }
 
 void wal_record_put(struct buf *out, enum wal_record_type type, struct slice head,
-                    struct slice tail, uint32_t *chain)
+                    struct slice tail, uint32_t *rolling_crc)
 {
     uint8_t rec[HEAD_MAX];
     size_t data_len = head.len + tail.len;
-    uint32_t crc = crc32c(crc32c(*chain, head.data, head.len), tail.data, tail.len);
+    uint32_t crc = crc32c(crc32c(*rolling_crc, head.data, head.len), tail.data, tail.len);
     size_t rec_len = record_head(type, crc, data_len, rec);
     size_t len = rec_len + data_len;
     size_t pad = (8 - len % 8) % 8;
     ensure(out->len % 8 == 0);
 
     uint8_t *p = buf_extend(out, WAL_FRAME_BYTES + len + pad);
-    store_le64(p, wal_frame_join(len));
+    store_le64(p, wal_frame_encode(len));
     p += WAL_FRAME_BYTES;
     memcpy(p, rec, rec_len);
     p += rec_len;
@@ -73,14 +73,14 @@ void wal_record_put(struct buf *out, enum wal_record_type type, struct slice hea
         p += tail.len;
     }
     memset(p, 0, pad);
-    *chain = crc;
+    *rolling_crc = crc;
 }
 
-void wal_record_put_crc(struct buf *out, uint32_t chain)
+void wal_record_put_crc(struct buf *out, uint32_t rolling_crc)
 {
-    uint32_t c = chain;
+    uint32_t c = rolling_crc;
     wal_record_put(out, WAL_RECORD_CRC, SLICE_NULL, SLICE_NULL, &c);
-    ensure(c == chain);
+    ensure(c == rolling_crc);
 }
 
 int wal_record_parse(struct slice in, struct wal_record *out)

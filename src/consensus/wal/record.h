@@ -31,14 +31,14 @@ struct wal_record {
 };
 
 /* Length field apart: bytes of the record and of the padding. */
-void wal_frame_split(uint64_t field, uint64_t *out_len, uint64_t *out_pad);
-uint64_t wal_frame_join(size_t len);
+void wal_frame_decode(uint64_t field, uint64_t *out_len, uint64_t *out_pad);
+uint64_t wal_frame_encode(size_t len);
 
 /* Appends one record whose data is head and tail one behind the other; moves the chain. */
 void wal_record_put(struct buf *out, enum wal_record_type type, struct slice head,
-                    struct slice tail, uint32_t *chain);
+                    struct slice tail, uint32_t *rolling_crc);
 /* The crc record that starts a segment. */
-void wal_record_put_crc(struct buf *out, uint32_t chain);
+void wal_record_put_crc(struct buf *out, uint32_t rolling_crc);
 
 MUST_USE int wal_record_parse(struct slice in, struct wal_record *out);
 

@@ -2,14 +2,14 @@
  *
  * wal/repair: a torn tail is copied aside and cut off, once (storage-formats 3.10).
  */
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
 #include "wal/internal.h"
 
 enum { COPY_BYTES = 1 << 20 };
 
-/* Decodes one segment alone; *out_good = end of its last good record. */
-static int scan_one(struct wal_source *src, struct wal_detail *detail, uint64_t *out_good)
+/* Decodes one segment alone; *out_valid_end = end of its last good record. */
+static int scan_one(struct wal_source *src, struct wal_error_text *detail, uint64_t *out_valid_end)
 {
     struct wal_decoder d;
     struct wal_record rec;
@@ -18,7 +18,7 @@ static int scan_one(struct wal_source *src, struct wal_detail *detail, uint64_t 
     do {
         err = wal_decoder_next(&d, &rec);
     } while (err == 0);
-    *out_good = d.valid_off;
+    *out_valid_end = d.valid_off;
     ensure(d.valid_off <= src->size);
     wal_decoder_deinit(&d);
     return err;
@@ -43,7 +43,7 @@ static int copy_bytes(struct wal_source *src, struct env_file *to)
     return err;
 }
 
-static int copy_aside(struct env_disk *disk, struct wal_source *src, const char *path)
+static int save_broken_copy(struct env_disk *disk, struct wal_source *src, const char *path)
 {
     struct buf broken = BUF_INIT;
     struct env_file *to;
@@ -65,9 +65,9 @@ static int copy_aside(struct env_disk *disk, struct wal_source *src, const char 
 
 static int repair_file(const struct wal_options *opts, struct wal_source *src, const char *path)
 {
-    uint64_t good;
+    uint64_t valid_end;
     log_info("repairing", LOG_STR("path", path));
-    int err = scan_one(src, opts->detail, &good);
+    int err = scan_one(src, opts->detail, &valid_end);
     if (err == ERR_END) {
         log_info("repaired", LOG_STR("path", path), LOG_STR("error", "EOF"));
         return 0;
@@ -76,17 +76,17 @@ static int repair_file(const struct wal_options *opts, struct wal_source *src, c
         log_warn("failed to repair", LOG_STR("path", path), LOG_ERR(err));
         return err;
     }
-    ensure(good < src->size); /* what is cut off is there */
-    err = copy_aside(opts->disk, src, path);
+    ensure(valid_end < src->size); /* what is cut off is there */
+    err = save_broken_copy(opts->disk, src, path);
     if (err == 0) {
-        err = src->file->ops->truncate(src->file, good);
+        err = src->file->ops->truncate(src->file, valid_end);
     }
     if (err == 0 && !opts->no_sync) {
         err = src->file->ops->sync(src->file);
     }
     if (err != 0) {
         wal_detail_set(opts->detail, "failed to repair WAL file %s: %s", path,
-                       opts->disk->ops->last_text(opts->disk));
+                       opts->disk->ops->last_error_text(opts->disk));
         return err;
     }
     log_info("repaired", LOG_STR("path", path), LOG_STR("error", "unexpected EOF"));
@@ -95,7 +95,7 @@ static int repair_file(const struct wal_options *opts, struct wal_source *src, c
 
 int wal_repair(const struct wal_options *opts)
 {
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     struct wal_names names;
     struct wal_source *src;
     size_t count;
@@ -116,13 +116,13 @@ int wal_repair(const struct wal_options *opts)
     return err;
 }
 
-int wal_recover(const struct wal_options *opts, struct raft_entry_id at, struct wal **out,
+int wal_recover(const struct wal_options *opts, struct raft_entry_id snapshot, struct wal **out,
                 struct wal_contents *contents)
 {
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     for (bool is_repaired = false;; is_repaired = true) {
         struct wal *w;
-        int err = wal_open(opts, at, true, &w);
+        int err = wal_open(opts, snapshot, true, &w);
         if (err != 0) {
             return err;
         }

@@ -2,7 +2,7 @@
  *
  * wal/verify: checks that the open segments are still the files that a restart would read.
  */
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "wal/internal.h"
 
 bool wal_is_unlinked(struct env_file *f, const char *path, int *out_err)
@@ -37,7 +37,7 @@ static int last_write_verify(const struct wal *w, struct env_file *f)
 
 int wal_verify_active(struct wal *w)
 {
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     const struct wal_source *tail = wal_tail(w);
     if (tail->file->ops->check_path == NULL) {
         return 0;
@@ -49,7 +49,7 @@ int wal_verify_active(struct wal *w)
 
 bool wal_has_lost_segment(const struct wal *w)
 {
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     for (size_t i = 0; i + 1 < w->segment_count; i++) {
         if (segment_verify(w, &w->segments[i]) != 0) {
             return true;

@@ -9,13 +9,13 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/failpoint.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
 #include "wal/internal.h"
 
 enum {
-    OUT_WRITE_BYTES = 1 << 20, /* records that wait for a write */
-    OUT_KEEP_BYTES = 8 << 20,  /* a buffer above this is given back after it */
+    WRITE_BUF_FLUSH_BYTES = 1 << 20, /* records that wait for a write */
+    WRITE_BUF_KEEP_BYTES = 8 << 20,  /* a buffer above this is given back after it */
 };
 
 /* A tail that is not zeroed is left after the first of these, given that a spare is ready. */
@@ -36,26 +36,26 @@ struct wal *wal_new(const struct wal_options *opts, enum wal_mode mode)
     w->disk = opts->disk;
     w->dir = mem_strdup(opts->dir);
     w->segment_bytes = opts->segment_bytes != 0 ? opts->segment_bytes : LIMIT_WAL_SEGMENT_BYTES;
-    w->emission = opts->emission;
+    w->encoding = opts->encoding;
     w->mode = mode;
     w->no_sync = opts->no_sync;
-    w->zero_spares = opts->zero_spares;
-    w->kept = opts->kept;
+    w->zero_segments = opts->zero_segments;
+    w->max_segments = opts->max_segments;
     buf_init(&w->metadata);
-    buf_init(&w->out);
+    buf_init(&w->write_buf);
     return w;
 }
 
 void wal_free(struct wal *w)
 {
-    ensure(!w->spare_is_under_way);
-    if (w->spare != NULL) {
-        w->spare->ops->close(w->spare);
+    ensure(!w->prealloc_in_flight);
+    if (w->prealloc_file != NULL) {
+        w->prealloc_file->ops->close(w->prealloc_file);
     }
-    mem_free(w->spare_path);
+    mem_free(w->prealloc_path);
     wal_sources_close(w->segments, w->segment_count);
     buf_deinit(&w->metadata);
-    buf_deinit(&w->out);
+    buf_deinit(&w->write_buf);
     mem_free(w->dir);
     mem_free(w);
 }
@@ -65,13 +65,13 @@ int wal_close(struct wal *w)
     if (w == NULL) {
         return 0;
     }
-    ensure(!w->spare_is_under_way);
-    ensure(w->mode == WAL_MODE_APPEND || w->spare == NULL);
+    ensure(!w->prealloc_in_flight);
+    ensure(w->mode == WAL_MODE_APPEND || w->prealloc_file == NULL);
     int err = w->failed;
     if (w->mode == WAL_MODE_APPEND && err == 0) {
         err = wal_sync(w);
     }
-    wal_spare_drop(w);
+    wal_prealloc_discard(w);
     wal_free(w);
     return err;
 }
@@ -80,7 +80,7 @@ void wal_segment_push(struct wal *w, struct wal_source s)
 {
     ensure(w->segment_count == 0 || s.name.seq == wal_tail(w)->name.seq + 1);
     ensure(s.file != NULL);
-    ARRAY_ROOM(w->segments, w->segment_count, w->segment_cap, 8);
+    ARRAY_RESERVE(w->segments, w->segment_count, w->segment_cap, 8);
     w->segments[w->segment_count++] = s;
 }
 
@@ -94,58 +94,58 @@ int wal_fail(struct wal *w, int err, const char *what)
         wal_name_format(name, wal_tail(w)->name);
         w->failed = err;
         wal_detail_set(&w->detail, "wal: %s: in file '%s' at position: %" PRIu64 ": %s", what, name,
-                       w->offset, w->disk->ops->last_text(w->disk));
+                       w->offset, w->disk->ops->last_error_text(w->disk));
     }
     return err;
 }
 
 /* The first begin of a page from off on. */
-static uint64_t page_from(uint64_t off)
+static uint64_t round_up_to_page(uint64_t off)
 {
     return (off + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
 }
 
 /* Of a page that is not in memory and is written in part the kernel reads the rest first, from the disk.
  * So the last one is written whole: zeros over zeros. */
-static size_t fill_page(struct wal *w, uint64_t end)
+static size_t page_padding(struct wal *w, uint64_t end)
 {
-    uint64_t whole = page_from(end);
-    if (end <= w->whole_to || whole > w->segment_bytes) {
+    uint64_t whole = round_up_to_page(end);
+    if (end <= w->padded_to || whole > w->segment_bytes) {
         return 0;
     }
-    w->whole_to = whole;
+    w->padded_to = whole;
     return (size_t)(whole - end);
 }
 
-int wal_write_out(struct wal *w, struct env_file *f)
+int wal_write_buffer(struct wal *w, struct env_file *f)
 {
     static const uint8_t zeros[PAGE_BYTES];
-    size_t len = w->out.len;
+    size_t len = w->write_buf.len;
     ensure(len % 8 == 0);
     ensure(w->offset % 8 == 0);
     ensure(w->failed == 0);
     ensure(len > 0); /* I4 */
-    struct slice parts[2] = {buf_slice(&w->out), {zeros, fill_page(w, w->offset + len)}};
+    struct slice parts[2] = {buf_slice(&w->write_buf), {zeros, page_padding(w, w->offset + len)}};
     int err = f->ops->write_at(f, parts, 2, w->offset);
     if (err != 0) {
         return wal_fail(w, err, "write failed");
     }
     w->last_write.offset = w->offset;
     w->last_write.len = (size_t)u64_min(len, sizeof(w->last_write.bytes));
-    memcpy(w->last_write.bytes, w->out.data, w->last_write.len);
+    memcpy(w->last_write.bytes, w->write_buf.data, w->last_write.len);
     w->bytes_written += len;
     w->offset += len;
     w->is_dirty = true;
-    buf_clear(&w->out);
-    if (w->out.cap > OUT_KEEP_BYTES) {
-        buf_deinit(&w->out);
+    buf_clear(&w->write_buf);
+    if (w->write_buf.cap > WRITE_BUF_KEEP_BYTES) {
+        buf_deinit(&w->write_buf);
     }
     return 0;
 }
 
-static uint64_t cut_at(const struct wal *w)
+static uint64_t cut_threshold(const struct wal *w)
 {
-    bool is_early = w->zero_spares && !w->tail_is_zeroed && w->spare != NULL;
+    bool is_early = w->zero_segments && !w->tail_is_zeroed && w->prealloc_file != NULL;
     ensure(w->segment_bytes > 0);
     return is_early ? w->segment_bytes / EARLY_CUT_DIVISOR : w->segment_bytes;
 }
@@ -154,7 +154,7 @@ int wal_append(struct wal *w, const struct raft_entry *entries, size_t count,
                const struct raft_hard_state *hs)
 {
     ensure(w->mode == WAL_MODE_APPEND);
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     if (w->failed != 0) {
         return w->failed;
     }
@@ -164,28 +164,28 @@ int wal_append(struct wal *w, const struct raft_entry *entries, size_t count,
     if (hs != NULL && !raft_hard_state_is_empty(hs)) {
         put_hard_state(w, hs);
     }
-    w->is_dirty = w->is_dirty || w->out.len > 0;
+    w->is_dirty = w->is_dirty || w->write_buf.len > 0;
     w->needs_sync = w->needs_sync || count > 0;
-    return w->out.len > OUT_WRITE_BYTES ? wal_write(w) : 0;
+    return w->write_buf.len > WRITE_BUF_FLUSH_BYTES ? wal_write(w) : 0;
 }
 
 int wal_write(struct wal *w)
 {
     ensure(w->mode == WAL_MODE_APPEND);
-    ensure_lane(LANE_LOG);
-    if (w->failed != 0 || w->out.len == 0) {
+    assert_thread(THREAD_WAL);
+    if (w->failed != 0 || w->write_buf.len == 0) {
         return w->failed;
     }
-    int err = wal_write_out(w, wal_tail(w)->file);
-    return err == 0 && w->offset >= cut_at(w) ? wal_cut(w) : err;
+    int err = wal_write_buffer(w, wal_tail(w)->file);
+    return err == 0 && w->offset >= cut_threshold(w) ? wal_cut(w) : err;
 }
 
 static void put_entry(struct wal *w, const struct raft_entry *e)
 {
     ensure(e->index > 0);
     uint8_t head[RAFTPB_ENTRY_HEAD_MAX];
-    size_t n = raftpb_entry_head(e, w->emission, head);
-    wal_record_put(&w->out, WAL_RECORD_ENTRY, slice_make(head, n), e->data, &w->chain);
+    size_t n = raftpb_entry_head(e, w->encoding, head);
+    wal_record_put(&w->write_buf, WAL_RECORD_ENTRY, slice_make(head, n), e->data, &w->crc);
     w->last_index = e->index;
 }
 
@@ -200,7 +200,7 @@ static void put_hard_state(struct wal *w, const struct raft_hard_state *hs)
         bytes[n++] = (uint8_t)((i + 1) << 3);
         n += varint_put(bytes + n, fields[i]);
     }
-    wal_record_put(&w->out, WAL_RECORD_STATE, slice_make(bytes, n), SLICE_NULL, &w->chain);
+    wal_record_put(&w->write_buf, WAL_RECORD_STATE, slice_make(bytes, n), SLICE_NULL, &w->crc);
     if (hs->term != w->hard_state.term || hs->vote != w->hard_state.vote) {
         w->needs_sync = true;
     }
@@ -212,8 +212,8 @@ int wal_touch(struct wal *w)
     static const uint8_t zeros[8];
     const struct slice part = {zeros, sizeof(zeros)};
     int err = wal_write(w);
-    uint64_t at = page_from(w->offset); /* without a record: theirs are not written again */
-    ensure(at >= w->offset);            /* I2 */
+    uint64_t at = round_up_to_page(w->offset); /* without a record: theirs are not written again */
+    ensure(at >= w->offset);                   /* I2 */
     if (err != 0 || at + sizeof(zeros) > w->segment_bytes) {
         return err;
     }
@@ -229,7 +229,7 @@ int wal_touch(struct wal *w)
 int wal_sync(struct wal *w)
 {
     ensure(w->mode == WAL_MODE_APPEND);
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     int err = wal_write(w);
     if (err != 0 || !w->is_dirty) {
         return err;
@@ -258,9 +258,9 @@ bool wal_needs_sync(const struct wal *w)
 void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap)
 {
     struct buf bytes = BUF_INIT;
-    ensure(w->out.len % 8 == 0);
-    raftpb_wal_snapshot_encode(&bytes, snap, w->emission);
-    wal_record_put(&w->out, WAL_RECORD_SNAPSHOT, buf_slice(&bytes), SLICE_NULL, &w->chain);
+    ensure(w->write_buf.len % 8 == 0);
+    raftpb_wal_snapshot_encode(&bytes, snap, w->encoding);
+    wal_record_put(&w->write_buf, WAL_RECORD_SNAPSHOT, buf_slice(&bytes), SLICE_NULL, &w->crc);
     buf_deinit(&bytes);
     if (snap->index > w->last_index) {
         w->last_index = snap->index; /* a follower's log starts again behind it */
@@ -270,7 +270,7 @@ void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap)
 /* A start passes over snapshots that no hard state commits (etcd's does, too).  What the file of a
  * restarted member has applied may be ahead of the last commit index written, and the files behind
  * the snapshot go next. */
-static void put_commit_of(struct wal *w, const struct raft_snapshot_meta *snap)
+static void commit_snapshot_index(struct wal *w, const struct raft_snapshot_meta *snap)
 {
     struct raft_hard_state hs = w->hard_state;
     ensure(snap->index <= w->last_index);
@@ -283,22 +283,22 @@ static void put_commit_of(struct wal *w, const struct raft_snapshot_meta *snap)
 int wal_append_snapshot(struct wal *w, const struct raft_snapshot_meta *snap)
 {
     ensure(w->mode == WAL_MODE_APPEND);
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     /* 3.5+ refuse to write one without a configuration. */
     ensure(snap->index == 0 || snap->conf.voters.count > 0);
     if (w->failed != 0) {
         return w->failed;
     }
     wal_put_snapshot(w, snap);
-    put_commit_of(w, snap);
+    commit_snapshot_index(w, snap);
     w->is_dirty = true;
     return wal_sync(w);
 }
 
-void wal_emission_set(struct wal *w, enum raftpb_emission emission)
+void wal_set_encoding(struct wal *w, enum raftpb_encoding encoding)
 {
-    ensure_lane(LANE_LOG);
-    w->emission = emission;
+    assert_thread(THREAD_WAL);
+    w->encoding = encoding;
 }
 
 /* ---- old segments ---- */
@@ -306,7 +306,7 @@ void wal_emission_set(struct wal *w, enum raftpb_emission emission)
 void wal_release_to(struct wal *w, raft_index index)
 {
     size_t n = w->segment_count == 0 ? 0 : w->segment_count - 1;
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     for (size_t i = 0; i < w->segment_count; i++) {
         if (w->segments[i].name.index >= index) {
             n = i == 0 ? 0 : i - 1;
@@ -366,8 +366,8 @@ void wal_check(const struct wal *w)
         return;
     }
     ensure(w->offset % 8 == 0);
-    ensure(w->out.len == 0 || w->is_dirty);
+    ensure(w->write_buf.len == 0 || w->is_dirty);
     ensure(w->metadata.len > 0);
     ensure(w->is_dirty || !w->needs_sync);
-    ensure((w->spare == NULL) == (w->spare_path == NULL) || w->spare_is_under_way);
+    ensure((w->prealloc_file == NULL) == (w->prealloc_path == NULL) || w->prealloc_in_flight);
 }

@@ -17,7 +17,7 @@
  *             I3  every open segment is locked (OFD); the last of them is the tail.
  *             I4  after a failed write or sync nothing is written any more.
  * Ownership   wal_contents owns its entries (each holds a reference to a shared chunk).
- * Thread      A struct wal belongs to the log lane.  wal_spare_run, wal_read_range, wal_purge,
+ * Thread      A struct wal belongs to the log lane.  wal_prealloc_run, wal_read_range, wal_purge,
  *             wal_newest_snapshot: any thread.
  * Limits      LIMIT_WAL_SEGMENT_BYTES; a batch is bounded by its caller.
  * Failure     ERR_TRUNCATED torn tail (repairable), ERR_CHECKSUM, ERR_MALFORMED, ERR_GAP,
@@ -38,7 +38,7 @@ struct wal;
 enum { WAL_DETAIL_MAX = 384 };
 
 /* Text of the last failure: what, which file, which offset.  Empty when nothing is known. */
-struct wal_detail {
+struct wal_error_text {
     char text[WAL_DETAIL_MAX];
 };
 
@@ -46,18 +46,18 @@ struct wal_options {
     struct env_disk *disk;
     const char *dir;        /* holds the segments directly; copied */
     uint64_t segment_bytes; /* 0 = LIMIT_WAL_SEGMENT_BYTES */
-    enum raftpb_emission emission;
-    bool no_sync;     /* --unsafe-no-fsync */
-    bool zero_spares; /* write zeros into spares, not only fallocate (faster syncs later) */
-    /* With zero_spares: beyond so many, the oldest segment is the next spare; 0 = never. */
-    unsigned kept;
-    struct wal_detail *detail; /* filled on failure when there is no struct wal; may be NULL */
+    enum raftpb_encoding encoding;
+    bool no_sync;       /* --unsafe-no-fsync */
+    bool zero_segments; /* write zeros into spares, not only fallocate (faster syncs later) */
+    /* With zero_segments: beyond so many, the oldest segment is the next spare; 0 = never. */
+    unsigned max_segments;
+    struct wal_error_text *detail; /* filled on failure when there is no struct wal; may be NULL */
 };
 
 /* ---- life ---- */
 
 /* The directory of a member's log, freed by the caller.  given: --wal-dir; NULL or "": the usual one. */
-char *wal_dir_of(const char *data_dir, const char *given);
+char *wal_dir_of(const char *data_dir, const char *wal_dir_flag);
 
 /* True when the directory holds a name that ends in ".wal". */
 bool wal_exists(struct env_disk *disk, const char *dir);
@@ -92,7 +92,7 @@ raft_index wal_contents_drop_stale(struct wal_contents *c, raft_term term);
 
 /* Segments from the one that holds `at` on; write also locks them (ERR_LOCKED). wal_read_all must
  * follow before anything is appended. */
-MUST_USE int wal_open(const struct wal_options *opts, struct raft_entry_id at, bool write,
+MUST_USE int wal_open(const struct wal_options *opts, struct raft_entry_id snapshot, bool write,
                       struct wal **out);
 /* For writing: reads to the end, zeroes what lies behind it and is then ready to append. A torn
  * tail is ERR_TRUNCATED (see wal_repair).  Read-only: a torn tail is the end; a missing snapshot
@@ -101,8 +101,8 @@ MUST_USE int wal_read_all(struct wal *w, struct wal_contents *out);
 /* Cuts the torn tail of the last segment (copy in <name>.broken). */
 MUST_USE int wal_repair(const struct wal_options *opts);
 /* wal_open for writing, wal_read_all, and one repair in between if the tail is torn. */
-MUST_USE int wal_recover(const struct wal_options *opts, struct raft_entry_id at, struct wal **out,
-                         struct wal_contents *contents);
+MUST_USE int wal_recover(const struct wal_options *opts, struct raft_entry_id snapshot,
+                         struct wal **out, struct wal_contents *contents);
 /* Announces that wal_close follows soon. Spares are no longer filled with zeros, which takes
  * seconds on a busy disk and only makes later syncs faster. Appending still works. Any thread. */
 void wal_prepare_close(struct wal *w);
@@ -129,7 +129,7 @@ bool wal_needs_sync(const struct wal *w);
 /* Written and synced at once.  The `.snap` and the backend come first (storage-formats 4.2). */
 MUST_USE int wal_append_snapshot(struct wal *w, const struct raft_snapshot_meta *snap);
 /* Records appended from now on (the level rose). */
-void wal_emission_set(struct wal *w, enum raftpb_emission emission);
+void wal_set_encoding(struct wal *w, enum raftpb_encoding encoding);
 
 /* Checks that a restart would find the active segment. Costs two stat calls and one small read. Log lane.
  * Returns 0, ERR_NOT_FOUND (removed or renamed), ERR_EXISTS (replaced by another file) or ERR_MISMATCH
@@ -140,7 +140,7 @@ bool wal_has_lost_segment(const struct wal *w);
 
 /* ---- the spare: next segment, made ahead ---- */
 
-struct wal_spare_job {
+struct wal_prealloc_job {
     struct env_disk *disk;
     const char *dir; /* the wal's */
     char *path;
@@ -148,22 +148,22 @@ struct wal_spare_job {
     uint64_t keep_free_bytes;
     bool zero;
     const _Atomic bool *is_closing; /* the wal's; see wal_prepare_close */
-    unsigned kept;
+    unsigned max_segments;
     struct env_file *file;
     int err;
-    bool is_out; /* out: nor was there room for a part of it */
+    bool is_out_of_space; /* out: nor was there room for a part of it */
 };
 
 /* A new spare must leave this many bytes free on the disk, or it fails with ERR_NO_SPACE. Log lane. */
 void wal_keep_free_set(struct wal *w, uint64_t bytes);
 /* Log lane: false when a spare is there or under way, or the wal failed. */
-bool wal_spare_begin(struct wal *w, struct wal_spare_job *job);
+bool wal_prealloc_begin(struct wal *w, struct wal_prealloc_job *job);
 /* Any thread: takes an old segment or makes a file; locks, preallocates (and zeroes) it. */
-void wal_spare_run(struct wal_spare_job *job);
+void wal_prealloc_run(struct wal_prealloc_job *job);
 /* Log lane, always after begin: takes the file.  Returns the job's error; ERR_NO_SPACE means: the
  * segment in use is the last one, stop taking writes (architecture.md, When things go wrong). The
  * wal itself stays good. */
-int wal_spare_end(struct wal *w, struct wal_spare_job *job);
+int wal_prealloc_end(struct wal *w, struct wal_prealloc_job *job);
 /* True after a spare could not be made for want of space, until one could. */
 bool wal_is_short_of_space(const struct wal *w);
 /* And there is not even room for a few small records: neither on the disk nor in the segment. */
@@ -186,7 +186,7 @@ MUST_USE int wal_newest_snapshot(const struct wal_options *opts, struct raft_sna
 struct wal_cursor {
     uint64_t seq;
     uint64_t offset;
-    uint32_t chain;
+    uint32_t crc;
     raft_index next_index; /* 0 = nothing known */
 };
 

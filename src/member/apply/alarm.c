@@ -98,7 +98,7 @@ static void deactivate(struct apply *a, struct schema_alarm alarm, struct buf *b
         return;
     }
     /* An etcd takes it away, so everybody does. */
-    out->took_alarm =
+    out->cleared_manual_alarm =
         alarm.member_id == a->o.member_id && alarm.is_by_quota && !a->alarms[i].is_by_quota;
     ensure(a->alarm_count > 0);
     schema_delete_alarm(a->o.backend, alarm);
@@ -108,17 +108,18 @@ static void deactivate(struct apply *a, struct schema_alarm alarm, struct buf *b
     append_row(body, alarm);
 }
 
-void apply_alarm_by_hand(struct buf *body, struct schema_alarm alarm, bool is_on)
+void apply_encode_manual_alarm(struct buf *body, struct schema_alarm alarm, bool is_active)
 {
-    wire_append_u64(body, 1, is_on ? ALARM_ACTIVATE : ALARM_DEACTIVATE);
+    wire_append_u64(body, 1, is_active ? ALARM_ACTIVATE : ALARM_DEACTIVATE);
     wire_append_u64(body, 2, alarm.member_id);
     wire_append_u64(body, 3, (uint64_t)alarm.type);
 }
 
-void apply_alarm_by_quota(struct buf *body, uint64_t member_id, bool is_on)
+void apply_encode_quota_alarm(struct buf *body, uint64_t member_id, bool is_active)
 {
-    apply_alarm_by_hand(
-        body, (struct schema_alarm){.member_id = member_id, .type = SCHEMA_ALARM_NOSPACE}, is_on);
+    apply_encode_manual_alarm(
+        body, (struct schema_alarm){.member_id = member_id, .type = SCHEMA_ALARM_NOSPACE},
+        is_active);
     wire_append_u64(body, FIELD_BY_QUOTA, 1);
 }
 

@@ -2,14 +2,14 @@
 #include "apply/apply.h"
 
 #include "apply/internal.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 
 enum { APPLY_ARENA_BYTES = 16 * 1024, COST_PUT_BYTES = 256 };
 
 struct apply *apply_create(const struct apply_options *opts)
 {
     ensure(opts->store != NULL);
-    ensure(opts->level != NULL);
+    ensure(opts->compat_version != NULL);
     struct apply *a = mem_zalloc(sizeof(*a));
     a->o = *opts;
     arena_init(&a->arena, APPLY_ARENA_BYTES);
@@ -68,7 +68,7 @@ static int decode_body(struct apply *a)
 }
 
 /* The first message or string with this number; empty: none. */
-static struct slice field_of(struct slice in, uint32_t field)
+static struct slice first_field(struct slice in, uint32_t field)
 {
     struct wire_scan s;
     wire_scan_init(&s, in);
@@ -89,18 +89,19 @@ struct slice apply_first_key(struct slice data)
     }
     switch (s.field) {
     case WIRE_INTERNAL_PUT:
-    case WIRE_INTERNAL_DELETE_RANGE: return field_of(s.bytes, 1);
-    case WIRE_INTERNAL_TXN: return field_of(field_of(s.bytes, 1), 3); /* of its first compare */
+    case WIRE_INTERNAL_DELETE_RANGE: return first_field(s.bytes, 1);
+    case WIRE_INTERNAL_TXN:
+        return first_field(first_field(s.bytes, 1), 3); /* of its first compare */
     default: return SLICE_NULL;
     }
 }
 
 int apply_begin(struct apply *a, struct slice data, uint64_t *out_id)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     arena_reset(&a->arena);
     int err = wire_internal_decode(data, &a->req);
-    a->is_v2 = (err != 0 || a->req.has_old_id) && wire_v2_request_decode(data, &a->v2);
+    a->is_v2 = (err != 0 || a->req.has_legacy_id) && wire_v2_request_decode(data, &a->v2);
     if (a->is_v2) {
         *out_id = a->v2.id;
         return 0;
@@ -133,7 +134,7 @@ static uint64_t request_cost(const struct apply *a)
 }
 
 /* What the active alarms refuse: peer-protocol 4.9, CORRUPT first. */
-static int alarm_gate(const struct apply *a)
+static int check_alarms(const struct apply *a)
 {
     ensure(a->alarm_count <= APPLY_ALARMS_MAX);
     if (a->alarm_count == 0 || a->is_v2) {
@@ -149,17 +150,17 @@ static int alarm_gate(const struct apply *a)
 }
 
 /* All that refuses an entry as a whole. */
-static int gates(struct apply *a)
+static int check_entry(struct apply *a)
 {
-    int err = alarm_gate(a);
+    int err = check_alarms(a);
     ensure(!a->is_v2);
-    return err != 0 ? err : apply_permit_entry(a);
+    return err != 0 ? err : apply_authorize_entry(a);
 }
 
 int apply_prefetch(struct apply *a, bool has_waiter, struct mvcc_values *v)
 {
-    ensure_lane(LANE_LOOP);
-    if (a->is_v2 || mvcc_is_half_written(a->o.store) || gates(a) != 0) {
+    assert_thread(THREAD_MAIN);
+    if (a->is_v2 || mvcc_write_is_suspended(a->o.store) || check_entry(a) != 0) {
         return 0;
     }
     switch (a->req.which) {
@@ -182,12 +183,12 @@ static int run_compaction(struct apply *a, struct apply_result *out)
     return err;
 }
 
-static int run_store(struct apply *a, struct mvcc_values *v, const struct apply_now *now,
+static int run_store(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
                      struct buf *body, struct apply_result *out)
 {
     ensure(!a->is_v2);
     if (apply_is_auth_request(a->req.which)) {
-        return apply_auth_request(a, now, body);
+        return apply_auth_request(a, ctx, body);
     }
     switch (a->req.which) {
     case WIRE_INTERNAL_PUT: return mvcc_apply_put(a->o.store, &a->put, v, body);
@@ -196,7 +197,7 @@ static int run_store(struct apply *a, struct mvcc_values *v, const struct apply_
     case WIRE_INTERNAL_COMPACTION: return run_compaction(a, out);
     case WIRE_INTERNAL_LEASE_GRANT:
     case WIRE_INTERNAL_LEASE_REVOKE:
-    case WIRE_INTERNAL_LEASE_CHECKPOINT: return apply_lease_request(a, now->now_ms, body);
+    case WIRE_INTERNAL_LEASE_CHECKPOINT: return apply_lease_request(a, ctx->now_ms, body);
     case WIRE_INTERNAL_ALARM: return apply_alarm_request(a, body, out);
     case WIRE_INTERNAL_CLUSTER_VERSION_SET:
     case WIRE_INTERNAL_MEMBER_ATTR_SET:
@@ -209,36 +210,36 @@ static int run_store(struct apply *a, struct mvcc_values *v, const struct apply_
 
 /* I1, and one entry is one revision at most.  An answer that is too long is found when its effect
  * is there. */
-static void rev_ensure(const struct apply *a, int err, int64_t before)
+static void assert_revision(const struct apply *a, int err, int64_t before)
 {
-    int64_t now = mvcc_rev(a->o.store);
-    ensure(now == before || now == before + 1);
-    ensure(now == before || err == 0 || err == ERR_RPC_RESPONSE_TOO_LARGE);
+    int64_t after = mvcc_rev(a->o.store);
+    ensure(after == before || after == before + 1);
+    ensure(after == before || err == 0 || err == ERR_RPC_RESPONSE_TOO_LARGE);
 }
 
-int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_now *now, struct buf *body,
-              struct apply_result *out)
+int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
+              struct buf *body, struct apply_result *out)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     *out = (struct apply_result){.which = a->is_v2 ? WIRE_INTERNAL_V2 : a->req.which};
     if (a->is_v2) {
         return apply_v2_request(a, out);
     }
     int64_t before = mvcc_rev(a->o.store);
-    int err = mvcc_is_half_written(a->o.store) ? 0 : gates(a);
+    int err = mvcc_write_is_suspended(a->o.store) ? 0 : check_entry(a);
     if (err == 0) {
-        err = run_store(a, v, now, body, out);
+        err = run_store(a, v, ctx, body, out);
     }
     if (err != 0 && !err_is_rpc(err)) {
         return err;
     }
-    rev_ensure(a, err, before);
+    assert_revision(a, err, before);
     if (out->rev == 0) {
         out->rev = mvcc_rev(a->o.store);
     }
     uint64_t cost = request_cost(a);
-    out->is_over_quota = err == 0 && cost > 0 && now->quota_bytes > 0 &&
-                         now->used_bytes + cost >= (uint64_t)now->quota_bytes;
+    out->is_over_quota = err == 0 && cost > 0 && ctx->quota_bytes > 0 &&
+                         ctx->used_bytes + cost >= (uint64_t)ctx->quota_bytes;
     out->lease_granted = err == 0 && a->req.which == WIRE_INTERNAL_LEASE_GRANT;
     out->lease_removed = err == 0 && a->req.which == WIRE_INTERNAL_LEASE_REVOKE;
     out->has_txn_succeeded =

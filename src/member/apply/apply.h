@@ -44,8 +44,9 @@ struct apply_options {
     struct auth_store *auth;
     struct membership *members;
     uint64_t member_id;
-    const struct level_now *level; /* outlives it */
-    bool ignores_strangers; /* attributes of who never was a member; for no member of a cluster */
+    const struct compat_state *compat_version; /* outlives it */
+    bool
+        ignore_unknown_members; /* attributes of who never was a member; for no member of a cluster */
     bool has_persisted_checkpoints; /* LeaseCheckpointPersist */
 };
 
@@ -60,12 +61,12 @@ void apply_downgrade_load(struct apply *a, const struct schema_downgrade *d);
 /* ---- one entry ---- */
 
 struct apply_result {
-    int err;            /* for the waiting client */
-    uint32_t which;     /* WIRE_INTERNAL_*: the request */
-    int64_t rev;        /* header revision */
-    bool is_over_quota; /* this member must raise NOSPACE */
-    bool took_alarm;    /* it took back its own NOSPACE, and a person had set it meanwhile */
-    bool is_compaction; /* accepted: compact_rev */
+    int err;                   /* for the waiting client */
+    uint32_t which;            /* WIRE_INTERNAL_*: the request */
+    int64_t rev;               /* header revision */
+    bool is_over_quota;        /* this member must raise NOSPACE */
+    bool cleared_manual_alarm; /* it took back its own NOSPACE, and a person had set it meanwhile */
+    bool is_compaction;        /* accepted: compact_rev */
     int64_t compact_rev;
     bool is_v2; /* a request of the v2 store: an etcd 3.5 is among the members */
     bool version_changed;
@@ -87,20 +88,20 @@ MUST_USE int apply_begin(struct apply *a, struct slice data, uint64_t *out_id);
 MUST_USE int apply_prefetch(struct apply *a, bool has_waiter, struct mvcc_values *v);
 
 /* Where an entry is applied. */
-struct apply_now {
+struct apply_context {
     uint64_t index;      /* of the entry */
     uint64_t now_ms;     /* for the ends of leases and tokens: this member's own */
     uint64_t used_bytes; /* backend_used_bytes, for the quota */
     int64_t quota_bytes; /* <= 0: none */
 };
 /* body NULL: nobody waits. */
-MUST_USE int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_now *now,
+MUST_USE int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
                        struct buf *body, struct apply_result *out);
 
 /* ---- may he?  The same checks for who reads here and for entries (client-api 2.6.4) ---- */
 
-MUST_USE int apply_permit_txn(struct apply *a, const struct auth_who *who,
-                              const struct wire_txn_req *txn);
+MUST_USE int apply_authorize_txn(struct apply *a, const struct auth_info *identity,
+                                 const struct wire_txn_req *txn);
 /* Checks a request before it is proposed, against the users and roles that this member has applied.
  * The check at apply time is the same and decides. In addition, anonymous callers are rejected even
  * if the request names no key.
@@ -109,23 +110,26 @@ MUST_USE int apply_permit_txn(struct apply *a, const struct auth_who *who,
  * txn          the decoded body if `which` is WIRE_INTERNAL_TXN; otherwise unused.
  *
  * Returns 0 or the error that applying the entry would give. Thread: main loop. */
-MUST_USE int apply_permit_request(struct apply *a, const struct auth_who *who, uint32_t which,
-                                  struct slice body, const struct wire_txn_req *txn);
+MUST_USE int apply_authorize_request(struct apply *a, const struct auth_info *identity,
+                                     uint32_t which, struct slice body,
+                                     const struct wire_txn_req *txn);
 /* Returns true if `txn` puts or deletes a key that the caller may not read. Thread: main loop. */
-bool apply_writes_unreadable(struct apply *a, const struct auth_who *who,
+bool apply_writes_unreadable(struct apply *a, const struct auth_info *identity,
                              const struct wire_txn_req *txn);
 /* Every key of the lease: to write it, to read it. An unknown lease has none. */
-MUST_USE int apply_permit_lease(struct apply *a, const struct auth_who *who, int64_t id);
-MUST_USE int apply_permit_lease_read(struct apply *a, const struct auth_who *who, int64_t id);
+MUST_USE int apply_authorize_lease_write(struct apply *a, const struct auth_info *identity,
+                                         int64_t id);
+MUST_USE int apply_authorize_lease_read(struct apply *a, const struct auth_info *identity,
+                                        int64_t id);
 
 /* ---- alarms ---- */
 
 /* AlarmRequest: a member raises its own NOSPACE because of its quota, or takes it back.  Both say so
  * in a field that no etcd knows: what is told to others stays the same.  Clients cannot send it
  * (service/maintenance encodes anew). */
-void apply_alarm_by_quota(struct buf *body, uint64_t member_id, bool is_on);
+void apply_encode_quota_alarm(struct buf *body, uint64_t member_id, bool is_active);
 /* The same as a person does it. */
-void apply_alarm_by_hand(struct buf *body, struct schema_alarm alarm, bool is_on);
+void apply_encode_manual_alarm(struct buf *body, struct schema_alarm alarm, bool is_active);
 
 /* ---- state ---- */
 

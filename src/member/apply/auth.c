@@ -4,11 +4,11 @@
  */
 #include "apply/internal.h"
 
-enum { TEXTS_MAX = 5 };
+enum { FIELDS_MAX = 5 };
 
 /* The fields of all these requests: texts, and messages of one level. */
 struct auth_req {
-    struct slice text[TEXTS_MAX]; /* by field number; data NULL: it did not come */
+    struct slice field[FIELDS_MAX]; /* by field number; data NULL: it did not come */
 };
 
 static int req_decode(struct slice in, struct auth_req *out)
@@ -16,9 +16,9 @@ static int req_decode(struct slice in, struct auth_req *out)
     struct auth_req r = {{SLICE_NULL}};
     struct wire_scan s;
     for (wire_scan_init(&s, in); wire_scan_next(&s);) {
-        if (s.type == WIRE_LEN && s.field < TEXTS_MAX) {
+        if (s.type == WIRE_LEN && s.field < FIELDS_MAX) {
             /* Present, also when it is empty. */
-            r.text[s.field] = s.bytes.data != NULL ? s.bytes : SLICE_LIT("");
+            r.field[s.field] = s.bytes.data != NULL ? s.bytes : SLICE_LIT("");
         }
     }
     if (s.err == 0) {
@@ -32,33 +32,33 @@ bool apply_is_auth_request(uint32_t which)
     return which >= WIRE_INTERNAL_AUTH_ENABLE && which <= WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION;
 }
 
-struct auth_who apply_who(const struct apply *a)
+struct auth_info apply_entry_identity(const struct apply *a)
 {
     ensure(!a->is_v2);
-    return (struct auth_who){.user = a->req.username,
-                             .revision = a->req.auth_revision,
-                             .is_known = a->req.username.len > 0};
+    return (struct auth_info){.user = a->req.username,
+                              .revision = a->req.auth_revision,
+                              .is_authenticated = a->req.username.len > 0};
 }
 
 static bool has_no_password(struct slice options)
 {
     struct wire_scan s;
-    bool is = false;
+    bool no_password = false;
     for (wire_scan_init(&s, options); wire_scan_next(&s);) {
         if (s.type == WIRE_VARINT && s.field == 1) {
-            is = s.number != 0;
+            no_password = s.number != 0;
         }
     }
-    return is;
+    return no_password;
 }
 
-static int login(struct apply *a, const struct auth_req *r, const struct apply_now *now,
+static int login(struct apply *a, const struct auth_req *r, const struct apply_context *ctx,
                  struct buf *body)
 {
-    ensure(now->index > 0);
+    ensure(ctx->index > 0);
     struct buf token = BUF_INIT;
     /* The text ends in the index before this entry, as the consistent index stands in etcd. */
-    int err = auth_login(a->o.auth, r->text[1], r->text[3], now->index - 1, now->now_ms, &token);
+    int err = auth_login(a->o.auth, r->field[1], r->field[3], ctx->index - 1, ctx->now_ms, &token);
     if (err == 0 && body != NULL) {
         wire_append_bytes(body, 2, buf_slice(&token));
     }
@@ -94,19 +94,21 @@ static int list_roles(const struct apply *a, struct buf *body)
     return 0;
 }
 
-int apply_permit_auth_get(struct apply *a, const struct auth_who *who, uint32_t which,
-                          struct slice body)
+int apply_authorize_auth_get(struct apply *a, const struct auth_info *identity, uint32_t which,
+                             struct slice body)
 {
     struct auth_req r;
-    int err = auth_check_root(a->o.auth, who);
+    int err = auth_check_root(a->o.auth, identity);
     if (err == 0 || req_decode(body, &r) != 0) {
         return 0; /* apply_auth_request reports a malformed entry */
     }
     if (which == WIRE_INTERNAL_AUTH_USER_GET) {
-        return slice_equal(r.text[1], who->user) ? auth_user_get(a->o.auth, who->user, NULL) : err;
+        return slice_equal(r.field[1], identity->user)
+                   ? auth_user_get(a->o.auth, identity->user, NULL)
+                   : err;
     }
     ensure(which == WIRE_INTERNAL_AUTH_ROLE_GET);
-    return auth_has_role(a->o.auth, who->user, r.text[1]) ? 0 : err;
+    return auth_has_role(a->o.auth, identity->user, r.field[1]) ? 0 : err;
 }
 
 static int run_user(struct apply *a, const struct auth_req *r, struct buf *body)
@@ -115,15 +117,15 @@ static int run_user(struct apply *a, const struct auth_req *r, struct buf *body)
     ensure(apply_is_auth_request(a->req.which));
     switch (a->req.which) {
     case WIRE_INTERNAL_AUTH_USER_ADD:
-        return auth_user_add(s, r->text[1], has_no_password(r->text[3]),
-                             &(struct auth_new_password){r->text[4], r->text[2]});
-    case WIRE_INTERNAL_AUTH_USER_DELETE: return auth_user_delete(s, r->text[1]);
-    case WIRE_INTERNAL_AUTH_USER_GET: return auth_user_get(s, r->text[1], body);
+        return auth_user_add(s, r->field[1], has_no_password(r->field[3]),
+                             &(struct auth_new_password){r->field[4], r->field[2]});
+    case WIRE_INTERNAL_AUTH_USER_DELETE: return auth_user_delete(s, r->field[1]);
+    case WIRE_INTERNAL_AUTH_USER_GET: return auth_user_get(s, r->field[1], body);
     case WIRE_INTERNAL_AUTH_USER_CHANGE_PASSWORD:
-        return auth_user_change_password(s, r->text[1],
-                                         &(struct auth_new_password){r->text[3], r->text[2]});
-    case WIRE_INTERNAL_AUTH_USER_GRANT_ROLE: return auth_user_grant(s, r->text[1], r->text[2]);
-    case WIRE_INTERNAL_AUTH_USER_REVOKE_ROLE: return auth_user_revoke(s, r->text[1], r->text[2]);
+        return auth_user_change_password(s, r->field[1],
+                                         &(struct auth_new_password){r->field[3], r->field[2]});
+    case WIRE_INTERNAL_AUTH_USER_GRANT_ROLE: return auth_user_grant(s, r->field[1], r->field[2]);
+    case WIRE_INTERNAL_AUTH_USER_REVOKE_ROLE: return auth_user_revoke(s, r->field[1], r->field[2]);
     case WIRE_INTERNAL_AUTH_USER_LIST: return list_users(a, body);
     default: return list_roles(a, body);
     }
@@ -134,17 +136,17 @@ static int run_role(struct apply *a, const struct auth_req *r, struct buf *body)
     struct auth_store *s = a->o.auth;
     ensure(apply_is_auth_request(a->req.which));
     switch (a->req.which) {
-    case WIRE_INTERNAL_AUTH_ROLE_ADD: return auth_role_add(s, r->text[1]);
-    case WIRE_INTERNAL_AUTH_ROLE_DELETE: return auth_role_delete(s, r->text[1]);
+    case WIRE_INTERNAL_AUTH_ROLE_ADD: return auth_role_add(s, r->field[1]);
+    case WIRE_INTERNAL_AUTH_ROLE_DELETE: return auth_role_delete(s, r->field[1]);
     case WIRE_INTERNAL_AUTH_ROLE_GET:
-        return auth_role_get(s, r->text[1], a->o.level->rules->root_role_as_stored, body);
+        return auth_role_get(s, r->field[1], a->o.compat_version->rules->root_role_as_stored, body);
     case WIRE_INTERNAL_AUTH_ROLE_GRANT_PERMISSION:
-        return auth_role_grant(s, r->text[1], r->text[2]);
-    default: return auth_role_revoke(s, r->text[1], r->text[2], r->text[3]);
+        return auth_role_grant(s, r->field[1], r->field[2]);
+    default: return auth_role_revoke(s, r->field[1], r->field[2], r->field[3]);
     }
 }
 
-int apply_auth_request(struct apply *a, const struct apply_now *now, struct buf *body)
+int apply_auth_request(struct apply *a, const struct apply_context *ctx, struct buf *body)
 {
     ensure(apply_is_auth_request(a->req.which));
     struct auth_req r;
@@ -155,7 +157,7 @@ int apply_auth_request(struct apply *a, const struct apply_now *now, struct buf 
     switch (a->req.which) {
     case WIRE_INTERNAL_AUTH_ENABLE: return auth_enable(a->o.auth);
     case WIRE_INTERNAL_AUTH_DISABLE: auth_disable(a->o.auth); return 0;
-    case WIRE_INTERNAL_AUTHENTICATE: return login(a, &r, now, body);
+    case WIRE_INTERNAL_AUTHENTICATE: return login(a, &r, ctx, body);
     case WIRE_INTERNAL_AUTH_STATUS: return status(a, body);
     default:
         return a->req.which < WIRE_INTERNAL_AUTH_ROLE_ADD ? run_user(a, &r, body)

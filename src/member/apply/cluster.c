@@ -4,18 +4,18 @@
  * in the form of 3.6/3.7 and in the v2 form that 3.5 proposes (storage-formats 3.11).
  */
 #include "apply/internal.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 
 void apply_versions_load(struct apply *a, struct semver cluster, struct semver storage)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     a->cluster_version = cluster;
     a->storage_version = storage;
 }
 
 void apply_downgrade_load(struct apply *a, const struct schema_downgrade *d)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     a->downgrade = *d;
 }
 
@@ -40,14 +40,14 @@ void apply_storage_version_step(struct apply *a)
         return;
     }
     const struct semver none = {0};
-    struct level_storage_step step;
+    struct compat_storage_step step;
     /* A new file has no version yet: it starts as what 3.5 would write. */
     struct semver from = a->storage_version;
     if (semver_is_none(from)) {
-        from = level_rules(LEVEL_3_5)->version;
+        from = compat_rules(COMPAT_3_5)->version;
     }
-    while (level_storage_next(from, a->cluster_version, none, &step) == 0 &&
-           step.action != LEVEL_STORAGE_KEEP) {
+    while (compat_storage_next(from, a->cluster_version, none, &step) == 0 &&
+           step.action != COMPAT_STORAGE_KEEP) {
         ensure(semver_compare(step.version, from) != 0); /* each step moves: the loop ends */
         schema_storage_step(a->o.backend, &step);
         from = a->storage_version = step.version;
@@ -61,14 +61,15 @@ static int set_cluster_version(struct apply *a, struct slice text, struct apply_
         return ERR_MALFORMED;
     }
     v.patch = 0;
-    if (semver_compare(v, level_rules(LEVEL_3_7)->version) > 0) {
+    if (semver_compare(v, compat_rules(COMPAT_3_7)->version) > 0) {
         return ERR_VERSION; /* a cluster beyond what this release knows */
     }
     out->version_lowered = semver_compare(v, a->cluster_version) < 0;
     out->version_changed = semver_compare(v, a->cluster_version) != 0;
     out->version_decided = semver_is_undecided(a->cluster_version) && !semver_is_undecided(v);
-    out->version_from_v2 = !semver_is_none(a->cluster_version) && !out->version_lowered &&
-                           semver_compare(a->cluster_version, level_rules(LEVEL_3_6)->version) < 0;
+    out->version_from_v2 =
+        !semver_is_none(a->cluster_version) && !out->version_lowered &&
+        semver_compare(a->cluster_version, compat_rules(COMPAT_3_6)->version) < 0;
     a->cluster_version = v;
     ensure(v.major <= 3); /* or it is beyond what this release knows */
     schema_put_cluster_version(a->o.backend, v);
@@ -90,12 +91,12 @@ static int cluster_version_set(struct apply *a, struct apply_result *out)
 }
 
 /* A removed member's late word is ignored; one that never was ends the member, as in etcd. */
-static int set_attributes(struct apply *a, uint64_t id, const char *name, const struct strs *urls,
+static int set_attributes(struct apply *a, uint64_t id, const char *name, const struct strv *urls,
                           struct apply_result *out)
 {
     int err = membership_set_attributes(a->o.members, id, name, urls);
     if (err != 0) {
-        return err == ERR_RPC_MEMBER_NOT_FOUND || a->o.ignores_strangers ? 0 : ERR_CORRUPT;
+        return err == ERR_RPC_MEMBER_NOT_FOUND || a->o.ignore_unknown_members ? 0 : ERR_CORRUPT;
     }
     ensure(membership_find(a->o.members, id) != NULL);
     member_put(a->o.backend, membership_find(a->o.members, id));
@@ -104,9 +105,10 @@ static int set_attributes(struct apply *a, uint64_t id, const char *name, const 
 }
 
 /* Attributes{1: name, 2: client urls} */
-static int attributes(struct apply *a, uint64_t id, struct slice attr, struct apply_result *out)
+static int decode_and_set_attributes(struct apply *a, uint64_t id, struct slice attr,
+                                     struct apply_result *out)
 {
-    struct strs urls = {0};
+    struct strv urls = {0};
     struct slice name = SLICE_NULL;
     struct wire_scan s;
     ensure(!a->is_v2);
@@ -114,14 +116,14 @@ static int attributes(struct apply *a, uint64_t id, struct slice attr, struct ap
         if (s.type == WIRE_LEN && s.field == 1) {
             name = s.bytes;
         } else if (s.type == WIRE_LEN && s.field == 2) {
-            strs_add(&urls, s.bytes);
+            strv_add(&urls, s.bytes);
         }
     }
     int err = s.err;
     if (err == 0) {
         err = set_attributes(a, id, arena_strndup(&a->arena, name.data, name.len), &urls, out);
     }
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     return err;
 }
 
@@ -138,7 +140,7 @@ static int member_attr_set(struct apply *a, struct apply_result *out)
             attr = s.bytes;
         }
     }
-    return s.err != 0 ? s.err : attributes(a, id, attr, out);
+    return s.err != 0 ? s.err : decode_and_set_attributes(a, id, attr, out);
 }
 
 static int downgrade_info_set(struct apply *a, struct apply_result *out)
@@ -176,7 +178,7 @@ int apply_cluster_request(struct apply *a, struct apply_result *out)
 }
 
 /* "/0/members/<hex>/attributes" */
-static bool attributes_path(struct slice path, uint64_t *out_id)
+static bool parse_attributes_path(struct slice path, uint64_t *out_id)
 {
     struct slice head = SLICE_LIT("/0/members/"), tail = SLICE_LIT("/attributes");
     if (!slice_has_prefix(path, head) || path.len < head.len + tail.len) {
@@ -200,7 +202,7 @@ int apply_v2_request(struct apply *a, struct apply_result *out)
     }
     uint64_t id;
     struct member m;
-    if (!attributes_path(a->v2.path, &id)) {
+    if (!parse_attributes_path(a->v2.path, &id)) {
         return 0;
     }
     member_init(&m);

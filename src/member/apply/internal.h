@@ -44,13 +44,13 @@ int apply_v2_request(struct apply *a, struct apply_result *out);
 /* auth.c */
 bool apply_is_auth_request(uint32_t which);
 /* In whose name the entry was proposed. */
-struct auth_who apply_who(const struct apply *a);
+struct auth_info apply_entry_identity(const struct apply *a);
 /* Checks a UserGet or RoleGet: users may read their own record and their own roles. */
-int apply_permit_auth_get(struct apply *a, const struct auth_who *who, uint32_t which,
-                          struct slice body);
-int apply_auth_request(struct apply *a, const struct apply_now *now, struct buf *body);
-/* permit.c: 0, or why the entry being applied is refused. */
-int apply_permit_entry(struct apply *a);
+int apply_authorize_auth_get(struct apply *a, const struct auth_info *identity, uint32_t which,
+                             struct slice body);
+int apply_auth_request(struct apply *a, const struct apply_context *ctx, struct buf *body);
+/* authorize.c: 0, or why the entry being applied is refused. */
+int apply_authorize_entry(struct apply *a);
 /* lease.c */
 int apply_lease_request(struct apply *a, uint64_t now_ms, struct buf *body);
 

@@ -5,14 +5,14 @@
 #include "apply/internal.h"
 
 /* Numbers of a small message: field 1 and 2 as varints. */
-static int two_numbers(struct slice body, int64_t *one, int64_t *two)
+static int decode_two_varints(struct slice body, int64_t *field1, int64_t *field2)
 {
     struct wire_scan s;
     for (wire_scan_init(&s, body); wire_scan_next(&s);) {
         if (s.type == WIRE_VARINT && s.field == 1) {
-            *one = (int64_t)s.number;
+            *field1 = (int64_t)s.number;
         } else if (s.type == WIRE_VARINT && s.field == 2) {
-            *two = (int64_t)s.number;
+            *field2 = (int64_t)s.number;
         }
     }
     return s.err;
@@ -22,7 +22,7 @@ static int grant(struct apply *a, uint64_t now_ms, struct buf *body)
 {
     int64_t ttl = 0, id = 0, granted = 0;
     ensure(a->req.which == WIRE_INTERNAL_LEASE_GRANT);
-    int err = two_numbers(a->req.body, &ttl, &id);
+    int err = decode_two_varints(a->req.body, &ttl, &id);
     if (err == 0) {
         err = lessor_grant(a->o.lessor, id, ttl, now_ms, &granted);
         ensure(err != 0 || granted >= ttl);
@@ -38,14 +38,14 @@ static int revoke(struct apply *a)
 {
     int64_t id = 0, unused = 0;
     ensure(a->req.which == WIRE_INTERNAL_LEASE_REVOKE);
-    int err = two_numbers(a->req.body, &id, &unused);
+    int err = decode_two_varints(a->req.body, &id, &unused);
     return err != 0 ? err : mvcc_apply_lease_revoke(a->o.store, id);
 }
 
 /* Persisted from cluster version 3.6 on; before, with the flag only. */
 static int checkpoint(struct apply *a, uint64_t now_ms)
 {
-    bool is_persisted = a->o.has_persisted_checkpoints || a->cluster_version.minor >= LEVEL_3_6;
+    bool is_persisted = a->o.has_persisted_checkpoints || a->cluster_version.minor >= COMPAT_3_6;
     struct wire_scan s;
     ensure(a->req.which == WIRE_INTERNAL_LEASE_CHECKPOINT);
     for (wire_scan_init(&s, a->req.body); wire_scan_next(&s);) {
@@ -53,7 +53,7 @@ static int checkpoint(struct apply *a, uint64_t now_ms)
             continue;
         }
         int64_t id = 0, remaining = 0;
-        int err = two_numbers(s.bytes, &id, &remaining);
+        int err = decode_two_varints(s.bytes, &id, &remaining);
         if (err != 0) {
             return err;
         }

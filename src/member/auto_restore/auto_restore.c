@@ -7,17 +7,17 @@
 
 #include "auto_restore/internal.h"
 #include "backup/reservation.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
-#include "membership/initial.h"
+#include "membership/initial_cluster.h"
 #include "wal/wal.h"
 
 enum {
-    PAUSE_MS = 1000,       /* between two polls of the peers */
-    LOOK_MS = 5000,        /* between two listings of the repository */
-    TELL_MS = 10000,       /* between two progress messages */
-    FIRST_CALL_MS = 15000, /* timeout of the first listing: a network file system may hang */
-    PUBLISH_MS = 3000,     /* for a cluster that has just elected its first leader to serve */
+    POLL_PERIOD_MS = 1000,    /* between two polls of the peers */
+    LIST_PERIOD_MS = 5000,    /* between two listings of the repository */
+    REPORT_PERIOD_MS = 10000, /* between two progress messages */
+    FIRST_CALL_MS = 15000,    /* timeout of the first listing: a network file system may hang */
+    PUBLISH_MS = 3000,        /* for a cluster that has just elected its first leader to serve */
     /* A running cluster uploads at least every 3 intervals. */
     QUIET_INTERVALS = 8,
     QUIET_MAX_MS = 600000,
@@ -26,44 +26,45 @@ enum {
 /* ---- settings ---- */
 
 /* A staged directory is reused after a restart only if this text is unchanged. */
-static void settings_describe(struct revive *v)
+static void settings_describe(struct auto_restore *ar)
 {
-    const struct revive_options *o = &v->o;
-    buf_printf(&v->asked, "%s without=%s from=%s abandon=%" PRIu64 " start=%" PRId64 " cluster=%s",
-               o->restore, o->without, o->has_restore_from ? v->fetch.store->url : "", o->abandon,
-               o->start_revision, v->member->initial_cluster);
+    const struct auto_restore_options *o = &ar->options;
+    buf_printf(&ar->settings,
+               "%s without=%s from=%s abandon=%" PRIu64 " start=%" PRId64 " cluster=%s", o->restore,
+               o->without, o->has_restore_from ? ar->fetch.store->url : "", o->abandon,
+               o->start_revision, ar->member->initial_cluster);
 }
 
 /* none, ask, latest, 2:latest, a revision, a time. */
-static int setting_read(struct revive *v)
+static int mode_parse(struct auto_restore *ar)
 {
-    if (v->o.restore[0] == '\0' || strcmp(v->o.restore, "ask") == 0) {
-        v->o.restore = v->o.has_restore_from ? "latest" : "ask";
+    if (ar->options.restore[0] == '\0' || strcmp(ar->options.restore, "ask") == 0) {
+        ar->options.restore = ar->options.has_restore_from ? "latest" : "ask";
     }
-    const char *text = v->o.restore;
+    const char *text = ar->options.restore;
     const char *colon = strchr(text, ':');
-    uint64_t life;
-    settings_describe(v);
+    uint64_t timeline;
+    settings_describe(ar);
     if (strcmp(text, "none") == 0 || strcmp(text, "ask") == 0) {
-        v->setting = strcmp(text, "none") == 0 ? ROLLCALL_NONE : ROLLCALL_ASK;
+        ar->mode = strcmp(text, "none") == 0 ? RESTORE_MODE_NONE : RESTORE_MODE_REFUSE;
         return 0;
     }
-    v->setting = ROLLCALL_RESTORE;
-    if (v->o.abandon > BACKUP_LIVES_MAX) {
-        buf_printf(v->why, "--restore-abandon=%" PRIu64 " is not the number of a timeline",
-                   v->o.abandon);
+    ar->mode = RESTORE_MODE_RESTORE;
+    if (ar->options.abandon > BACKUP_TIMELINES_MAX) {
+        buf_printf(ar->why, "--restore-abandon=%" PRIu64 " is not the number of a timeline",
+                   ar->options.abandon);
         return ERR_INVALID;
     }
     /* A time contains colons too, but after more digits than a timeline number has. */
     if (colon != NULL && colon - text <= 4 &&
-        gotext_parse_uint(slice_make(text, (size_t)(colon - text)), 10, 16, &life) == 0) {
-        v->life = (uint32_t)life;
+        gocompat_parse_uint(slice_make(text, (size_t)(colon - text)), 10, 16, &timeline) == 0) {
+        ar->timeline = (uint32_t)timeline;
         text = colon + 1;
     }
     struct buf why = BUF_INIT;
-    int err = backup_target_parse(text, &v->target, &why);
+    int err = backup_target_parse(text, &ar->target, &why);
     if (err != 0) {
-        buf_printf(v->why, "--restore: %s; or ask, or none", buf_cstr(&why));
+        buf_printf(ar->why, "--restore: %s; or ask, or none", buf_cstr(&why));
     }
     buf_deinit(&why);
     return err;
@@ -71,126 +72,126 @@ static int setting_read(struct revive *v)
 
 /* ---- the initial decision ---- */
 
-static void newest_say(const struct revive *v, struct buf *out)
+static void newest_describe(const struct auto_restore *ar, struct buf *out)
 {
-    const struct backup_end *newest = NULL;
-    for (size_t i = 0; i < v->end_count; i++) {
-        const struct backup_end *e = &v->ends[i];
+    const struct backup_timeline_info *newest = NULL;
+    for (size_t i = 0; i < ar->timeline_count; i++) {
+        const struct backup_timeline_info *e = &ar->timelines[i];
         bool is_newer = newest == NULL || e->time_s > newest->time_s;
         newest = e->revision > 0 && is_newer ? e : newest;
     }
     if (newest != NULL) {
-        char time[BACKUP_SAID_BYTES];
-        backup_time_say(newest->time_s, time);
+        char time[BACKUP_RFC3339_BYTES];
+        backup_time_rfc3339(newest->time_s, time);
         buf_printf(out, "revision %lld of %s", (long long)newest->revision, time);
     }
 }
 
-static uint64_t flags_cluster_id(const struct revive *v)
+static uint64_t flags_cluster_id(const struct auto_restore *ar)
 {
     struct initial_cluster ic = {0};
     struct membership ms;
-    struct buf none = BUF_INIT;
+    struct buf ignored = BUF_INIT;
     uint64_t id = 0;
     membership_init(&ms);
-    if (initial_cluster_parse(v->member->initial_cluster, &ic, &none) == 0 &&
-        initial_cluster_members(&ic, v->member->initial_cluster_token, &ms, &none) == 0) {
+    if (initial_cluster_parse(ar->member->initial_cluster, &ic, &ignored) == 0 &&
+        initial_cluster_members(&ic, ar->member->initial_cluster_token, &ms, &ignored) == 0) {
         id = membership_cluster_id(&ms);
     }
     membership_deinit(&ms);
     initial_cluster_deinit(&ic);
-    buf_deinit(&none);
+    buf_deinit(&ignored);
     return id;
 }
 
-/* Fills `newest` for ROLLCALL_STORE_FULL, and `detail` as rollcall_start.store_why. */
-static enum rollcall_store repository_inspect(struct revive *v, struct buf *newest,
-                                              struct buf *detail)
+/* Fills `newest` for RESTORE_REPO_HAS_BACKUP, and `detail` as restore_startup.repo_detail. */
+static enum restore_repo_state repository_inspect(struct auto_restore *ar, struct buf *newest,
+                                                  struct buf *detail)
 {
-    if (v->fetch.store == NULL) {
+    if (ar->fetch.store == NULL) {
         buf_append_cstr(detail, "ETCD_RESTORE is set, but neither ETCD_BACKUP_TO nor "
                                 "ETCD_RESTORE_FROM names a repository");
-        return ROLLCALL_STORE_AWAY;
+        return RESTORE_REPO_UNREACHABLE;
     }
-    v->fetch.call.timeout_ms = FIRST_CALL_MS;
-    int err = revive_look(v, detail);
-    v->fetch.call.timeout_ms = 0;
+    ar->fetch.call.timeout_ms = FIRST_CALL_MS;
+    int err = auto_restore_list(ar, detail);
+    ar->fetch.call.timeout_ms = 0;
     if (err != 0) {
-        return ROLLCALL_STORE_AWAY;
+        return RESTORE_REPO_UNREACHABLE;
     }
-    newest_say(v, newest);
+    newest_describe(ar, newest);
     if (newest->len > 0) {
-        return ROLLCALL_STORE_FULL;
+        return RESTORE_REPO_HAS_BACKUP;
     }
-    if (v->end_count > 0) {
+    if (ar->timeline_count > 0) {
         char name[BACKUP_NAME_BYTES];
-        backup_life_name(&v->ends[0].life, name);
+        backup_timeline_name(&ar->timelines[0].timeline, name);
         buf_append_cstr(detail, name);
-    } else if (backup_repository_first_object(&v->fetch, detail, detail) != 0) {
-        return ROLLCALL_STORE_AWAY;
+    } else if (backup_repository_first_object(&ar->fetch, detail, detail) != 0) {
+        return RESTORE_REPO_UNREACHABLE;
     }
-    return detail->len > 0 ? ROLLCALL_STORE_UNUSABLE : ROLLCALL_STORE_EMPTY;
+    return detail->len > 0 ? RESTORE_REPO_UNUSABLE : RESTORE_REPO_EMPTY;
 }
 
-static const char *restoring_peer(const struct revive *v)
+static const char *restoring_peer(const struct auto_restore *ar)
 {
-    for (size_t i = 0; i < v->other_count; i++) {
-        if (v->others[i].state == ROLLCALL_WAITS) {
-            return v->others[i].urls.items[0];
+    for (size_t i = 0; i < ar->peer_count; i++) {
+        if (ar->peers[i].state == BARRIER_PEER_WAITING) {
+            return ar->peers[i].urls.items[0];
         }
     }
     return NULL;
 }
 
 /* The repository is read first, so that a member that has written to it is seen when polled. */
-static enum rollcall_way first(struct revive *v)
+static enum restore_action startup_decide(struct auto_restore *ar)
 {
     struct buf detail = BUF_INIT;
     struct buf newest = BUF_INIT;
     struct buf urls = BUF_INIT;
-    enum rollcall_store store = repository_inspect(v, &newest, &detail);
-    revive_ask(v);
-    strs_join(&urls, v->o.peer_urls, ",");
-    struct rollcall_start s = {
-        .setting = v->setting,
-        .store = store,
-        .store_url = v->fetch.store == NULL ? "" : v->fetch.store->url,
-        .store_why = buf_cstr(&detail),
+    enum restore_repo_state repo_state = repository_inspect(ar, &newest, &detail);
+    auto_restore_poll_peers(ar);
+    strv_join(&urls, ar->options.peer_urls, ",");
+    struct restore_startup s = {
+        .mode = ar->mode,
+        .repo_state = repo_state,
+        .repo_url = ar->fetch.store == NULL ? "" : ar->fetch.store->url,
+        .repo_detail = buf_cstr(&detail),
         .newest = buf_cstr(&newest),
-        .cluster_id = flags_cluster_id(v),
-        .is_existing = v->o.is_existing,
-        .name = v->member->name,
+        .cluster_id = flags_cluster_id(ar),
+        .is_existing = ar->options.is_existing,
+        .name = ar->member->name,
         .peer_urls = buf_cstr(&urls),
     };
-    revive_living(v, &s.living);
-    if (s.living.url != NULL && !s.living.is_serving && store != ROLLCALL_STORE_EMPTY) {
+    auto_restore_find_live_peer(ar, &s.live_peer);
+    if (s.live_peer.url != NULL && !s.live_peer.is_serving && repo_state != RESTORE_REPO_EMPTY) {
         /* A new cluster can begin to upload just before its members publish their client URLs. */
-        revive_pause(v, PUBLISH_MS);
-        revive_ask(v);
-        revive_living(v, &s.living);
+        auto_restore_pause(ar, PUBLISH_MS);
+        auto_restore_poll_peers(ar);
+        auto_restore_find_live_peer(ar, &s.live_peer);
     }
-    s.restoring_url = restoring_peer(v);
-    enum rollcall_way way = rollcall_first(&s, v->why);
+    s.restoring_url = restoring_peer(ar);
+    enum restore_action action = restore_startup_decide(&s, ar->why);
     buf_deinit(&detail);
     buf_deinit(&newest);
     buf_deinit(&urls);
-    return way;
+    return action;
 }
 
 /* ---- progress ---- */
 
 /* Publishes v->status.  Returns false if the last report is too recent. */
-static bool status_report(struct revive *v, const char *prefix)
+static bool status_report(struct auto_restore *ar, const char *prefix)
 {
-    uint64_t now = env_mono_ms(v->env);
-    if (v->told_ms != 0 && now - v->told_ms < TELL_MS) {
+    uint64_t now = env_mono_ms(ar->env);
+    if (ar->reported_ms != 0 && now - ar->reported_ms < REPORT_PERIOD_MS) {
         return false;
     }
-    v->told_ms = now;
-    if (v->o.on_status != NULL) {
+    ar->reported_ms = now;
+    if (ar->options.on_status != NULL) {
         struct buf text = BUF_INIT;
-        buf_printf(&text, "%s%s", prefix, buf_cstr(&v->status));
-        v->o.on_status(v->o.arg, buf_cstr(&text));
+        buf_printf(&text, "%s%s", prefix, buf_cstr(&ar->status));
+        ar->options.on_status(ar->options.arg, buf_cstr(&text));
         buf_deinit(&text);
     }
     return true;
@@ -198,48 +199,49 @@ static bool status_report(struct revive *v, const char *prefix)
 
 static void on_progress(void *arg, size_t done, size_t count)
 {
-    struct revive *v = arg;
-    v->done = done;
-    v->of = count;
-    buf_clear(&v->status);
-    buf_printf(&v->status, "restoring from the backup, %zu of %zu objects", done, count);
-    if (status_report(v, "")) {
+    struct auto_restore *ar = arg;
+    ar->objects_done = done;
+    ar->objects_total = count;
+    buf_clear(&ar->status);
+    buf_printf(&ar->status, "restoring from the backup, %zu of %zu objects", done, count);
+    if (status_report(ar, "")) {
         log_info("restoring from the backup", LOG_U64("objects", done), LOG_U64("of", count));
     }
 }
 
-static void waiting_report(struct revive *v, struct buf *reason)
+static void waiting_report(struct auto_restore *ar, struct buf *reason)
 {
-    buf_clear(&v->status);
-    buf_append_slice(&v->status, buf_slice(reason));
-    if (status_report(v, "restored, waiting for ")) {
+    buf_clear(&ar->status);
+    buf_append_slice(&ar->status, buf_slice(reason));
+    if (status_report(ar, "restored, waiting for ")) {
         log_warn("restored, and waiting", LOG_STR("for", buf_cstr(reason)));
     }
 }
 
-static void success_report(const struct revive *v)
+static void success_report(const struct auto_restore *ar)
 {
-    const struct rollcall_plan *p = &v->page.plan;
-    int64_t now_s = v->env->clock->ops->wall_ns(v->env->clock) / 1000000000;
-    char time[BACKUP_SAID_BYTES];
-    backup_time_say(p->time_s, time);
+    const struct restore_barrier_plan *p = &ar->staged.plan;
+    int64_t now_s = ar->env->clock->ops->wall_ns(ar->env->clock) / 1000000000;
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(p->time_s, time);
     log_info("restored", LOG_I64("revision", p->revision), LOG_STR("time", time),
-             LOG_I64("age-seconds", now_s - p->time_s), LOG_U64("timeline", v->page.life),
-             LOG_U64("next-revision", v->page.fence), LOG_HEX("cluster-id", p->cluster_id),
-             LOG_SLICE("members", p->members));
+             LOG_I64("age-seconds", now_s - p->time_s), LOG_U64("timeline", ar->staged.timeline),
+             LOG_U64("next-revision", ar->staged.start_revision),
+             LOG_HEX("cluster-id", p->cluster_id), LOG_SLICE("members", p->members));
 }
 
 /* ---- waiting for the peers ---- */
 
 /* Returns the timeline that the old cluster would upload to now, or NULL.  A running cluster starts
  * a new one when it cannot prove that it continues the previous one. */
-static const struct backup_end *old_cluster_end(const struct revive *v)
+static const struct backup_timeline_info *old_cluster_end(const struct auto_restore *ar)
 {
-    const struct backup_end *found = NULL;
-    for (size_t i = 0; i < v->end_count; i++) {
-        const struct backup_end *e = &v->ends[i];
-        if (found == NULL ? e->life.number == v->page.life
-                          : e->life.cluster_id == found->life.cluster_id && e->revision > 0) {
+    const struct backup_timeline_info *found = NULL;
+    for (size_t i = 0; i < ar->timeline_count; i++) {
+        const struct backup_timeline_info *e = &ar->timelines[i];
+        if (found == NULL
+                ? e->timeline.number == ar->staged.timeline
+                : e->timeline.cluster_id == found->timeline.cluster_id && e->revision > 0) {
             found = e;
         }
     }
@@ -247,78 +249,81 @@ static const struct backup_end *old_cluster_end(const struct revive *v)
 }
 
 /* Checks whether the old cluster still uploads.  Returns true if `latest` is a newer point now. */
-static bool is_outdated(struct revive *v)
+static bool is_outdated(struct auto_restore *ar)
 {
     struct buf why = BUF_INIT;
-    uint64_t now = env_mono_ms(v->env);
-    if (v->seen_ms != 0 && now - v->looked_ms < LOOK_MS) {
+    uint64_t now = env_mono_ms(ar->env);
+    if (ar->last_end_ms != 0 && now - ar->listed_ms < LIST_PERIOD_MS) {
         return false;
     }
-    if (revive_look(v, &why) != 0) {
+    if (auto_restore_list(ar, &why) != 0) {
         log_warn("the backup cannot be seen; the restore waits for it",
                  LOG_STR("error", buf_cstr(&why)));
-        v->seen_ms = v->looked_ms = now;
+        ar->last_end_ms = ar->listed_ms = now;
     }
     buf_deinit(&why);
-    const struct backup_end *e = old_cluster_end(v);
+    const struct backup_timeline_info *e = old_cluster_end(ar);
     if (e == NULL) {
         /* Probably unmounted.  An empty directory does not show that the old cluster has stopped. */
         log_warn("the restored timeline is missing from the repository; the restore waits for it",
-                 LOG_STR("store", v->fetch.store->url), LOG_U64("timeline", v->page.life));
-        v->seen_ms = v->looked_ms;
+                 LOG_STR("store", ar->fetch.store->url), LOG_U64("timeline", ar->staged.timeline));
+        ar->last_end_ms = ar->listed_ms;
         return false;
     }
-    if (v->seen_ms == 0 || !backup_end_is_same(e, &v->seen)) {
-        v->seen = *e;
-        v->seen_ms = v->looked_ms;
+    if (ar->last_end_ms == 0 || !backup_timeline_same_end(e, &ar->last_end)) {
+        ar->last_end = *e;
+        ar->last_end_ms = ar->listed_ms;
     }
-    if (v->target.kind != BACKUP_LATEST || v->o.is_clone) {
+    if (ar->target.kind != BACKUP_LATEST || ar->options.is_clone) {
         return false;
     }
-    return e->life.number == v->page.life ? rollcall_is_outdated(&v->page.plan, &v->made_from, e)
-                                          : v->life == 0;
+    return e->timeline.number == ar->staged.timeline
+               ? restore_barrier_is_outdated(&ar->staged.plan, &ar->end_at_download, e)
+               : ar->timeline == 0;
 }
 
 /* The result points into `others` and into the last poll. */
-static struct rollcall rollcall_of(const struct revive *v,
-                                   struct rollcall_other others[ROLLCALL_MEMBERS_MAX])
+static struct restore_barrier barrier_of(const struct auto_restore *ar,
+                                         struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX])
 {
     /* The source of a clone keeps running, so there is no quiet period to wait for. */
-    uint64_t quiet_min = v->o.is_clone ? 0 : v->o.config->backup_interval_ms * QUIET_INTERVALS;
-    for (size_t i = 0; i < v->other_count; i++) {
-        const struct revive_other *o = &v->others[i];
-        others[i] = (struct rollcall_other){.name = o->name,
-                                            .url = o->urls.items[0],
-                                            .is_left_out = o->is_left_out,
-                                            .state = o->state,
-                                            .plan = o->page.plan,
-                                            .done = o->page.done,
-                                            .of = o->page.of};
-        if (o->state == ROLLCALL_LIVES) {
-            others[i].plan.cluster_id = o->living.cluster_id;
-            others[i].has_served_us = o->living.is_published;
+    uint64_t quiet_min =
+        ar->options.is_clone ? 0 : ar->options.config->backup_interval_ms * QUIET_INTERVALS;
+    for (size_t i = 0; i < ar->peer_count; i++) {
+        const struct auto_restore_peer *o = &ar->peers[i];
+        peers[i] = (struct restore_barrier_peer){.name = o->name,
+                                                 .url = o->urls.items[0],
+                                                 .is_excluded = o->is_excluded,
+                                                 .state = o->state,
+                                                 .plan = o->status.plan,
+                                                 .objects_done = o->status.objects_done,
+                                                 .objects_total = o->status.objects_total};
+        if (o->state == BARRIER_PEER_RUNNING) {
+            peers[i].plan.cluster_id = o->live.cluster_id;
+            peers[i].has_seen_us_serve = o->live.is_published;
         }
     }
-    return (struct rollcall){
-        .plan = v->page.plan,
-        .others = others,
-        .count = v->other_count,
-        .quiet_ms = v->seen_ms == 0 ? 0 : v->looked_ms - v->seen_ms,
+    return (struct restore_barrier){
+        .plan = ar->staged.plan,
+        .peers = peers,
+        .count = ar->peer_count,
+        .quiet_ms = ar->last_end_ms == 0 ? 0 : ar->listed_ms - ar->last_end_ms,
         .quiet_min_ms = quiet_min > QUIET_MAX_MS ? QUIET_MAX_MS : quiet_min,
     };
 }
 
 /* Returns 0, ERR_EXISTS if another restore has used the plan's revisions, or ERR_AGAIN. */
-static int reserve(struct revive *v, struct buf *reason)
+static int reserve(struct auto_restore *ar, struct buf *reason)
 {
-    const struct backup_reservation r = {(int64_t)v->page.fence, v->page.plan.cluster_id,
-                                         v->member->name, v->page.attempt};
-    if (r.fence == 0) {
+    const struct backup_reservation r = {(int64_t)ar->staged.start_revision,
+                                         ar->staged.plan.cluster_id, ar->member->name,
+                                         ar->staged.attempt};
+    if (r.start_revision == 0) {
         return 0; /* staged by version 0.2.0, whose peers do not reserve either */
     }
     buf_append_cstr(reason, "cannot record the restore in the repository: ");
-    int err = backup_reservation_claim(revive_home(v), &r, reason);
-    if (err != 0 && err != ERR_EXISTS && v->o.start_revision == r.fence) {
+    int err = backup_reservation_claim(auto_restore_reservation_repo(ar), &r, reason);
+    if (err != 0 && err != ERR_EXISTS && ar->options.start_revision == r.start_revision) {
         log_warn("the restore is not recorded in the repository; use a higher "
                  "ETCD_RESTORE_START_REVISION for the next restore",
                  LOG_STR("error", buf_cstr(reason)));
@@ -328,37 +333,38 @@ static int reserve(struct revive *v, struct buf *reason)
 }
 
 /* The staged member is of no use.  A running peer usually gives the better advice. */
-static int refuse(struct revive *v, struct buf *reason)
+static int refuse(struct auto_restore *ar, struct buf *reason)
 {
-    revive_discard(v);
-    if (first(v) != ROLLCALL_STOP) {
-        buf_append_slice(v->why, buf_slice(reason));
+    auto_restore_discard(ar);
+    if (startup_decide(ar) != RESTORE_ACTION_EXIT) {
+        buf_append_slice(ar->why, buf_slice(reason));
     }
     return ERR_EXISTS;
 }
 
 /* Returns ERR_AGAIN when the new plan is staged. */
-static int rebuild(struct revive *v, struct buf *reason, struct backup_target target)
+static int rebuild(struct auto_restore *ar, struct buf *reason, struct backup_target target)
 {
     log_warn("restoring again", LOG_STR("reason", buf_cstr(reason)));
-    int err = revive_make(v, target);
+    int err = auto_restore_stage(ar, target);
     return err == 0 ? ERR_AGAIN : err == ERR_AGAIN ? ERR_IO : err;
 }
 
 /* Plans differ although the settings are equal if the repository changed between two machines'
  * downloads.  The machine with the older view restores again. */
-static int reconcile(struct revive *v, const struct rollcall *r, struct buf *reason)
+static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, struct buf *reason)
 {
-    if (!rollcall_is_split(r)) {
+    if (!restore_barrier_is_split(r)) {
         return ERR_AGAIN;
     }
-    if (v->o.start_revision == 0 && v->unused_fence > (int64_t)v->page.fence) {
+    if (ar->options.start_revision == 0 &&
+        ar->min_start_revision > (int64_t)ar->staged.start_revision) {
         buf_clear(reason);
         buf_append_cstr(reason, "another restore has used the planned revisions");
-        return rebuild(v, reason, v->target);
+        return rebuild(ar, reason, ar->target);
     }
-    const struct rollcall_plan *newer = rollcall_newer_plan(r);
-    if (!v->o.is_clone || v->target.kind != BACKUP_LATEST || newer == NULL) {
+    const struct restore_barrier_plan *newer = restore_barrier_newer_plan(r);
+    if (!ar->options.is_clone || ar->target.kind != BACKUP_LATEST || newer == NULL) {
         return ERR_AGAIN;
     }
     /* `latest` of a running source keeps moving, so take the peer's revision.  If only users or
@@ -366,53 +372,55 @@ static int reconcile(struct revive *v, const struct rollcall *r, struct buf *rea
     const struct backup_target pinned = {.kind = BACKUP_TO_REVISION, .at = newer->revision};
     buf_clear(reason);
     buf_append_cstr(reason, "another machine has restored a newer point");
-    return rebuild(v, reason, newer->revision > r->plan.revision ? pinned : v->target);
+    return rebuild(ar, reason, newer->revision > r->plan.revision ? pinned : ar->target);
 }
 
 /* One poll.  Returns 0 when the member may start, and ERR_AGAIN to keep waiting. */
-static int barrier_step(struct revive *v, struct buf *reason)
+static int barrier_step(struct auto_restore *ar, struct buf *reason)
 {
-    struct rollcall_other others[ROLLCALL_MEMBERS_MAX];
+    struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX];
     /* A plan that is resumed without --restore has no target to rebuild from. */
-    bool can_rebuild = v->setting == ROLLCALL_RESTORE;
-    bool was_overtaken = is_outdated(v);
-    revive_ask(v);
-    const struct rollcall r = rollcall_of(v, others);
-    enum rollcall_word word = rollcall_judge(&r, reason);
-    if (word == ROLLCALL_REFUSE) {
-        return refuse(v, reason);
+    bool can_rebuild = ar->mode == RESTORE_MODE_RESTORE;
+    bool was_overtaken = is_outdated(ar);
+    auto_restore_poll_peers(ar);
+    const struct restore_barrier r = barrier_of(ar, peers);
+    enum restore_barrier_decision decision = restore_barrier_evaluate(&r, reason);
+    if (decision == BARRIER_REFUSE) {
+        return refuse(ar, reason);
     }
-    if (word == ROLLCALL_GO) {
-        int err = reserve(v, reason);
+    if (decision == BARRIER_PROCEED) {
+        int err = reserve(ar, reason);
         if (err == ERR_EXISTS) {
-            int64_t above = backup_fence((int64_t)v->page.fence); /* listings may lag */
-            v->unused_fence = above > v->unused_fence ? above : v->unused_fence;
-            return can_rebuild ? rebuild(v, reason, v->target) : refuse(v, reason);
+            int64_t above =
+                backup_bump_revision((int64_t)ar->staged.start_revision); /* listings may lag */
+            ar->min_start_revision =
+                above > ar->min_start_revision ? above : ar->min_start_revision;
+            return can_rebuild ? rebuild(ar, reason, ar->target) : refuse(ar, reason);
         }
         return err;
     }
     if (can_rebuild && was_overtaken) {
         buf_clear(reason);
         buf_append_cstr(reason, "the old cluster has written to the backup since");
-        return rebuild(v, reason, v->target);
+        return rebuild(ar, reason, ar->target);
     }
-    return can_rebuild ? reconcile(v, &r, reason) : ERR_AGAIN;
+    return can_rebuild ? reconcile(ar, &r, reason) : ERR_AGAIN;
 }
 
-static int barrier_wait(struct revive *v)
+static int barrier_wait(struct auto_restore *ar)
 {
     struct buf reason = BUF_INIT;
     int err;
-    v->told_ms = 0;
-    while ((err = barrier_step(v, &reason)) == ERR_AGAIN) {
-        if (v->o.is_canceled != NULL && v->o.is_canceled(v->o.arg)) {
-            buf_append_cstr(v->why, "the restore was canceled");
+    ar->reported_ms = 0;
+    while ((err = barrier_step(ar, &reason)) == ERR_AGAIN) {
+        if (ar->options.is_canceled != NULL && ar->options.is_canceled(ar->options.arg)) {
+            buf_append_cstr(ar->why, "the restore was canceled");
             err = ERR_CLOSED;
             break;
         }
-        waiting_report(v, &reason);
+        waiting_report(ar, &reason);
         buf_clear(&reason);
-        revive_pause(v, PAUSE_MS);
+        auto_restore_pause(ar, POLL_PERIOD_MS);
     }
     buf_deinit(&reason);
     return err;
@@ -422,109 +430,113 @@ static int barrier_wait(struct revive *v)
 
 /* Returns true if an earlier start staged a member that is still wanted: the settings are
  * unchanged or removed, or its cluster is already running. */
-static bool resume(struct revive *v)
+static bool resume(struct auto_restore *ar)
 {
-    if (!restore_beside_waits(&v->o.beside, &v->plan) ||
-        rollcall_page_read(buf_slice(&v->plan), &v->page) != 0) {
+    if (!restore_staging_is_ready(&ar->options.staging, &ar->plan) ||
+        restore_barrier_status_decode(buf_slice(&ar->plan), &ar->staged) != 0) {
         return false;
     }
-    v->is_made = true;
-    if (v->setting == ROLLCALL_ASK || slice_equal(v->page.asked, buf_slice(&v->asked))) {
+    ar->is_staged = true;
+    if (ar->mode == RESTORE_MODE_REFUSE ||
+        slice_equal(ar->staged.settings, buf_slice(&ar->settings))) {
         return true;
     }
     bool has_started = false;
-    revive_ask(v);
-    for (size_t i = 0; i < v->other_count; i++) {
-        has_started = has_started || (v->others[i].state == ROLLCALL_LIVES &&
-                                      v->others[i].living.cluster_id == v->page.plan.cluster_id);
+    auto_restore_poll_peers(ar);
+    for (size_t i = 0; i < ar->peer_count; i++) {
+        has_started = has_started || (ar->peers[i].state == BARRIER_PEER_RUNNING &&
+                                      ar->peers[i].live.cluster_id == ar->staged.plan.cluster_id);
     }
-    v->is_made = has_started;
+    ar->is_staged = has_started;
     return has_started;
 }
 
-static int restore(struct revive *v, struct revive_result *out)
+static int restore(struct auto_restore *ar, struct auto_restore_result *out)
 {
-    int err = revive_open(v);
-    err = err != 0 || v->is_made ? err : revive_make(v, v->target);
-    err = err != 0 ? err : barrier_wait(v);
-    revive_close(v);
-    err = err != 0 ? err : restore_beside_take(&v->o.beside, v->why);
+    int err = auto_restore_listen(ar);
+    err = err != 0 || ar->is_staged ? err : auto_restore_stage(ar, ar->target);
+    err = err != 0 ? err : barrier_wait(ar);
+    auto_restore_stop_listening(ar);
+    err = err != 0 ? err : restore_staging_install(&ar->options.staging, ar->why);
     if (err == 0) {
-        success_report(v);
-        *out = (struct revive_result){true, v->page.plan.cluster_id, v->page.plan.revision,
-                                      (int64_t)v->page.fence};
+        success_report(ar);
+        *out =
+            (struct auto_restore_result){true, ar->staged.plan.cluster_id, ar->staged.plan.revision,
+                                         (int64_t)ar->staged.start_revision};
     }
     return err;
 }
 
-static int decide(struct revive *v, struct revive_result *out)
+static int decide(struct auto_restore *ar, struct auto_restore_result *out)
 {
-    bool has_repository = v->fetch.store != NULL;
-    int err = setting_read(v);
-    if (err != 0 || (!has_repository && v->setting != ROLLCALL_RESTORE)) {
+    bool has_repository = ar->fetch.store != NULL;
+    int err = mode_parse(ar);
+    if (err != 0 || (!has_repository && ar->mode != RESTORE_MODE_RESTORE)) {
         return err;
     }
-    enum rollcall_way way = v->setting == ROLLCALL_NONE   ? ROLLCALL_START
-                            : has_repository && resume(v) ? ROLLCALL_RESTORES
-                                                          : first(v);
-    if (way == ROLLCALL_STOP) {
+    enum restore_action action = ar->mode == RESTORE_MODE_NONE  ? RESTORE_ACTION_START
+                                 : has_repository && resume(ar) ? RESTORE_ACTION_RESTORE
+                                                                : startup_decide(ar);
+    if (action == RESTORE_ACTION_EXIT) {
         return ERR_EXISTS;
     }
-    return way == ROLLCALL_START ? restore_beside_clear(&v->o.beside, v->why) : restore(v, out);
+    return action == RESTORE_ACTION_START ? restore_staging_clear(&ar->options.staging, ar->why)
+                                          : restore(ar, out);
 }
 
-int revive_run(const struct revive_options *options, struct revive_result *out, struct buf *why)
+int auto_restore_run(const struct auto_restore_options *options, struct auto_restore_result *out,
+                     struct buf *why)
 {
     ensure(options->destination == NULL || options->is_clone);
     ensure(options->has_restore_from ? options->source.store != NULL : !options->is_clone);
-    struct revive *v = mem_zalloc(sizeof(*v));
-    v->o = *options;
-    v->env = options->config->env;
-    v->member = &options->config->driver;
-    v->had_data_dir = env_exists(options->beside.disk, options->beside.data_dir);
-    v->why = why;
-    v->fetch = v->destination = options->source;
-    v->fetch.on_progress = on_progress;
-    v->fetch.arg = v;
-    v->destination.store = options->destination;
-    *out = (struct revive_result){0};
-    int err = decide(v, out);
-    revive_others_free(v);
-    backup_fetch_deinit(&v->fetch);
-    backup_fetch_deinit(&v->destination);
-    cms_key_free(v->key);
-    mem_free(v->ends);
-    buf_deinit(&v->asked);
-    buf_deinit(&v->plan);
-    buf_deinit(&v->status);
-    mem_free(v);
+    struct auto_restore *ar = mem_zalloc(sizeof(*ar));
+    ar->options = *options;
+    ar->env = options->config->env;
+    ar->member = &options->config->driver;
+    ar->had_data_dir = env_exists(options->staging.disk, options->staging.data_dir);
+    ar->why = why;
+    ar->fetch = ar->destination = options->source;
+    ar->fetch.on_progress = on_progress;
+    ar->fetch.arg = ar;
+    ar->destination.store = options->destination;
+    *out = (struct auto_restore_result){0};
+    int err = decide(ar, out);
+    auto_restore_peers_free(ar);
+    backup_fetch_deinit(&ar->fetch);
+    backup_fetch_deinit(&ar->destination);
+    cms_key_free(ar->key);
+    mem_free(ar->timelines);
+    buf_deinit(&ar->settings);
+    buf_deinit(&ar->plan);
+    buf_deinit(&ar->status);
+    mem_free(ar);
     return err;
 }
 
 /* ---- a machine with data ---- */
 
-static bool has_data(const struct restore_beside *b)
+static bool has_data(const struct restore_staging *b)
 {
     struct buf plan = BUF_INIT;
     char *wal =
         b->wal_dir[0] != '\0' ? mem_strdup(b->wal_dir) : env_path_join(b->data_dir, "member/wal");
     char *db = env_path_join(b->data_dir, "member/snap/db");
     /* A restore copies the WAL to --wal-dir before it activates the member. */
-    bool has =
-        env_exists(b->disk, db) || (wal_exists(b->disk, wal) && !restore_beside_waits(b, &plan));
+    bool has = env_exists(b->disk, db) ||
+               (wal_exists(b->disk, wal) && !restore_staging_is_ready(b, &plan));
     mem_free(wal);
     mem_free(db);
     buf_deinit(&plan);
     return has;
 }
 
-bool revive_is_needed(const struct restore_beside *b)
+bool auto_restore_is_needed(const struct restore_staging *b)
 {
     if (!has_data(b)) {
         return true;
     }
     struct buf why = BUF_INIT;
-    if (restore_beside_clear(b, &why) != 0) {
+    if (restore_staging_clear(b, &why) != 0) {
         log_warn("cannot remove the files of an earlier restore", LOG_STR("error", buf_cstr(&why)));
     }
     buf_deinit(&why);

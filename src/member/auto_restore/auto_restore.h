@@ -6,17 +6,17 @@
  * Problem     After a disaster all machines start empty, in any order, without an operator.  On
  *             every other day the same settings must do no harm.
  * Design      auto_restore.c       the decision; then restore, wait for the peers, reserve, and start
- *             make.c  reads the repository and builds a staged data directory
- *             ask.c   polls the peers: /cairn/restore, /members
- *             page.c  serves /cairn/restore, /livez and /readyz in the meantime
+ *             stage.c  reads the repository and builds a staged data directory
+ *             poll.c   polls the peers: /cairn/restore, /members
+ *             handlers.c  serves /cairn/restore, /livez and /readyz in the meantime
  *
- *             The decisions are in backup/rollcall.h, the staging in restore/beside.h.  The server
- *             and the simulator both call revive_run, which drives the loop while it blocks.
+ *             The decisions are in backup/restore_barrier.h, the staging in restore/staging.h.  The server
+ *             and the simulator both call auto_restore_run, which drives the loop while it blocks.
  * Invariants  I1 with a restore requested, no new cluster is created.
  *             I2 the staged directory is activated only after its reservation is written
  *             (backup/reservation.h), unless the operator chose the first revision.  A restore that
  *             fails or still waits reserves nothing.
- * See         test/e2e/revive_test.py, test/e2e/restore_guard_test.py, sim/revive.c;
+ * See         test/e2e/auto_restore_test.py, test/e2e/restore_guard_test.py, sim/disaster_recovery.c;
  *             docs/restore.md
  */
 #ifndef AUTO_RESTORE_AUTO_RESTORE_H
@@ -24,21 +24,21 @@
 
 #include "node/node.h"
 #include "backup/fetch.h"
-#include "restore/beside.h"
+#include "restore/staging.h"
 
 /* All pointers are borrowed for the call.  Unset strings are "". */
-struct revive_options {
-    const struct assembly_config *config; /* of the future member: env, name, listeners, TLS */
-    const struct strs *peer_urls;         /* --initial-advertise-peer-urls */
-    bool is_existing;                     /* --initial-cluster-state=existing */
-    struct restore_beside beside;         /* the member's directories */
+struct auto_restore_options {
+    const struct node_config *config; /* of the future member: env, name, listeners, TLS */
+    const struct strv *peer_urls;     /* --initial-advertise-peer-urls */
+    bool is_existing;                 /* --initial-cluster-state=existing */
+    struct restore_staging staging;   /* the member's directories */
 
     /* How to read the repository to restore from; store is NULL if none is configured.  wait must
-     * have all three functions.  revive_run sets key, on_progress and arg in its own copy. */
+     * have all three functions.  auto_restore_run sets key, on_progress and arg in its own copy. */
     struct backup_fetch source;
     bool has_restore_from; /* the new members are those of --initial-cluster */
     bool is_clone;         /* the source is not --backup-to, and its cluster may be running */
-    struct object_store *destination; /* --backup-to of a clone; otherwise NULL */
+    struct objstore *destination; /* --backup-to of a clone; otherwise NULL */
 
     const char *restore;    /* --restore */
     const char *without;    /* --restore-without */
@@ -53,16 +53,16 @@ struct revive_options {
     void *arg;
 };
 
-struct revive_result {
+struct auto_restore_result {
     bool is_restored; /* false: start as a new or joining member; the rest is 0 */
     uint64_t cluster_id;
-    int64_t revision; /* of the recovery point */
-    int64_t fence;    /* first revision of the restored cluster */
+    int64_t revision;       /* of the recovery point */
+    int64_t start_revision; /* first revision of the restored cluster */
 };
 
-/* Returns true if the member has no data, so that revive_run must be called.  Otherwise removes
+/* Returns true if the member has no data, so that auto_restore_run must be called.  Otherwise removes
  * what an earlier restore left in the data directory.  Blocks on the disk. */
-bool revive_is_needed(const struct restore_beside *b);
+bool auto_restore_is_needed(const struct restore_staging *b);
 
 /* Runs the automatic restore.  Blocks until all peers agree, which has no time limit.
  *
@@ -70,7 +70,7 @@ bool revive_is_needed(const struct restore_beside *b);
  * if canceled, or the error of the repository or disk; why says what to do.  A failed download or
  * build leaves nothing in the data directory.
  * Thread: that of the loop, not from inside an event; the directory is built on a worker. */
-MUST_USE int revive_run(const struct revive_options *options, struct revive_result *out,
-                        struct buf *why);
+MUST_USE int auto_restore_run(const struct auto_restore_options *options,
+                              struct auto_restore_result *out, struct buf *why);
 
 #endif

@@ -6,113 +6,113 @@
 #define AUTO_RESTORE_INTERNAL_H
 
 #include "auto_restore/auto_restore.h"
-#include "backup/rollcall.h"
-#include "net/ask.h"
+#include "backup/restore_barrier.h"
+#include "net/http_request.h"
 #include "net/server.h"
 #include "peer/access.h"
 
-enum { REVIVE_CHECKS = 3 };
+enum { AUTO_RESTORE_HEALTH_HANDLERS = 3 };
 
-struct revive_other {
-    struct revive *owner;
-    struct net_ask *ask;
+struct auto_restore_peer {
+    struct auto_restore *owner;
+    struct net_request_handle *request;
     char *name;
-    struct strs urls;
-    bool is_left_out;
-    enum rollcall_state state;
+    struct strv urls;
+    bool is_excluded;
+    enum restore_barrier_peer_state state;
     struct buf body; /* of his page */
-    struct rollcall_page page;
-    struct rollcall_living living;
+    struct restore_barrier_status status;
+    struct restore_live_peer live;
 };
 
-struct revive {
-    struct revive_options o;
+struct auto_restore {
+    struct auto_restore_options options;
     struct env *env;
     const struct driver_config *member;
     bool had_data_dir; /* before this start */
     struct buf *why;   /* the reason for a failure */
 
     /* The parsed --restore. */
-    enum rollcall_setting setting;
+    enum restore_mode mode;
     struct backup_target target;
-    uint32_t life;    /* 0: the newest */
-    struct buf asked; /* all settings that the plan depends on */
+    uint32_t timeline;   /* 0: the newest */
+    struct buf settings; /* all settings that the plan depends on */
 
     /* The repositories. */
     struct backup_fetch fetch;
     struct backup_fetch destination; /* store is NULL unless a clone has --backup-to */
     struct cms_key *key;             /* NULL: none, or not needed yet */
-    struct backup_end *ends;
-    size_t end_count;
-    int64_t unused_fence;          /* above all timelines and reservations */
-    uint32_t destination_timeline; /* highest number in the destination; 0: none */
-    bool is_writable;              /* the write probe has succeeded */
-    struct backup_end made_from;   /* the end of the timeline when it was read */
-    struct backup_end seen;        /* its end now, unchanged since seen_ms */
-    uint64_t seen_ms;
-    uint64_t looked_ms;
+    struct backup_timeline_info *timelines;
+    size_t timeline_count;
+    int64_t min_start_revision;                  /* above all timelines and reservations */
+    uint32_t destination_timeline;               /* highest number in the destination; 0: none */
+    bool is_writable;                            /* the write probe has succeeded */
+    struct backup_timeline_info end_at_download; /* the end of the timeline when it was read */
+    struct backup_timeline_info last_end;        /* its end now, unchanged since last_end_ms */
+    uint64_t last_end_ms;
+    uint64_t listed_ms;
 
     /* What waits beside its place. */
-    bool is_made;
+    bool is_staged;
     struct buf plan;
-    struct rollcall_page page; /* into plan */
+    struct restore_barrier_status staged; /* into plan */
 
-    struct revive_other others[ROLLCALL_MEMBERS_MAX];
-    size_t other_count;
-    size_t asks_open;
+    struct auto_restore_peer peers[BARRIER_MEMBERS_MAX];
+    size_t peer_count;
+    size_t requests_in_flight;
 
     struct net_server *net;   /* NULL: closed */
     struct grpc_server *grpc; /* without a service: who speaks HTTP/2 reaches the checks by it */
     bool is_net_stopped;
-    struct net_http_handler peer_page;
+    struct net_http_handler peer_handler;
     struct peer_access access;
-    struct net_http_handler checks[REVIVE_CHECKS];
+    struct net_http_handler health_handlers[AUTO_RESTORE_HEALTH_HANDLERS];
     struct buf status; /* for who asks whether we are ready */
-    uint64_t told_ms;
-    uint64_t done; /* objects read, of so many */
-    uint64_t of;
+    uint64_t reported_ms;
+    uint64_t objects_done; /* objects read, of so many */
+    uint64_t objects_total;
 };
 
-/* Runs the loop until revive_wake, or less: callers check their condition again. */
-static inline void revive_wait(struct revive *v)
+/* Runs the loop until auto_restore_wake, or less: callers check their condition again. */
+static inline void auto_restore_wait(struct auto_restore *ar)
 {
-    v->fetch.wait.run(v->fetch.wait.arg);
+    ar->fetch.wait.run(ar->fetch.wait.arg);
 }
 
-static inline void revive_wake(struct revive *v)
+static inline void auto_restore_wake(struct auto_restore *ar)
 {
-    v->fetch.wait.stop(v->fetch.wait.arg);
+    ar->fetch.wait.stop(ar->fetch.wait.arg);
 }
 
-static inline void revive_pause(struct revive *v, uint64_t ms)
+static inline void auto_restore_pause(struct auto_restore *ar, uint64_t ms)
 {
-    v->fetch.wait.pause(v->fetch.wait.arg, ms);
+    ar->fetch.wait.pause(ar->fetch.wait.arg, ms);
 }
 
 /* The repository that holds the reservations: the one that the next restore will read. */
-static inline struct backup_fetch *revive_home(struct revive *v)
+static inline struct backup_fetch *auto_restore_reservation_repo(struct auto_restore *ar)
 {
-    return v->destination.store != NULL ? &v->destination : &v->fetch;
+    return ar->destination.store != NULL ? &ar->destination : &ar->fetch;
 }
 
-/* make.c */
-/* Lists the repositories: updates ends, unused_fence and destination_timeline. */
-MUST_USE int revive_look(struct revive *v, struct buf *why);
+/* stage.c */
+/* Lists the repositories: updates ends, min_start_revision and destination_timeline. */
+MUST_USE int auto_restore_list(struct auto_restore *ar, struct buf *why);
 /* Downloads the target and stages the member; sets is_made.  On failure nothing stays staged, and
  * v->why has the reason. */
-MUST_USE int revive_make(struct revive *v, struct backup_target target);
+MUST_USE int auto_restore_stage(struct auto_restore *ar, struct backup_target target);
 /* Removes the staged directory, and the data directory if this start created it. */
-void revive_discard(struct revive *v);
+void auto_restore_discard(struct auto_restore *ar);
 
-/* ask.c */
+/* poll.c */
 /* Everybody that the flags or the plan name; waits for the answers. */
-void revive_ask(struct revive *v);
+void auto_restore_poll_peers(struct auto_restore *ar);
 /* The first who lives; one that knows this machine before others.  url NULL: nobody. */
-void revive_living(const struct revive *v, struct rollcall_living *out);
-void revive_others_free(struct revive *v);
+void auto_restore_find_live_peer(const struct auto_restore *ar, struct restore_live_peer *out);
+void auto_restore_peers_free(struct auto_restore *ar);
 
-/* page.c */
-MUST_USE int revive_open(struct revive *v);
-void revive_close(struct revive *v);
+/* handlers.c */
+MUST_USE int auto_restore_listen(struct auto_restore *ar);
+void auto_restore_stop_listening(struct auto_restore *ar);
 
 #endif

@@ -11,21 +11,21 @@
 
 static void timeline_next(struct backup_catalog *c);
 
-static void on_look(struct backup_look *look)
+static void on_listed(struct backup_lister *lister)
 {
-    struct backup_catalog *c = look->arg;
-    backup_call_copy(&c->call, &look->call);
-    backup_end_measure(&c->ends[c->next++], &look->list);
-    backup_look_deinit(look);
+    struct backup_catalog *c = lister->arg;
+    backup_call_copy(&c->call, &lister->call);
+    backup_timeline_set_bounds(&c->timelines[c->next++], &lister->list);
+    backup_lister_deinit(lister);
     timeline_next(c);
 }
 
-static void on_origin(struct object_call *call)
+static void on_origin(struct objstore_call *call)
 {
     struct backup_catalog *c = call->arg;
-    struct backup_end *end = &c->ends[c->next];
+    struct backup_timeline_info *info = &c->timelines[c->next];
     if (call->err == 0) {
-        backup_end_origin_set(end, c->trust, rcbuf_slice(call->bytes));
+        backup_timeline_set_origin(info, c->trust, rcbuf_slice(call->bytes));
     } else if (call->err == ERR_NOT_FOUND || call->err == ERR_TOO_LARGE) {
         call->err = 0;
     }
@@ -34,13 +34,13 @@ static void on_origin(struct object_call *call)
         timeline_next(c);
         return;
     }
-    c->look = (struct backup_look){.store = c->store,
-                                   .life = end->life,
-                                   .target = {.kind = BACKUP_LATEST},
-                                   .call.timeout_ms = call->timeout_ms,
-                                   .on_done = on_look,
-                                   .arg = c};
-    backup_look_start(&c->look);
+    c->lister = (struct backup_lister){.store = c->store,
+                                       .timeline = info->timeline,
+                                       .target = {.kind = BACKUP_LATEST},
+                                       .call.timeout_ms = call->timeout_ms,
+                                       .on_done = on_listed,
+                                       .arg = c};
+    backup_lister_start(&c->lister);
 }
 
 static void timeline_next(struct backup_catalog *c)
@@ -50,28 +50,28 @@ static void timeline_next(struct backup_catalog *c)
         c->on_done(c);
         return;
     }
-    backup_life_under(&c->ends[c->next].life, BACKUP_ORIGIN_NAME, name);
+    backup_timeline_path(&c->timelines[c->next].timeline, BACKUP_ORIGIN_NAME, name);
     c->call.on_done = on_origin;
-    object_get(c->store, name, &c->call);
+    objstore_get(c->store, name, &c->call);
 }
 
-static void on_directories(struct object_call *call)
+static void on_directories(struct objstore_call *call)
 {
     struct backup_catalog *c = call->arg;
     for (size_t i = 0; call->err == 0 && i < call->count; i++) {
-        struct backup_life life;
+        struct backup_timeline timeline;
         if (c->count == BACKUP_CATALOG_MAX) {
             call->err = ERR_LIMIT;
-            (void)snprintf(call->why, sizeof(call->why), "%s has more than %d timelines",
+            (void)snprintf(call->error, sizeof(call->error), "%s has more than %d timelines",
                            c->store->url, BACKUP_CATALOG_MAX);
-        } else if (backup_life_parse(call->names[i].name, &life)) {
-            ARRAY_ROOM(c->ends, c->count, c->cap, 4);
-            c->ends[c->count++] = (struct backup_end){.life = life};
+        } else if (backup_timeline_parse(call->entries[i].name, &timeline)) {
+            ARRAY_RESERVE(c->timelines, c->count, c->cap, 4);
+            c->timelines[c->count++] = (struct backup_timeline_info){.timeline = timeline};
         }
     }
-    if (call->err == 0 && call->is_more && call->count > 0) {
-        char *after = mem_strdup(call->names[call->count - 1].name);
-        object_list(c->store, "", after, true, call);
+    if (call->err == 0 && call->has_more && call->count > 0) {
+        char *after = mem_strdup(call->entries[call->count - 1].name);
+        objstore_list(c->store, "", after, true, call);
         mem_free(after);
         return;
     }
@@ -84,18 +84,18 @@ void backup_catalog_start(struct backup_catalog *c)
     c->next = 0;
     c->call.on_done = on_directories;
     c->call.arg = c;
-    object_list(c->store, "", NULL, true, &c->call);
+    objstore_list(c->store, "", NULL, true, &c->call);
 }
 
 void backup_catalog_cancel(struct backup_catalog *c)
 {
     if (c->store != NULL) {
-        object_cancel(c->store, &c->call);
+        objstore_cancel(c->store, &c->call);
     }
-    backup_look_cancel(&c->look);
-    backup_look_deinit(&c->look);
-    object_call_deinit(&c->call);
-    mem_free(c->ends);
-    c->ends = NULL;
+    backup_lister_cancel(&c->lister);
+    backup_lister_deinit(&c->lister);
+    objstore_call_deinit(&c->call);
+    mem_free(c->timelines);
+    c->timelines = NULL;
     c->count = c->cap = 0;
 }

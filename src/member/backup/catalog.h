@@ -8,26 +8,26 @@
 #ifndef BACKUP_CATALOG_H
 #define BACKUP_CATALOG_H
 
-#include "backup/look.h"
+#include "backup/lister.h"
 #include "backup/timeline.h"
 
-enum { BACKUP_CATALOG_MAX = 2 * BACKUP_LIVES_MAX };
+enum { BACKUP_CATALOG_MAX = 2 * BACKUP_TIMELINES_MAX };
 
 struct backup_catalog {
     /* In. */
-    struct object_store *store;
+    struct objstore *store;
     const struct backup_trust *trust; /* borrowed until on_done */
     bool is_origins_only;             /* revisions and times stay 0; saves two listings each */
     void (*on_done)(struct backup_catalog *c);
     void *arg;
     /* Out.  On failure see call.err and call.why.  call.timeout_ms may be set before the start. */
-    struct backup_end *ends; /* in name order */
+    struct backup_timeline_info *timelines; /* in name order */
     size_t count;
-    struct object_call call;
+    struct objstore_call call;
     /* Private. */
     size_t cap;
     size_t next;
-    struct backup_look look;
+    struct backup_lister lister;
 };
 
 /* Starts reading.  `c` begins zeroed and may be started again.  on_done is called once, later. */

@@ -9,7 +9,7 @@
 #include "base/array.h"
 #include "base/err.h"
 
-void backup_chain_init(struct backup_chain *c, const struct backup_image *base, uint64_t base_index)
+void backup_chain_init(struct backup_chain *c, const struct backup_base *base, uint64_t base_index)
 {
     *c = (struct backup_chain){.base = *base, .base_index = base_index, .revision = base->revision};
 }
@@ -20,15 +20,15 @@ void backup_chain_deinit(struct backup_chain *c)
     *c = (struct backup_chain){0};
 }
 
-struct backup_chain_entry backup_chain_entry_of(const struct backup_log *name,
+struct backup_chain_entry backup_chain_entry_of(const struct backup_segment *name,
                                                 const struct backup_seal *seal)
 {
-    struct backup_life life;
+    struct backup_timeline timeline;
     struct backup_chain_entry e = {.name = *name};
     if (seal != NULL) {
         e.has_previous = seal->previous.name[0] != '\0';
         e.is_valid =
-            !e.has_previous || (backup_log_parse(seal->previous.name, &life, &e.previous) &&
+            !e.has_previous || (backup_segment_parse(seal->previous.name, &timeline, &e.previous) &&
                                 e.previous.to == name->from);
         e.is_chained = seal->is_chained;
         e.previous_hash = seal->previous.hash;
@@ -41,8 +41,9 @@ struct backup_chain_entry backup_chain_entry_of(const struct backup_log *name,
 
 void backup_chain_add(struct backup_chain *c, const struct backup_chain_entry *entry)
 {
-    ensure(c->count == 0 || backup_log_compare(&c->entries[c->count - 1].name, &entry->name) < 0);
-    ARRAY_ROOM(c->entries, c->count, c->cap, 64);
+    ensure(c->count == 0 ||
+           backup_segment_compare(&c->entries[c->count - 1].name, &entry->name) < 0);
+    ARRAY_RESERVE(c->entries, c->count, c->cap, 64);
     c->entries[c->count++] = *entry;
     if (entry->is_valid && entry->name.from <= c->revision && entry->name.to > c->revision) {
         c->revision = entry->name.to;
@@ -50,13 +51,13 @@ void backup_chain_add(struct backup_chain *c, const struct backup_chain_entry *e
 }
 
 struct backup_chain_entry *backup_chain_find(const struct backup_chain *c,
-                                             const struct backup_log *name)
+                                             const struct backup_segment *name)
 {
     size_t lo = 0;
     size_t hi = c->count;
     while (lo < hi) {
         size_t mid = lo + (hi - lo) / 2;
-        int order = backup_log_compare(&c->entries[mid].name, name);
+        int order = backup_segment_compare(&c->entries[mid].name, name);
         if (order == 0) {
             return &c->entries[mid];
         }
@@ -201,10 +202,10 @@ static void gap_describe(const struct backup_chain *c, const struct backup_plan 
     const struct backup_chain_entry *previous =
         e->has_previous ? backup_chain_find(c, &e->previous) : NULL;
     if (!e->is_valid || (previous != NULL && !previous->is_valid)) {
-        backup_log_name(&p->life, e->is_valid ? &e->previous : &e->name, name);
+        backup_segment_name(&p->timeline, e->is_valid ? &e->previous : &e->name, name);
         buf_printf(why, "the change log object %s cannot be used", name);
     } else if (e->has_previous) {
-        backup_log_name(&p->life, &e->previous, name);
+        backup_segment_name(&p->timeline, &e->previous, name);
         buf_printf(why, "the change log has a gap: %s is missing or was replaced", name);
     } else {
         buf_printf(why, "the change log has a gap before revision %" PRId64, e->name.from + 1);

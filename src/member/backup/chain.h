@@ -21,12 +21,12 @@
 #include "backup/seal.h"
 
 struct backup_chain_entry {
-    struct backup_log name;
+    struct backup_segment name;
     bool is_valid;
     bool is_chained;
     bool has_previous;
     bool has_successor; /* set by backup_chain_verify */
-    struct backup_log previous;
+    struct backup_segment previous;
     uint64_t previous_hash;
     uint64_t previous_index;
     uint64_t hash;
@@ -34,7 +34,7 @@ struct backup_chain_entry {
 };
 
 struct backup_chain {
-    struct backup_image base;
+    struct backup_base base;
     uint64_t base_index;                /* its raft index; 0: unknown */
     struct backup_chain_entry *entries; /* in name order */
     size_t count;
@@ -42,18 +42,17 @@ struct backup_chain {
     int64_t revision; /* valid objects cover every revision up to this one */
 };
 
-void backup_chain_init(struct backup_chain *c, const struct backup_image *base,
-                       uint64_t base_index);
+void backup_chain_init(struct backup_chain *c, const struct backup_base *base, uint64_t base_index);
 void backup_chain_deinit(struct backup_chain *c);
 
 /* Builds the entry of a verified object.  `seal` NULL: the object is missing or rejected. */
-struct backup_chain_entry backup_chain_entry_of(const struct backup_log *name,
+struct backup_chain_entry backup_chain_entry_of(const struct backup_segment *name,
                                                 const struct backup_seal *seal);
 /* Appends an entry.  Entries are added in name order. */
 void backup_chain_add(struct backup_chain *c, const struct backup_chain_entry *entry);
 /* Returns the entry with this name, or NULL.  Valid until the next backup_chain_add. */
 struct backup_chain_entry *backup_chain_find(const struct backup_chain *c,
-                                             const struct backup_log *name);
+                                             const struct backup_segment *name);
 
 /* The recovery point that backup_chain_verify found. */
 struct backup_chain_point {

@@ -18,12 +18,12 @@
 enum {
     NONCE_BYTES = 12,
     TAG_BYTES = 16,
-    SUM_BYTES = CMS_CHECKSUM_BYTES, /* a SHA-256 in DER */
+    CHECKSUM_BYTES = CMS_CHECKSUM_BYTES, /* a SHA-256 in DER */
     MODE_OTHERS = 077,
     SSL_TEXT_BYTES = 256,
 };
 
-struct cms_readers {
+struct cms_recipients {
     X509 *certs[CMS_READERS_MAX];
     size_t count;
 };
@@ -36,7 +36,7 @@ struct cms_key {
 /* ---- what both need ---- */
 
 /* OpenSSL's reason for the last failure, whose queue is empty then. */
-static const char *ssl_text(void)
+static const char *ssl_error_text(void)
 {
     unsigned long code = ERR_peek_last_error();
     const char *text = code == 0 ? NULL : ERR_reason_error_string(code);
@@ -59,38 +59,38 @@ static BIO *bio_empty(void)
     return b;
 }
 
-static void sum_make(struct slice of, uint8_t out[SUM_BYTES])
+static void checksum_compute(struct slice data, uint8_t out[CHECKSUM_BYTES])
 {
     struct sha256 *s = sha256_create();
-    sha256_update(s, of.data, of.len);
+    sha256_update(s, data.data, data.len);
     out[0] = DER_OCTETS;
     out[1] = SHA256_BYTES;
     sha256_finish(s, out + 2);
 }
 
 /* Behind what `openssl cms` reads: so damage is seen without a key. */
-static bool sum_add(BIO *out)
+static bool checksum_append(BIO *out)
 {
-    uint8_t sum[SUM_BYTES];
+    uint8_t sum[CHECKSUM_BYTES];
     char *data;
     long len = BIO_get_mem_data(out, &data);
-    sum_make(slice_make(data, (size_t)len), sum);
-    return BIO_write(out, sum, SUM_BYTES) == SUM_BYTES;
+    checksum_compute(slice_make(data, (size_t)len), sum);
+    return BIO_write(out, sum, CHECKSUM_BYTES) == CHECKSUM_BYTES;
 }
 
 /* False: it was changed, or cut. */
-static bool sum_take(struct slice *object)
+static bool checksum_strip(struct slice *object)
 {
-    uint8_t sum[SUM_BYTES];
-    if (object->len <= SUM_BYTES) {
+    uint8_t sum[CHECKSUM_BYTES];
+    if (object->len <= CHECKSUM_BYTES) {
         return false;
     }
-    object->len -= SUM_BYTES;
-    sum_make(*object, sum);
-    return memcmp(object->data + object->len, sum, SUM_BYTES) == 0;
+    object->len -= CHECKSUM_BYTES;
+    checksum_compute(*object, sum);
+    return memcmp(object->data + object->len, sum, CHECKSUM_BYTES) == 0;
 }
 
-static void object_take(struct rcbuf **object, BIO *from)
+static void object_replace(struct rcbuf **object, BIO *from)
 {
     char *data;
     long len = BIO_get_mem_data(from, &data);
@@ -106,14 +106,14 @@ static int file_read(struct env_disk *disk, const char *file, struct buf *out, s
     if (err == ERR_TOO_LARGE) {
         buf_printf(why, "%s is too large for certificates or a key", file);
     } else if (err != 0) {
-        buf_printf(why, "cannot read %s: %s", file, disk->ops->last_text(disk));
+        buf_printf(why, "cannot read %s: %s", file, disk->ops->last_error_text(disk));
     }
     return err;
 }
 
 /* ---- certificates ---- */
 
-void cms_readers_free(struct cms_readers *r)
+void cms_recipients_free(struct cms_recipients *r)
 {
     if (r != NULL) {
         for (size_t i = 0; i < r->count; i++) {
@@ -123,7 +123,7 @@ void cms_readers_free(struct cms_readers *r)
     }
 }
 
-uint64_t cms_readers_id(const struct cms_readers *r)
+uint64_t cms_recipients_id(const struct cms_recipients *r)
 {
     uint64_t id = 0;
     for (size_t i = 0; r != NULL && i < r->count; i++) {
@@ -133,7 +133,7 @@ uint64_t cms_readers_id(const struct cms_readers *r)
     return id | 1;
 }
 
-static int certs_add(struct cms_readers *r, const char *file, struct slice pem, struct buf *why)
+static int certs_add(struct cms_recipients *r, const char *file, struct slice pem, struct buf *why)
 {
     size_t before = r->count;
     BIO *in = bio_over(pem);
@@ -154,7 +154,8 @@ static int certs_add(struct cms_readers *r, const char *file, struct slice pem, 
     return 0;
 }
 
-static int file_add(struct cms_readers *r, struct env_disk *disk, const char *file, struct buf *why)
+static int file_add(struct cms_recipients *r, struct env_disk *disk, const char *file,
+                    struct buf *why)
 {
     struct buf pem = BUF_INIT;
     int err = file_read(disk, file, &pem, why);
@@ -172,10 +173,10 @@ static int file_add(struct cms_readers *r, struct env_disk *disk, const char *fi
 }
 
 /* What cannot be encrypted to is told now, not on the first object. */
-static int readers_try(const struct cms_readers *r, struct buf *why)
+static int recipients_check(const struct cms_recipients *r, struct buf *why)
 {
     for (size_t i = 0; i < r->count; i++) {
-        const struct cms_readers one = {.certs = {r->certs[i]}, .count = 1};
+        const struct cms_recipients one = {.certs = {r->certs[i]}, .count = 1};
         struct rcbuf *object = rcbuf_from(SLICE_LIT("x"));
         int err = cms_encrypt(&one, &object);
         rcbuf_unref(object);
@@ -192,10 +193,10 @@ static int readers_try(const struct cms_readers *r, struct buf *why)
     return 0;
 }
 
-int cms_readers_load(struct env_disk *disk, const char *files, struct cms_readers **out,
-                     struct buf *why)
+int cms_recipients_load(struct env_disk *disk, const char *files, struct cms_recipients **out,
+                        struct buf *why)
 {
-    struct cms_readers *r = mem_zalloc(sizeof(*r));
+    struct cms_recipients *r = mem_zalloc(sizeof(*r));
     int err = 0;
     for (const char *at = files; err == 0 && at != NULL;) {
         const char *end = strchr(at, ',');
@@ -204,9 +205,9 @@ int cms_readers_load(struct env_disk *disk, const char *files, struct cms_reader
         mem_free(file);
         at = end == NULL ? NULL : end + 1;
     }
-    err = err != 0 ? err : readers_try(r, why);
+    err = err != 0 ? err : recipients_check(r, why);
     if (err != 0) {
-        cms_readers_free(r);
+        cms_recipients_free(r);
         return err;
     }
     *out = r;
@@ -215,7 +216,7 @@ int cms_readers_load(struct env_disk *disk, const char *files, struct cms_reader
 
 /* ---- writing ---- */
 
-static bool reader_add(CMS_ContentInfo *cms, X509 *cert)
+static bool recipient_add(CMS_ContentInfo *cms, X509 *cert)
 {
     CMS_RecipientInfo *info = CMS_add1_recipient_cert(cms, cert, CMS_KEY_PARAM);
     if (info == NULL) {
@@ -228,7 +229,7 @@ static bool reader_add(CMS_ContentInfo *cms, X509 *cert)
            (ctx != NULL && EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_OAEP_PADDING) > 0);
 }
 
-int cms_encrypt(const struct cms_readers *r, struct rcbuf **object)
+int cms_encrypt(const struct cms_recipients *r, struct rcbuf **object)
 {
     if (r == NULL) {
         return 0;
@@ -237,21 +238,22 @@ int cms_encrypt(const struct cms_readers *r, struct rcbuf **object)
     BIO *in = bio_over(rcbuf_slice(*object));
     BIO *out = bio_empty();
     CMS_ContentInfo *cms = CMS_encrypt(NULL, NULL, EVP_aes_256_gcm(), flags);
-    bool is_good = cms != NULL;
-    for (size_t i = 0; is_good && i < r->count; i++) {
-        is_good = reader_add(cms, r->certs[i]);
+    bool is_ok = cms != NULL;
+    for (size_t i = 0; is_ok && i < r->count; i++) {
+        is_ok = recipient_add(cms, r->certs[i]);
     }
-    is_good = is_good && CMS_final(cms, in, NULL, flags) == 1 && i2d_CMS_bio(out, cms) == 1 &&
-              sum_add(out);
-    if (is_good) {
-        object_take(object, out);
+    is_ok = is_ok && CMS_final(cms, in, NULL, flags) == 1 && i2d_CMS_bio(out, cms) == 1 &&
+            checksum_append(out);
+    if (is_ok) {
+        object_replace(object, out);
     } else {
-        log_error("an object of the backup cannot be encrypted", LOG_STR("error", ssl_text()));
+        log_error("an object of the backup cannot be encrypted",
+                  LOG_STR("error", ssl_error_text()));
     }
     CMS_ContentInfo_free(cms);
     BIO_free(in);
     BIO_free(out);
-    return is_good ? 0 : ERR_IO;
+    return is_ok ? 0 : ERR_IO;
 }
 
 /* ---- the key ---- */
@@ -265,23 +267,23 @@ void cms_key_free(struct cms_key *k)
     }
 }
 
-static int no_passphrase(char *out, int size, int is_writing, void *was_asked)
+static int no_passphrase(char *out, int size, int is_writing, void *needs_passphrase)
 {
     (void)out;
     (void)size;
     (void)is_writing;
-    *(bool *)was_asked = true;
+    *(bool *)needs_passphrase = true;
     return -1;
 }
 
 static EVP_PKEY *key_parse(const char *file, struct slice pem, struct buf *why)
 {
-    bool was_asked = false;
+    bool needs_passphrase = false;
     BIO *in = bio_over(pem);
-    EVP_PKEY *key = PEM_read_bio_PrivateKey(in, NULL, no_passphrase, &was_asked);
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(in, NULL, no_passphrase, &needs_passphrase);
     BIO_free(in);
     ERR_clear_error();
-    if (key == NULL && was_asked) {
+    if (key == NULL && needs_passphrase) {
         buf_printf(why,
                    "%s has a passphrase: take it off for this, with `openssl pkey -in %s -out "
                    "plain.pem`",
@@ -337,7 +339,7 @@ static bool is_our_cipher(struct slice algorithm)
 }
 
 /* The parts of an encrypted object around its recipients. */
-struct form {
+struct envelope {
     struct slice type;    /* the encoded content type */
     struct slice version; /* encoded */
     struct slice recipients;
@@ -345,7 +347,7 @@ struct form {
 };
 
 /* ContentInfo { authEnvelopedData, [0] { version, recipients, content, tag } } */
-static bool form_parse(struct slice object, struct form *out)
+static bool envelope_parse(struct slice object, struct envelope *out)
 {
     static const uint8_t AUTH_ENVELOPED[] = {0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d,
                                              0x01, 0x09, 0x10, 0x01, 0x17};
@@ -432,26 +434,27 @@ static void prepend(struct buf *front, struct slice bytes)
 size_t cms_seal_insert(struct rcbuf **object, struct slice seal)
 {
     struct buf front = BUF_INIT;
-    struct form form;
-    ensure((*object)->len > SUM_BYTES);
-    bool is_parsed = form_parse(slice_make((*object)->data, (*object)->len - SUM_BYTES), &form);
+    struct envelope envelope;
+    ensure((*object)->len > CHECKSUM_BYTES);
+    bool is_parsed =
+        envelope_parse(slice_make((*object)->data, (*object)->len - CHECKSUM_BYTES), &envelope);
     ensure(is_parsed);
     buf_append_slice(&front, seal);
     der_wrap(&front, DER_OCTETS, 0);
     prepend(&front, slice_make(SEAL_OID, sizeof(SEAL_OID)));
     der_wrap(&front, OTHER_RECIPIENT, 0);
-    prepend(&front, form.recipients);
+    prepend(&front, envelope.recipients);
     der_wrap(&front, DER_SET, 0);
-    prepend(&front, form.version);
-    der_wrap(&front, DER_SEQUENCE, form.rest.len);
-    der_wrap(&front, DER_CONTEXT | DER_CONSTRUCTED, form.rest.len);
-    prepend(&front, form.type);
-    der_wrap(&front, DER_SEQUENCE, form.rest.len);
+    prepend(&front, envelope.version);
+    der_wrap(&front, DER_SEQUENCE, envelope.rest.len);
+    der_wrap(&front, DER_CONTEXT | DER_CONSTRUCTED, envelope.rest.len);
+    prepend(&front, envelope.type);
+    der_wrap(&front, DER_SEQUENCE, envelope.rest.len);
     size_t end = front.len;
-    struct rcbuf *sealed = rcbuf_create(end + form.rest.len + SUM_BYTES);
+    struct rcbuf *sealed = rcbuf_create(end + envelope.rest.len + CHECKSUM_BYTES);
     memcpy(sealed->data, front.data, end);
-    memcpy(sealed->data + end, form.rest.data, form.rest.len);
-    sealed->len = end + form.rest.len + SUM_BYTES;
+    memcpy(sealed->data + end, envelope.rest.data, envelope.rest.len);
+    sealed->len = end + envelope.rest.len + CHECKSUM_BYTES;
     buf_deinit(&front);
     rcbuf_unref(*object);
     *object = sealed;
@@ -460,27 +463,27 @@ size_t cms_seal_insert(struct rcbuf **object, struct slice seal)
 
 void cms_checksum_update(struct rcbuf *object)
 {
-    size_t len = object->len - SUM_BYTES;
-    sum_make(slice_make(object->data, len), object->data + len);
+    size_t len = object->len - CHECKSUM_BYTES;
+    checksum_compute(slice_make(object->data, len), object->data + len);
 }
 
 int cms_seal_find(struct slice object, struct slice *out_seal)
 {
     const struct slice oid = slice_make(SEAL_OID, sizeof(SEAL_OID));
-    struct form form;
+    struct envelope envelope;
     struct slice one;
-    if (!sum_take(&object) || !form_parse(object, &form)) {
+    if (!checksum_strip(&object) || !envelope_parse(object, &envelope)) {
         return ERR_CORRUPT;
     }
     *out_seal = SLICE_NULL;
     /* DER sorts a set by tag, so the seal follows the real recipients. */
-    while (der_read(&form.recipients, DER_SEQUENCE, &one) ||
-           der_read(&form.recipients, KEY_AGREEMENT_RECIPIENT, &one)) {
+    while (der_read(&envelope.recipients, DER_SEQUENCE, &one) ||
+           der_read(&envelope.recipients, KEY_AGREEMENT_RECIPIENT, &one)) {
     }
-    if (form.recipients.len == 0) {
+    if (envelope.recipients.len == 0) {
         return 0;
     }
-    if (!der_read(&form.recipients, OTHER_RECIPIENT, &one) || !slice_has_prefix(one, oid)) {
+    if (!der_read(&envelope.recipients, OTHER_RECIPIENT, &one) || !slice_has_prefix(one, oid)) {
         return ERR_CORRUPT;
     }
     one = slice_skip(one, oid.len);
@@ -489,8 +492,8 @@ int cms_seal_find(struct slice object, struct slice *out_seal)
 
 /* ---- decryption ---- */
 
-static int open_with(const struct cms_key *k, CMS_ContentInfo *cms, struct rcbuf **object,
-                     struct buf *why)
+static int decrypt_with_key(const struct cms_key *k, CMS_ContentInfo *cms, struct rcbuf **object,
+                            struct buf *why)
 {
     /* For debugging, as OpenSSL calls it: it says whether the key was the right one.  Nobody who
      * could learn from that asks here. */
@@ -500,28 +503,28 @@ static int open_with(const struct cms_key *k, CMS_ContentInfo *cms, struct rcbuf
         return ERR_ACCESS;
     }
     BIO *out = bio_empty();
-    bool is_good = CMS_decrypt(cms, NULL, NULL, NULL, out, CMS_BINARY) == 1;
-    if (is_good) {
-        object_take(object, out);
+    bool is_ok = CMS_decrypt(cms, NULL, NULL, NULL, out, CMS_BINARY) == 1;
+    if (is_ok) {
+        object_replace(object, out);
     } else {
         buf_append_cstr(why, "it is damaged: what is encrypted there was changed");
     }
     BIO_free(out);
-    return is_good ? 0 : ERR_CORRUPT;
+    return is_ok ? 0 : ERR_CORRUPT;
 }
 
 int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *why)
 {
     struct slice in = rcbuf_slice(*object);
-    struct form form;
+    struct envelope envelope;
     if (!cms_is_encrypted(in)) {
         return 0;
     }
-    if (in.len > LIMIT_OBJECT_BYTES || !sum_take(&in)) {
+    if (in.len > LIMIT_OBJECT_BYTES || !checksum_strip(&in)) {
         buf_append_cstr(why, "it is damaged: it is not what was written there");
         return ERR_CORRUPT;
     }
-    if (!form_parse(in, &form)) {
+    if (!envelope_parse(in, &envelope)) {
         buf_append_cstr(why, "it is damaged: neither plain nor encrypted as Cairn does it");
         return ERR_CORRUPT;
     }
@@ -535,7 +538,7 @@ int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *why)
     if (cms == NULL) {
         buf_append_cstr(why, "it is damaged: it cannot be taken apart");
     } else {
-        err = open_with(k, cms, object, why);
+        err = decrypt_with_key(k, cms, object, why);
     }
     CMS_ContentInfo_free(cms);
     ERR_clear_error();

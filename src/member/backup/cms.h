@@ -31,17 +31,17 @@ bool cms_is_encrypted(struct slice object);
 
 /* ---- writing ---- */
 
-struct cms_readers; /* who can read: their certificates */
+struct cms_recipients; /* who can read: their certificates */
 
 /* files: PEM, comma separated; each may hold several.  They have encrypted something once. */
-MUST_USE int cms_readers_load(struct env_disk *disk, const char *files, struct cms_readers **out,
-                              struct buf *why);
+MUST_USE int cms_recipients_load(struct env_disk *disk, const char *files,
+                                 struct cms_recipients **out, struct buf *why);
 /* Identifies the set of public keys.  1 if r is NULL; never 0. */
-uint64_t cms_readers_id(const struct cms_readers *r);
+uint64_t cms_recipients_id(const struct cms_recipients *r);
 /* NULL is fine. */
-void cms_readers_free(struct cms_readers *r);
+void cms_recipients_free(struct cms_recipients *r);
 /* *object becomes another one, with a reference for the caller; r NULL: it stays as it is. */
-MUST_USE int cms_encrypt(const struct cms_readers *r, struct rcbuf **object);
+MUST_USE int cms_encrypt(const struct cms_recipients *r, struct rcbuf **object);
 
 /* Replaces *object, a result of cms_encrypt, with a copy that carries `seal` unencrypted.  Returns
  * the offset at which the seal ends.  Call cms_checksum_update once the seal is final.

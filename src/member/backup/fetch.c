@@ -8,11 +8,11 @@
 #include "base/err.h"
 #include "base/log.h"
 
-enum { TRIES_MAX = 5, TRY_MS = 100 };
+enum { TRIES_MAX = 5, RETRY_MS = 100 };
 
 void backup_fetch_deinit(struct backup_fetch *f)
 {
-    object_call_deinit(&f->call);
+    objstore_call_deinit(&f->call);
 }
 
 /* ---- calls that look synchronous ---- */
@@ -23,7 +23,7 @@ static void wake(struct backup_fetch *f)
     f->wait.stop(f->wait.arg);
 }
 
-static void on_call(struct object_call *c)
+static void on_call(struct objstore_call *c)
 {
     wake(c->arg);
 }
@@ -35,10 +35,10 @@ static void wait_for_call(struct backup_fetch *f)
     }
 }
 
-static int call_judge(const struct backup_fetch *f, struct buf *why)
+static int call_result(const struct backup_fetch *f, struct buf *why)
 {
     if (f->call.err != 0) {
-        buf_append_cstr(why, f->call.why);
+        buf_append_cstr(why, f->call.error);
     }
     return f->call.err;
 }
@@ -51,14 +51,15 @@ static void call_begin(struct backup_fetch *f)
 }
 
 /* One lost answer must not cost a restore of thousands of objects. */
-static bool is_tried_again(struct backup_fetch *f, unsigned tries)
+static bool should_retry(struct backup_fetch *f, unsigned tries)
 {
     if ((f->call.err != ERR_NET && f->call.err != ERR_IO) || tries == TRIES_MAX) {
         return false;
     }
-    log_warn("a request to the backup repository failed; retrying", LOG_STR("error", f->call.why));
+    log_warn("a request to the backup repository failed; retrying",
+             LOG_STR("error", f->call.error));
     if (f->wait.pause != NULL) {
-        f->wait.pause(f->wait.arg, (uint64_t)TRY_MS << tries);
+        f->wait.pause(f->wait.arg, (uint64_t)RETRY_MS << tries);
     }
     return true;
 }
@@ -68,9 +69,9 @@ static int get(struct backup_fetch *f, const char *name)
     unsigned tries = 0;
     do {
         call_begin(f);
-        object_get(f->store, name, &f->call);
+        objstore_get(f->store, name, &f->call);
         wait_for_call(f);
-    } while (is_tried_again(f, ++tries));
+    } while (should_retry(f, ++tries));
     return f->call.err;
 }
 
@@ -103,7 +104,7 @@ int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *time
     struct backup_trust trust = f->trust;
     struct buf text = BUF_INIT;
     if (get(f, name) != 0) {
-        return call_judge(f, why) == ERR_TOO_LARGE ? ERR_CORRUPT : f->call.err;
+        return call_result(f, why) == ERR_TOO_LARGE ? ERR_CORRUPT : f->call.err;
     }
     trust.requires_encryption |= f->key != NULL && !f->allows_plaintext;
     int err = backup_seal_verify(&trust, name, rcbuf_slice(f->call.bytes), out, &text);
@@ -140,42 +141,42 @@ int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice byte
 {
     struct rcbuf *body = rcbuf_from(bytes);
     call_begin(f);
-    object_put(f->store, name, body, &f->call);
+    objstore_put(f->store, name, body, &f->call);
     rcbuf_unref(body);
     wait_for_call(f);
-    return call_judge(f, why);
+    return call_result(f, why);
 }
 
 /* ---- what is there ---- */
 
-static void on_look(struct backup_look *l)
+static void on_listed(struct backup_lister *l)
 {
     wake(l->arg);
 }
 
-int backup_fetch_list(struct backup_fetch *f, struct backup_life life, struct backup_target target,
-                      struct backup_list *out, struct buf *why)
+int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
+                      struct backup_target target, struct backup_list *out, struct buf *why)
 {
-    struct backup_look l = {.store = f->store,
-                            .life = life,
-                            .target = target,
-                            .lists_whole_log = target.kind == BACKUP_TO_TIME,
-                            .on_done = on_look,
-                            .arg = f};
+    struct backup_lister l = {.store = f->store,
+                              .timeline = timeline,
+                              .target = target,
+                              .lists_whole_log = target.kind == BACKUP_TO_TIME,
+                              .on_done = on_listed,
+                              .arg = f};
     unsigned tries = 0;
     do {
         backup_list_deinit(&l.list);
         f->is_done = false;
-        backup_look_start(&l);
+        backup_lister_start(&l);
         wait_for_call(f);
         backup_call_copy(&f->call, &l.call);
-    } while (is_tried_again(f, ++tries));
-    int err = call_judge(f, why);
+    } while (should_retry(f, ++tries));
+    int err = call_result(f, why);
     if (err == 0) {
         *out = l.list;
-        backup_list_init(&l.list, life);
+        backup_list_init(&l.list, timeline);
     }
-    backup_look_deinit(&l);
+    backup_lister_deinit(&l);
     return err;
 }
 
@@ -184,8 +185,8 @@ static void on_catalog(struct backup_catalog *c)
     wake(c->arg);
 }
 
-int backup_fetch_ends(struct backup_fetch *f, struct backup_end **out_ends, size_t *out_count,
-                      struct buf *why)
+int backup_fetch_timelines(struct backup_fetch *f, struct backup_timeline_info **out_timelines,
+                           size_t *out_count, struct buf *why)
 {
     struct backup_catalog c = {
         .store = f->store, .trust = &f->trust, .on_done = on_catalog, .arg = f};
@@ -195,29 +196,29 @@ int backup_fetch_ends(struct backup_fetch *f, struct backup_end **out_ends, size
         backup_catalog_start(&c);
         wait_for_call(f);
         backup_call_copy(&f->call, &c.call);
-    } while (is_tried_again(f, ++tries));
-    int err = call_judge(f, why);
+    } while (should_retry(f, ++tries));
+    int err = call_result(f, why);
     if (err == 0) {
-        *out_ends = c.ends;
+        *out_timelines = c.timelines;
         *out_count = c.count;
-        c.ends = NULL;
+        c.timelines = NULL;
     }
     backup_catalog_cancel(&c);
     return err;
 }
 
-int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_life life, uint64_t *out,
+int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline timeline, uint64_t *out,
                              struct buf *why)
 {
     char name[BACKUP_NAME_BYTES];
-    struct backup_end end = {.life = life};
-    backup_life_under(&life, BACKUP_ORIGIN_NAME, name);
+    struct backup_timeline_info info = {.timeline = timeline};
+    backup_timeline_path(&timeline, BACKUP_ORIGIN_NAME, name);
     int err = get(f, name);
     if (err == 0) {
-        backup_end_origin_set(&end, &f->trust, rcbuf_slice(f->call.bytes));
+        backup_timeline_set_origin(&info, &f->trust, rcbuf_slice(f->call.bytes));
     } else if (err != ERR_NOT_FOUND && err != ERR_TOO_LARGE) {
-        return call_judge(f, why);
+        return call_result(f, why);
     }
-    *out = end.id;
+    *out = info.id;
     return 0;
 }

@@ -4,7 +4,7 @@
  */
 #include "backup/fingerprints.h"
 
-#include "backup/log.h"
+#include "backup/change_log.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "schema/schema.h"
@@ -38,7 +38,7 @@ static int fingerprints_read(struct bolt_tx *tx, struct buf *out)
     struct bolt_item item;
     uint8_t bytes[BACKEND_TOMBSTONE_BYTES];
     int64_t last;
-    int err = schema_last_record(tx, &last);
+    int err = schema_last_revision(tx, &last);
     err = err != 0 ? err
                    : bolt_bucket_open(tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]),
                                       &records);
@@ -62,12 +62,12 @@ int backup_fingerprints_save(struct env_disk *disk, const char *snapshot, const 
 {
     struct buf content = BUF_INIT;
     struct bolt_tx *tx;
-    int err = bolt_look_begin(disk, snapshot, NULL, &tx);
+    int err = bolt_open_readonly(disk, snapshot, NULL, &tx);
     if (err != 0) {
         return err;
     }
     err = fingerprints_read(tx, &content);
-    bolt_look_end(tx);
+    bolt_close_readonly(tx);
     char *path = env_path_join(member_dir, FILE_NAME);
     err = err != 0 ? err : env_write_file(disk, path, buf_slice(&content), FILE_MODE);
     mem_free(path);
@@ -86,7 +86,7 @@ void backup_fingerprints_load(struct env_disk *disk, const char *member_dir, str
 
 bool backup_fingerprints_match(struct slice file, int64_t revision, uint32_t fingerprint)
 {
-    if (file.len < HEADER_BYTES || fingerprint == BACKUP_PRINT_EMPTY) {
+    if (file.len < HEADER_BYTES || fingerprint == BACKUP_FINGERPRINT_EMPTY) {
         return false;
     }
     uint64_t at = (uint64_t)revision - load_be64(file.data);

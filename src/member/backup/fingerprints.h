@@ -4,7 +4,7 @@
  *
  * Design      `snapshot restore --mark-compacted` makes the new cluster drop its history at the first
  *             start.  Its uploader could then not recognize the timeline that it descends from.  The
- *             restore therefore saves the fingerprints (backup_print) of the snapshot's last
+ *             restore therefore saves the fingerprints (backup_fingerprint) of the snapshot's last
  *             revisions in member/backup-fingerprints: the first revision in 8 bytes, then 4 bytes for
  *             each revision, big-endian.
  * Thread      any; saving and loading block on the disk.

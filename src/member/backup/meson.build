@@ -1,9 +1,9 @@
 backup_lib = static_library('cairn_backup',
-  files('audit.c', 'audit_results.c', 'build.c', 'catalog.c', 'chain.c', 'check.c', 'cms.c', 'fetch.c',
-    'fingerprints.c', 'heir.c', 'history.c', 'image.c', 'keep.c', 'log.c', 'look.c', 'marks.c', 'name.c', 'origin.c', 'pack.c',
-    'plan.c', 'proof.c', 'replay.c', 'repo.c', 'reservation.c', 'rollcall.c', 'seal.c', 'ship.c',
-    'ship_claim.c', 'ship_compare.c', 'ship_find.c', 'ship_image.c', 'ship_known.c', 'ship_marks.c',
-    'status.c', 'status_wire.c', 'survey.c', 'sweep.c', 'timeline.c', 'turn.c'),
+  files('presence_check.c', 'presence_check_results.c', 'db_builder.c', 'catalog.c', 'chain.c', 'verify.c', 'cms.c', 'fetch.c',
+    'fingerprints.c', 'restored_cluster.c', 'key_history.c', 'base_backup.c', 'retention.c', 'change_log.c', 'lister.c', 'time_marks.c', 'object_name.c', 'timeline_origin.c', 'object_format.c',
+    'plan.c', 'quorum_hash.c', 'replay.c', 'repo.c', 'reservation.c', 'restore_barrier.c', 'seal.c', 'uploader.c',
+    'uploader_control.c', 'uploader_compare.c', 'uploader_search.c', 'uploader_base.c', 'uploader_known.c', 'uploader_marks.c',
+    'status.c', 'status_wire.c', 'repo_probe.c', 'prune.c', 'timeline.c', 'uploader_election.c'),
   include_directories: inc, dependencies: [objstore_dep, restore_dep, schema_dep, mvcc_dep, zstd_dep])
 backup_dep = declare_dependency(link_with: backup_lib, include_directories: inc,
   dependencies: [objstore_dep, restore_dep, schema_dep, mvcc_dep, zstd_dep])

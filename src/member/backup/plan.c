@@ -11,16 +11,16 @@
 
 /* ---- the list ---- */
 
-void backup_list_init(struct backup_list *l, struct backup_life life)
+void backup_list_init(struct backup_list *l, struct backup_timeline timeline)
 {
-    *l = (struct backup_list){.life = life};
+    *l = (struct backup_list){.timeline = timeline};
 }
 
 void backup_list_deinit(struct backup_list *l)
 {
-    mem_free(l->images);
-    mem_free(l->logs);
-    *l = (struct backup_list){.life = l->life};
+    mem_free(l->bases);
+    mem_free(l->segments);
+    *l = (struct backup_list){.timeline = l->timeline};
 }
 
 static int grow(void **items, size_t count, size_t *cap, size_t size)
@@ -36,19 +36,19 @@ static int grow(void **items, size_t count, size_t *cap, size_t size)
     return 0;
 }
 
-static int image_add(struct backup_list *l, const struct backup_image *i, uint64_t bytes)
+static int piece_add(struct backup_list *l, const struct backup_base *i, uint64_t bytes)
 {
-    struct backup_seen *last = l->image_count == 0 ? NULL : &l->images[l->image_count - 1];
+    struct backup_listed_base *last = l->base_count == 0 ? NULL : &l->bases[l->base_count - 1];
     if (last != NULL && last->name.revision == i->revision && last->name.time_s == i->time_s &&
-        last->name.random == i->random && last->name.of == i->of) {
+        last->name.random == i->random && last->name.piece_count == i->piece_count) {
         last->name.piece++;
         last->bytes += (int64_t)bytes;
         return 0;
     }
-    int err = grow((void **)&l->images, l->image_count, &l->image_cap, sizeof(*l->images));
+    int err = grow((void **)&l->bases, l->base_count, &l->base_cap, sizeof(*l->bases));
     if (err == 0) {
-        struct backup_seen *s = &l->images[l->image_count++];
-        *s = (struct backup_seen){*i, (int64_t)bytes};
+        struct backup_listed_base *s = &l->bases[l->base_count++];
+        *s = (struct backup_listed_base){*i, (int64_t)bytes};
         s->name.piece = 1;
     }
     return err;
@@ -56,26 +56,27 @@ static int image_add(struct backup_list *l, const struct backup_image *i, uint64
 
 int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes)
 {
-    struct backup_life life;
-    struct backup_image image;
-    struct backup_log log;
-    bool is_image = backup_image_parse(name, &life, &image);
-    if (!is_image && !backup_log_parse(name, &life, &log)) {
+    struct backup_timeline timeline;
+    struct backup_base base;
+    struct backup_segment segment;
+    bool is_piece = backup_base_parse(name, &timeline, &base);
+    if (!is_piece && !backup_segment_parse(name, &timeline, &segment)) {
         return 0;
     }
-    if (life.number != l->life.number || life.cluster_id != l->life.cluster_id) {
+    if (timeline.number != l->timeline.number || timeline.cluster_id != l->timeline.cluster_id) {
         return 0;
     }
-    if (is_image) {
-        return image_add(l, &image, bytes);
+    if (is_piece) {
+        return piece_add(l, &base, bytes);
     }
-    if (l->log_count > 0 && backup_log_compare(&l->logs[l->log_count - 1], &log) >= 0) {
+    if (l->segment_count > 0 &&
+        backup_segment_compare(&l->segments[l->segment_count - 1], &segment) >= 0) {
         return 0; /* a listing that repeats a name */
     }
-    log.bytes = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
-    int err = grow((void **)&l->logs, l->log_count, &l->log_cap, sizeof(*l->logs));
+    segment.bytes = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
+    int err = grow((void **)&l->segments, l->segment_count, &l->segment_cap, sizeof(*l->segments));
     if (err == 0) {
-        l->logs[l->log_count++] = log;
+        l->segments[l->segment_count++] = segment;
         l->log_bytes += bytes;
     }
     return err;
@@ -83,7 +84,7 @@ int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes)
 
 /* ---- the target ---- */
 
-static const char *digits(const char *at, int count, int64_t *out)
+static const char *parse_digits(const char *at, int count, int64_t *out)
 {
     *out = 0;
     for (int i = 0; at != NULL && i < count; i++, at++) {
@@ -95,13 +96,13 @@ static const char *digits(const char *at, int count, int64_t *out)
     return at;
 }
 
-static const char *sign(const char *at, char c, bool is_short)
+static const char *parse_separator(const char *at, char c, bool is_short)
 {
     return at == NULL || is_short ? at : *at == c ? at + 1 : NULL;
 }
 
 /* Z, or +hh:mm; as seconds to the east. */
-static const char *zone(const char *at, int64_t *out)
+static const char *parse_zone(const char *at, int64_t *out)
 {
     int64_t hours;
     int64_t minutes;
@@ -113,7 +114,7 @@ static const char *zone(const char *at, int64_t *out)
         return NULL;
     }
     bool is_west = *at == '-';
-    at = digits(sign(digits(at + 1, 2, &hours), ':', false), 2, &minutes);
+    at = parse_digits(parse_separator(parse_digits(at + 1, 2, &hours), ':', false), 2, &minutes);
     *out = (hours * 60 + minutes) * (is_west ? -60 : 60);
     return at != NULL && hours < 24 && minutes < 60 ? at : NULL;
 }
@@ -123,18 +124,18 @@ static bool time_parse(const char *text, int64_t *out)
     int64_t n[6];
     int64_t east;
     int64_t day;
-    bool is_short = digits(text, 8, &day) != NULL;
-    const char *at = sign(digits(text, 4, &n[0]), '-', is_short);
-    at = sign(digits(at, 2, &n[1]), '-', is_short);
-    at = digits(at, 2, &n[2]);
+    bool is_short = parse_digits(text, 8, &day) != NULL;
+    const char *at = parse_separator(parse_digits(text, 4, &n[0]), '-', is_short);
+    at = parse_separator(parse_digits(at, 2, &n[1]), '-', is_short);
+    at = parse_digits(at, 2, &n[2]);
     at = at != NULL && (*at == 'T' || *at == ' ') ? at + 1 : NULL;
-    at = sign(digits(at, 2, &n[3]), ':', is_short);
-    at = sign(digits(at, 2, &n[4]), ':', is_short);
-    at = zone(digits(at, 2, &n[5]), &east);
+    at = parse_separator(parse_digits(at, 2, &n[3]), ':', is_short);
+    at = parse_separator(parse_digits(at, 2, &n[4]), ':', is_short);
+    at = parse_zone(parse_digits(at, 2, &n[5]), &east);
     if (at == NULL || *at != '\0') {
         return false;
     }
-    return backup_time_make(n, out) && (*out -= east) >= 0;
+    return backup_time_from_parts(n, out) && (*out -= east) >= 0;
 }
 
 int backup_target_parse(const char *text, struct backup_target *out, struct buf *why)
@@ -145,7 +146,7 @@ int backup_target_parse(const char *text, struct backup_target *out, struct buf 
     }
     size_t len = strlen(text);
     int64_t n;
-    const char *end = len > 0 && len <= 18 ? digits(text, (int)len, &n) : NULL;
+    const char *end = len > 0 && len <= 18 ? parse_digits(text, (int)len, &n) : NULL;
     if (end != NULL && n > 0 && n <= BACKUP_REV_MAX) {
         *out = (struct backup_target){BACKUP_TO_REVISION, n};
         return 0;
@@ -164,7 +165,7 @@ int backup_target_parse(const char *text, struct backup_target *out, struct buf 
 /* ---- planning ---- */
 
 /* As their names are ordered: two may be of one revision. */
-static bool is_before(const struct backup_image *a, const struct backup_image *b)
+static bool is_before(const struct backup_base *a, const struct backup_base *b)
 {
     return a->revision != b->revision ? a->revision < b->revision
            : a->time_s != b->time_s   ? a->time_s < b->time_s
@@ -172,20 +173,20 @@ static bool is_before(const struct backup_image *a, const struct backup_image *b
 }
 
 /* Users and roles have no revision, so a base backup at the target's revision must not be newer. */
-static bool is_at_or_before(const struct backup_image *image, const struct backup_target *t)
+static bool is_at_or_before(const struct backup_base *base, const struct backup_target *t)
 {
     if (t->kind != BACKUP_TO_TIME) {
-        return t->kind == BACKUP_LATEST || image->revision <= t->at;
+        return t->kind == BACKUP_LATEST || base->revision <= t->at;
     }
-    return image->revision < t->revision ||
-           (image->revision == t->revision && image->time_s <= t->at);
+    return base->revision < t->revision || (base->revision == t->revision && base->time_s <= t->at);
 }
 
-const struct backup_seen *backup_list_base(const struct backup_list *l, struct backup_target t)
+const struct backup_listed_base *backup_list_base(const struct backup_list *l,
+                                                  struct backup_target t)
 {
-    for (size_t i = l->image_count; i > 0; i--) {
-        const struct backup_seen *s = &l->images[i - 1];
-        bool is_wanted = t.before.revision == 0 || is_before(&s->name, &t.before);
+    for (size_t i = l->base_count; i > 0; i--) {
+        const struct backup_listed_base *s = &l->bases[i - 1];
+        bool is_wanted = t.before_base.revision == 0 || is_before(&s->name, &t.before_base);
         if (is_wanted && backup_is_usable(s) && is_at_or_before(&s->name, &t)) {
             return s;
         }
@@ -195,15 +196,15 @@ const struct backup_seen *backup_list_base(const struct backup_list *l, struct b
 
 void backup_point_describe(struct buf *out, int64_t revision, int64_t time_s)
 {
-    char time[BACKUP_SAID_BYTES];
-    backup_time_say(time_s, time);
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(time_s, time);
     buf_printf(out, "revision %" PRId64 " of %s", revision, time);
 }
 
 static void target_describe(struct buf *why, struct backup_target t)
 {
-    char time[BACKUP_SAID_BYTES];
-    backup_time_say(t.at, time);
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(t.at, time);
     if (t.kind == BACKUP_TO_REVISION) {
         buf_printf(why, "revision %" PRId64, t.at);
     } else {
@@ -212,22 +213,22 @@ static void target_describe(struct buf *why, struct backup_target t)
 }
 
 /* The oldest usable base backup above `revision`, or NULL. */
-static const struct backup_seen *image_after(const struct backup_list *l, int64_t revision)
+static const struct backup_listed_base *base_after(const struct backup_list *l, int64_t revision)
 {
-    for (size_t i = 0; i < l->image_count; i++) {
-        if (l->images[i].name.revision > revision && backup_is_usable(&l->images[i])) {
-            return &l->images[i];
+    for (size_t i = 0; i < l->base_count; i++) {
+        if (l->bases[i].name.revision > revision && backup_is_usable(&l->bases[i])) {
+            return &l->bases[i];
         }
     }
     return NULL;
 }
 
-static int refuse_start(const struct backup_list *l, struct backup_target t, struct buf *why)
+static int fail_before_start(const struct backup_list *l, struct backup_target t, struct buf *why)
 {
-    const struct backup_seen *first = image_after(l, -1);
-    if (first == NULL || t.before.revision != 0) {
-        buf_printf(why, "timeline %" PRIu32 " has no %s base backup", l->life.number,
-                   t.before.revision != 0 ? "earlier" : "complete");
+    const struct backup_listed_base *first = base_after(l, -1);
+    if (first == NULL || t.before_base.revision != 0) {
+        buf_printf(why, "timeline %" PRIu32 " has no %s base backup", l->timeline.number,
+                   t.before_base.revision != 0 ? "earlier" : "complete");
         return ERR_NOT_FOUND;
     }
     target_describe(why, t);
@@ -239,9 +240,9 @@ static int refuse_start(const struct backup_list *l, struct backup_target t, str
 /* The highest revision that a log object or a complete base backup claims, valid or not. */
 static int64_t highest_revision(const struct backup_list *l)
 {
-    int64_t highest = l->log_count == 0 ? 0 : l->logs[l->log_count - 1].to;
-    for (size_t i = 0; i < l->image_count; i++) {
-        const struct backup_seen *s = &l->images[i];
+    int64_t highest = l->segment_count == 0 ? 0 : l->segments[l->segment_count - 1].to;
+    for (size_t i = 0; i < l->base_count; i++) {
+        const struct backup_listed_base *s = &l->bases[i];
         highest = backup_is_complete(s) && s->name.revision > highest ? s->name.revision : highest;
     }
     return highest;
@@ -251,17 +252,19 @@ static int64_t highest_revision(const struct backup_list *l)
 static int64_t gap_end(const struct backup_list *l, int64_t reached, int64_t highest)
 {
     int64_t end = highest;
-    for (size_t i = 0; i < l->log_count; i++) {
-        end = l->logs[i].from > reached && l->logs[i].from < end ? l->logs[i].from : end;
+    for (size_t i = 0; i < l->segment_count; i++) {
+        end =
+            l->segments[i].from > reached && l->segments[i].from < end ? l->segments[i].from : end;
     }
     return end;
 }
 
 /* The log ends at p->revision, before the target. */
-static int refuse_end(const struct backup_list *l, struct backup_target t,
-                      const struct backup_plan *p, struct buf *why)
+static int fail_after_end(const struct backup_list *l, struct backup_target t,
+                          const struct backup_plan *p, struct buf *why)
 {
-    const struct backup_seen *next = t.kind == BACKUP_LATEST ? NULL : image_after(l, p->revision);
+    const struct backup_listed_base *next =
+        t.kind == BACKUP_LATEST ? NULL : base_after(l, p->revision);
     int64_t highest = highest_revision(l);
     target_describe(why, t);
     if (highest <= p->revision) {
@@ -284,34 +287,36 @@ static int refuse_end(const struct backup_list *l, struct backup_target t,
     return ERR_NOT_FOUND;
 }
 
-static bool is_needed(const struct backup_plan *p, int64_t wanted, const struct backup_log *log)
+static bool is_needed(const struct backup_plan *p, int64_t wanted,
+                      const struct backup_segment *segment)
 {
-    if (log->to < p->image.revision) {
+    if (segment->to < p->base.revision) {
         return false;
     }
-    if (p->kind == BACKUP_LATEST || (p->has_mark_object && log->to <= p->mark_object.to)) {
+    if (p->kind == BACKUP_LATEST || (p->has_mark_object && segment->to <= p->mark_object.to)) {
         return true;
     }
-    return wanted > p->image.revision && log->from < wanted;
+    return wanted > p->base.revision && segment->from < wanted;
 }
 
-static void parts_select(const struct backup_list *l, int64_t wanted, struct backup_plan *p)
+static void segments_select(const struct backup_list *l, int64_t wanted, struct backup_plan *p)
 {
-    for (size_t i = 0; i < l->log_count; i++) {
-        const struct backup_log *log = &l->logs[i];
-        if (!is_needed(p, wanted, log)) {
+    for (size_t i = 0; i < l->segment_count; i++) {
+        const struct backup_segment *segment = &l->segments[i];
+        if (!is_needed(p, wanted, segment)) {
             continue;
         }
-        bool is_next = log->from <= p->revision && log->to > p->revision;
-        p->parts[p->part_count++] = (struct backup_part){*log, is_next ? p->revision : INT64_MAX};
-        if (is_next || (log->to == p->revision && log->time_s > p->time_s)) {
-            p->revision = log->to;
-            p->time_s = log->time_s;
+        bool is_next = segment->from <= p->revision && segment->to > p->revision;
+        p->parts[p->part_count++] =
+            (struct backup_plan_segment){*segment, is_next ? p->revision : INT64_MAX};
+        if (is_next || (segment->to == p->revision && segment->time_s > p->time_s)) {
+            p->revision = segment->to;
+            p->time_s = segment->time_s;
         }
     }
     int64_t lowest = INT64_MAX;
     for (size_t i = p->part_count; i > 0; i--) {
-        struct backup_part *part = &p->parts[i - 1];
+        struct backup_plan_segment *part = &p->parts[i - 1];
         part->overlap_after = lowest;
         lowest = part->name.from < lowest ? part->name.from : lowest;
     }
@@ -321,25 +326,25 @@ int backup_plan_make(const struct backup_list *l, struct backup_target t, struct
                      struct buf *why)
 {
     ensure(t.kind != BACKUP_TO_TIME || t.revision > 0);
-    const struct backup_seen *base = backup_list_base(l, t);
+    const struct backup_listed_base *base = backup_list_base(l, t);
     if (base == NULL) {
-        return refuse_start(l, t, why);
+        return fail_before_start(l, t, why);
     }
     int64_t wanted = t.kind == BACKUP_LATEST        ? highest_revision(l)
                      : t.kind == BACKUP_TO_REVISION ? t.at
                                                     : t.revision;
     struct backup_plan p = {.kind = t.kind,
-                            .life = l->life,
-                            .image = base->name,
+                            .timeline = l->timeline,
+                            .base = base->name,
                             .revision = base->name.revision,
                             .time_s = base->name.time_s,
                             .has_mark_object = t.kind == BACKUP_TO_TIME && t.mark_object.to != 0,
                             .mark_object = t.mark_object};
-    p.image.piece = 0;
-    p.parts = mem_alloc_array(l->log_count + 1, sizeof(*p.parts));
-    parts_select(l, wanted, &p);
+    p.base.piece = 0;
+    p.parts = mem_alloc_array(l->segment_count + 1, sizeof(*p.parts));
+    segments_select(l, wanted, &p);
     if (p.revision < wanted) {
-        int err = refuse_end(l, t, &p, why);
+        int err = fail_after_end(l, t, &p, why);
         backup_plan_deinit(&p);
         return err;
     }

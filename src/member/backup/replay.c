@@ -13,8 +13,8 @@
 
 #include "backup/chain.h"
 #include "backup/fetch.h"
-#include "backup/image.h"
-#include "backup/marks.h"
+#include "backup/base_backup.h"
+#include "backup/time_marks.h"
 #include "base/err.h"
 #include "base/log.h"
 
@@ -22,14 +22,14 @@ enum { FILE_MODE = 0600, MB = 1000000 };
 
 struct replay {
     struct backup_fetch *f;
-    struct backup_life life;
+    struct backup_timeline timeline;
     struct backup_target target;
     const char *path;
     struct buf *why;
-    struct backup_head *head; /* of the object in f->call.bytes */
-    uint64_t timeline_id;     /* 0: not known yet */
-    uint64_t auth_version;    /* at a time target; 0: not recorded */
-    struct buf rejected;      /* why the first rejected object was rejected */
+    struct backup_header *header; /* of the object in f->call.bytes */
+    uint64_t timeline_id;         /* 0: not known yet */
+    uint64_t auth_version;        /* at a time target; 0: not recorded */
+    struct buf rejected;          /* why the first rejected object was rejected */
     /* One attempt. */
     struct backup_plan plan;
     struct backup_chain chain;
@@ -43,7 +43,7 @@ static void progress(struct replay *r)
 {
     r->done++;
     if (r->f->on_progress != NULL) {
-        r->f->on_progress(r->f->arg, r->done, r->plan.image.of + r->plan.part_count);
+        r->f->on_progress(r->f->arg, r->done, r->plan.base.piece_count + r->plan.part_count);
     }
 }
 
@@ -56,7 +56,7 @@ static int fail_object(struct replay *r, const char *name, const char *reason, s
 static int fail_disk(struct replay *r, int err, const char *what)
 {
     struct env_disk *d = r->f->disk;
-    buf_printf(r->why, "%s %s: %s", what, r->path, d->ops->last_text(d));
+    buf_printf(r->why, "%s %s: %s", what, r->path, d->ops->last_error_text(d));
     return err;
 }
 
@@ -72,22 +72,22 @@ static int object_load(struct replay *r, const char *name, struct backup_seal *s
     struct slice content;
     int err = backup_fetch_object(r->f, name, &r->timeline_id, seal, why);
     err = err != 0 ? err : backup_fetch_decrypt(r->f, name, why);
-    if (err == 0 && backup_head_read(rcbuf_slice(r->f->call.bytes), r->head, &content) != 0) {
+    if (err == 0 && backup_header_read(rcbuf_slice(r->f->call.bytes), r->header, &content) != 0) {
         err = fail_object(r, name, "it is corrupt: it has no valid header", why);
     }
-    if (err == 0 && !seal->is_chained && !backup_head_matches_name(r->head, name)) {
+    if (err == 0 && !seal->is_chained && !backup_header_matches_name(r->header, name)) {
         err = fail_object(r, name, "its header contradicts its name", why);
     }
     return err;
 }
 
 /* As object_load for a log object, but a rejected one only sets *out_is_valid to false. */
-static int log_load(struct replay *r, const struct backup_log *log, struct backup_seal *seal,
-                    bool *out_is_valid)
+static int segment_load(struct replay *r, const struct backup_segment *segment,
+                        struct backup_seal *seal, bool *out_is_valid)
 {
     char name[BACKUP_NAME_BYTES];
     struct buf text = BUF_INIT;
-    backup_log_name(&r->life, log, name);
+    backup_segment_name(&r->timeline, segment, name);
     int err = object_load(r, name, seal, &text);
     *out_is_valid = err == 0;
     /* An object for another key may be from before the base backup.  The chain decides. */
@@ -105,16 +105,16 @@ static int log_load(struct replay *r, const struct backup_log *log, struct backu
 /* ---- a time ---- */
 
 /* `backup ls` prints these times, and old base backups have no change log beside them. */
-static bool time_is_of_image(struct replay *r, const struct backup_list *l)
+static bool time_matches_base(struct replay *r, const struct backup_list *l)
 {
-    const struct backup_image *found = NULL;
-    for (size_t i = 0; i < l->image_count; i++) {
-        const struct backup_image *image = &l->images[i].name;
-        if (image->time_s == r->target.at && backup_is_complete(&l->images[i])) {
-            if (found != NULL && found->revision != image->revision) {
+    const struct backup_base *found = NULL;
+    for (size_t i = 0; i < l->base_count; i++) {
+        const struct backup_base *base = &l->bases[i].name;
+        if (base->time_s == r->target.at && backup_is_complete(&l->bases[i])) {
+            if (found != NULL && found->revision != base->revision) {
                 return false;
             }
-            found = image;
+            found = base;
         }
     }
     r->target.revision = found == NULL ? 0 : found->revision;
@@ -125,23 +125,23 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
 {
     struct backup_time_search search = {.time_s = r->target.at};
     struct backup_located_mark found = {0};
-    for (size_t i = 0; i < l->log_count; i++) {
+    for (size_t i = 0; i < l->segment_count; i++) {
         struct backup_seal seal;
         bool is_valid = false;
         bool is_near = backup_time_is_near(l, i, r->target.at);
-        int err = is_near ? log_load(r, &l->logs[i], &seal, &is_valid) : 0;
+        int err = is_near ? segment_load(r, &l->segments[i], &seal, &is_valid) : 0;
         if (err != 0) {
             return err;
         }
         if (is_valid) {
-            backup_time_search_add(&search, &l->logs[i], r->head, seal.is_chained);
+            backup_time_search_add(&search, &l->segments[i], r->header, seal.is_chained);
         }
     }
     int err = backup_time_search_finish(&search, l, &found, r->why);
     const struct backup_target marked = {BACKUP_TO_REVISION, found.mark.revision};
     /* The mark may be older than the first base backup, which has this very time. */
     if ((err != 0 || backup_list_base(l, marked) == NULL) && search.conflict == 0 &&
-        time_is_of_image(r, l)) {
+        time_matches_base(r, l)) {
         buf_clear(r->why);
         return 0;
     }
@@ -155,22 +155,22 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
 
 /* ---- the base backup ---- */
 
-static int pieces_join(struct replay *r, struct backup_image_join *j)
+static int pieces_join(struct replay *r, struct backup_base_join *j)
 {
-    struct backup_image image = r->plan.image;
+    struct backup_base base = r->plan.base;
     uint64_t previous_hash = 0;
-    for (image.piece = 1; image.piece <= image.of; image.piece++) {
+    for (base.piece = 1; base.piece <= base.piece_count; base.piece++) {
         char name[BACKUP_NAME_BYTES];
         struct backup_seal seal;
-        backup_image_name(&r->life, &image, name);
+        backup_base_name(&r->timeline, &base, name);
         int err = object_load(r, name, &seal, r->why);
         if (err != 0) {
             return err;
         }
-        if (image.piece > 1 && seal.previous.hash != previous_hash) {
+        if (base.piece > 1 && seal.previous.hash != previous_hash) {
             return fail_object(r, name, "it does not follow the piece before it", r->why);
         }
-        err = backup_image_join_add(j, rcbuf_slice(r->f->call.bytes), &image);
+        err = backup_base_join_add(j, rcbuf_slice(r->f->call.bytes), &base);
         if (err == ERR_CORRUPT || err == ERR_MALFORMED) {
             return fail_object(r, name, "it is corrupt", r->why);
         }
@@ -178,34 +178,34 @@ static int pieces_join(struct replay *r, struct backup_image_join *j)
             return fail_disk(r, err, "cannot write");
         }
         previous_hash = seal.hash;
-        r->base_index = r->head->index;
+        r->base_index = r->header->index;
         r->is_chained = seal.is_chained;
         progress(r);
     }
     return 0;
 }
 
-static int image_get(struct replay *r)
+static int base_download(struct replay *r)
 {
     struct env_disk *d = r->f->disk;
-    struct backup_image_join j;
-    struct env_file *to;
+    struct backup_base_join j;
+    struct env_file *file;
     int err = d->ops->open(d, r->path,
-                           ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_GENTLE,
-                           FILE_MODE, &to);
+                           ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND,
+                           FILE_MODE, &file);
     if (err != 0) {
         (void)fail_disk(r, err, "cannot create");
         return is_rejection(err) ? ERR_IO : err; /* not the base backup's fault */
     }
-    backup_image_join_begin(&j, to);
+    backup_base_join_begin(&j, file);
     err = pieces_join(r, &j);
-    int whole = backup_image_join_end(&j);
-    to->ops->close(to);
-    if (err == 0 && whole != 0) {
+    int checksum_err = backup_base_join_end(&j);
+    file->ops->close(file);
+    if (err == 0 && checksum_err != 0) {
         char name[BACKUP_NAME_BYTES];
-        struct backup_image first = r->plan.image;
+        struct backup_base first = r->plan.base;
         first.piece = 1;
-        backup_image_name(&r->life, &first, name);
+        backup_base_name(&r->timeline, &first, name);
         return fail_object(r, name, "the base backup is corrupt: checksum mismatch", r->why);
     }
     return err;
@@ -214,9 +214,10 @@ static int image_get(struct replay *r)
 /* ---- the change log ---- */
 
 /* The last mark at or before a revision target in the object that contains the target. */
-static struct backup_mark mark_at_target(const struct replay *r, const struct backup_log *log)
+static struct backup_mark mark_at_target(const struct replay *r,
+                                         const struct backup_segment *segment)
 {
-    const struct backup_head *h = r->head;
+    const struct backup_header *h = r->header;
     if (r->target.kind == BACKUP_TO_TIME) {
         return (struct backup_mark){r->target.at, r->plan.revision, r->auth_version};
     }
@@ -224,25 +225,25 @@ static struct backup_mark mark_at_target(const struct replay *r, const struct ba
     while (i + 1 < h->mark_count && h->marks[i + 1].revision <= r->plan.revision) {
         i++;
     }
-    return h->mark_count == 0 ? (struct backup_mark){0, log->to, h->auth_version} : h->marks[i];
+    return h->mark_count == 0 ? (struct backup_mark){0, segment->to, h->auth_version} : h->marks[i];
 }
 
 /* An object holds users and roles as of its end.  If it ends after the target, the marks show
  * whether they changed before the target or after it. */
-static int state_decide(struct replay *r, struct backup_build *b, const struct backup_log *log,
-                        bool *out_takes)
+static int state_decide(struct replay *r, struct backup_builder *b,
+                        const struct backup_segment *segment, bool *out_applies_state)
 {
-    const struct backup_head *h = r->head;
-    bool is_later = log->to > r->plan.revision ||
-                    (r->target.kind == BACKUP_TO_TIME && log->time_s > r->target.at);
-    struct backup_mark mark = mark_at_target(r, log);
+    const struct backup_header *h = r->header;
+    bool is_later = segment->to > r->plan.revision ||
+                    (r->target.kind == BACKUP_TO_TIME && segment->time_s > r->target.at);
+    struct backup_mark mark = mark_at_target(r, segment);
     uint64_t current;
-    *out_takes = true;
+    *out_applies_state = true;
     if (!h->has_state || !is_later) {
         return 0;
     }
     if (mark.auth_version == 0 || h->auth_version == 0) { /* not recorded */
-        *out_takes = log->from < r->plan.revision;
+        *out_applies_state = segment->from < r->plan.revision;
         return 0;
     }
     if (mark.revision > r->plan.revision) {
@@ -251,29 +252,30 @@ static int state_decide(struct replay *r, struct backup_build *b, const struct b
     } else if (h->auth_version <= mark.auth_version) {
         return 0;
     }
-    int err = backup_build_auth_version(b, &current, r->why);
-    *out_takes = err == 0 && current < mark.auth_version;
-    if (*out_takes &&
-        log->time_s - mark.time_s - BACKUP_TIME_PRECISION_S > (int64_t)h->interval_s) {
+    int err = backup_builder_auth_version(b, &current, r->why);
+    *out_applies_state = err == 0 && current < mark.auth_version;
+    if (*out_applies_state &&
+        segment->time_s - mark.time_s - BACKUP_TIME_PRECISION_S > (int64_t)h->interval_s) {
         buf_printf(r->why,
                    "the users and roles of that point are not in the backup: they changed at an "
                    "unknown time while uploads were interrupted. The nearest recovery points are "
                    "revision %" PRId64 " and ",
-                   log->from);
-        backup_point_describe(r->why, log->to, log->time_s);
+                   segment->from);
+        backup_point_describe(r->why, segment->to, segment->time_s);
         return ERR_NOT_FOUND;
     }
     return err;
 }
 
-static int part_apply(struct replay *r, struct backup_build *b, struct backup_part part)
+static int segment_apply(struct replay *r, struct backup_builder *b,
+                         struct backup_plan_segment part)
 {
     char name[BACKUP_NAME_BYTES];
     struct backup_seal seal;
     struct buf text = BUF_INIT;
     bool is_valid;
-    bool takes_state;
-    int err = log_load(r, &part.name, &seal, &is_valid);
+    bool applies_state;
+    int err = segment_load(r, &part.name, &seal, &is_valid);
     if (err != 0) {
         return err;
     }
@@ -285,15 +287,15 @@ static int part_apply(struct replay *r, struct backup_build *b, struct backup_pa
         return 0;
     }
     part.after = r->chain.revision > reached ? reached : INT64_MAX;
-    err = state_decide(r, b, &part.name, &takes_state);
+    err = state_decide(r, b, &part.name, &applies_state);
     if (err != 0) {
         return err;
     }
-    part.skips_state = !takes_state;
+    part.skips_state = !applies_state;
     r->covered_s = part.name.to <= r->plan.revision ? part.name.time_s : r->covered_s;
-    err = backup_build_add(b, &part, rcbuf_slice(r->f->call.bytes), &text);
+    err = backup_builder_add(b, &part, rcbuf_slice(r->f->call.bytes), &text);
     if (err != 0) {
-        backup_log_name(&r->life, &part.name, name);
+        backup_segment_name(&r->timeline, &part.name, name);
         (void)fail_object(r, name, buf_cstr(&text), r->why);
         buf_printf(r->why, "; the nearest recovery point is revision %" PRId64,
                    part.name.from < reached ? part.name.from : reached);
@@ -325,32 +327,32 @@ static int chain_verify(struct replay *r)
 static int log_apply(struct replay *r, int64_t *out_last)
 {
     const struct backup_plan *p = &r->plan;
-    const struct backup_build_options o = {.disk = r->f->disk,
-                                           .path = r->path,
-                                           .image_revision = p->image.revision,
-                                           .image_index = r->base_index,
-                                           .image_time_s = p->image.time_s,
-                                           .revision = p->revision,
-                                           .keep_from =
-                                               r->f->has_history ? r->f->keep_from : p->revision,
-                                           .still = r->f->still};
-    struct backup_build *b;
-    int err = backup_build_open(&o, &b, r->why);
+    const struct backup_builder_options o = {.disk = r->f->disk,
+                                             .path = r->path,
+                                             .base_revision = p->base.revision,
+                                             .base_index = r->base_index,
+                                             .base_time_s = p->base.time_s,
+                                             .revision = p->revision,
+                                             .history_from = r->f->has_history ? r->f->history_from
+                                                                               : p->revision,
+                                             .overrides = r->f->overrides};
+    struct backup_builder *b;
+    int err = backup_builder_open(&o, &b, r->why);
     if (err != 0) {
         return err;
     }
-    backup_chain_init(&r->chain, &p->image, r->base_index);
-    r->covered_s = p->image.time_s;
+    backup_chain_init(&r->chain, &p->base, r->base_index);
+    r->covered_s = p->base.time_s;
     for (size_t i = 0; err == 0 && i < p->part_count; i++) {
-        err = part_apply(r, b, p->parts[i]);
+        err = segment_apply(r, b, p->parts[i]);
     }
     err = err != 0 ? err : chain_verify(r);
     backup_chain_deinit(&r->chain);
     if (err != 0) {
-        backup_build_close(b);
+        backup_builder_close(b);
         return err;
     }
-    return backup_build_finish(b, out_last, r->why);
+    return backup_builder_finish(b, out_last, r->why);
 }
 
 /* ---- the whole point ---- */
@@ -371,7 +373,7 @@ static int file_sync(struct replay *r)
 static int free_space_check(struct replay *r)
 {
     const struct backup_fetch *f = r->f;
-    uint64_t need = (uint64_t)(r->plan.image.of - 1) * BACKUP_PIECE_BYTES;
+    uint64_t need = (uint64_t)(r->plan.base.piece_count - 1) * BACKUP_PIECE_BYTES;
     uint64_t left;
     if (f->disk_free == NULL) {
         return 0;
@@ -388,27 +390,27 @@ static int free_space_check(struct replay *r)
 }
 
 /* Returns ERR_AGAIN after excluding `image`, whose rejection is in `reason`. */
-static int image_exclude(struct replay *r, const struct backup_image *image, struct buf *reason)
+static int base_exclude(struct replay *r, const struct backup_base *base, struct buf *reason)
 {
     log_warn("a base backup is rejected; trying the one before it",
              LOG_STR("error", buf_cstr(reason)));
     buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(reason) : SLICE_NULL);
-    r->target.before = *image;
+    r->target.before_base = *base;
     return ERR_AGAIN;
 }
 
 /* A refusal names the nearest recovery point, which must not rest on a forged base backup. */
-static int refusal_confirm(struct replay *r, const struct backup_list *l)
+static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
 {
-    const struct backup_seen *base = backup_list_base(l, r->target);
+    const struct backup_listed_base *base = backup_list_base(l, r->target);
     char name[BACKUP_NAME_BYTES];
     struct backup_seal seal;
     struct buf text = BUF_INIT;
     int err = ERR_NOT_FOUND;
-    if (base != NULL && !r->f->is_check) {
-        backup_image_name(&r->life, &base->name, name);
+    if (base != NULL && !r->f->is_verifying) {
+        backup_base_name(&r->timeline, &base->name, name);
         if (is_rejection(backup_fetch_object(r->f, name, &r->timeline_id, &seal, &text))) {
-            err = image_exclude(r, &base->name, &text);
+            err = base_exclude(r, &base->name, &text);
         }
     }
     buf_deinit(&text);
@@ -418,14 +420,14 @@ static int refusal_confirm(struct replay *r, const struct backup_list *l)
 static int plan_make(struct replay *r)
 {
     struct backup_list l;
-    int err = backup_fetch_list(r->f, r->life, r->target, &l, r->why);
+    int err = backup_fetch_list(r->f, r->timeline, r->target, &l, r->why);
     if (err != 0) {
         return err;
     }
     bool is_unresolved = r->target.kind == BACKUP_TO_TIME && r->target.revision == 0;
     err = is_unresolved ? time_resolve(r, &l) : 0;
     if (err == 0 && backup_plan_make(&l, r->target, &r->plan, r->why) != 0) {
-        err = refusal_confirm(r, &l);
+        err = nearest_point_confirm(r, &l);
     }
     backup_list_deinit(&l);
     if (err == ERR_NOT_FOUND && r->rejected.len > 0) {
@@ -446,38 +448,39 @@ static int attempt(struct replay *r, struct backup_point *out)
     }
     r->done = 0;
     err = free_space_check(r);
-    err = err != 0 ? err : image_get(r);
-    if (is_rejection(err) && !r->f->is_check) {
-        err = image_exclude(r, &r->plan.image, r->why);
+    err = err != 0 ? err : base_download(r);
+    if (is_rejection(err) && !r->f->is_verifying) {
+        err = base_exclude(r, &r->plan.base, r->why);
     }
     err = err != 0 ? err : log_apply(r, &out->last_record);
     err = err != 0 ? err : file_sync(r);
     out->revision = r->plan.revision;
     out->time_s = r->plan.time_s;
-    out->image = r->plan.image.revision;
-    out->life = r->life;
+    out->base = r->plan.base.revision;
+    out->timeline = r->timeline;
     out->timeline_id = r->timeline_id;
     out->is_chained = r->is_chained;
     backup_plan_deinit(&r->plan);
     return err;
 }
 
-int backup_fetch_point(struct backup_fetch *f, struct backup_life life, struct backup_target target,
-                       const char *path, struct backup_point *out, struct buf *why)
+int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
+                       struct backup_target target, const char *path, struct backup_point *out,
+                       struct buf *why)
 {
-    struct replay r = {.f = f, .life = life, .target = target, .path = path, .why = why};
+    struct replay r = {.f = f, .timeline = timeline, .target = target, .path = path, .why = why};
     if (env_exists(f->disk, path)) {
         buf_printf(why, "%s already exists", path);
         return ERR_EXISTS;
     }
-    int err = backup_fetch_timeline_id(f, life, &r.timeline_id, why);
-    r.head = mem_alloc(sizeof(*r.head));
+    int err = backup_fetch_timeline_id(f, timeline, &r.timeline_id, why);
+    r.header = mem_alloc(sizeof(*r.header));
     err = err != 0 ? err : attempt(&r, out);
     while (err == ERR_AGAIN) {
         buf_clear(why);
         err = attempt(&r, out);
     }
-    mem_free(r.head);
+    mem_free(r.header);
     buf_deinit(&r.rejected);
     if (err != 0) {
         (void)env_remove_large(f->disk, path);

@@ -47,7 +47,7 @@ static void result_set(struct backup_read *r, struct backup_read_job *j)
     r->bytes = j->object->len;
     if (j->err != 0) {
         r->call.err = ERR_CORRUPT;
-        (void)snprintf(r->call.why, sizeof(r->call.why), "%s: %s", r->name, buf_cstr(&j->why));
+        (void)snprintf(r->call.error, sizeof(r->call.error), "%s: %s", r->name, buf_cstr(&j->why));
     }
 }
 
@@ -70,7 +70,7 @@ static void verify_done(struct env_job *job)
     }
 }
 
-static void on_object(struct object_call *c)
+static void on_object(struct objstore_call *c)
 {
     struct backup_read *r = c->arg;
     if (c->err != 0) {
@@ -87,7 +87,7 @@ static void on_object(struct object_call *c)
     memcpy(j->name, r->name, sizeof(j->name));
     r->job = j;
     r->repo->job_count++;
-    r->repo->env->exec->ops->submit(r->repo->env->exec, ENV_LANE_WORK, &j->job);
+    r->repo->env->exec->ops->submit(r->repo->env->exec, ENV_THREAD_WORKER, &j->job);
 }
 
 void backup_read_start(struct backup_read *r, const char *name)
@@ -96,7 +96,7 @@ void backup_read_start(struct backup_read *r, const char *name)
     (void)snprintf(r->name, sizeof(r->name), "%s", name);
     r->call.on_done = on_object;
     r->call.arg = r;
-    object_get(r->repo->store, name, &r->call);
+    objstore_get(r->repo->store, name, &r->call);
 }
 
 void backup_read_cancel(struct backup_read *r)
@@ -106,7 +106,7 @@ void backup_read_cancel(struct backup_read *r)
         r->job = NULL;
     }
     if (r->repo != NULL) {
-        object_cancel(r->repo->store, &r->call);
+        objstore_cancel(r->repo->store, &r->call);
     }
-    object_call_deinit(&r->call);
+    objstore_call_deinit(&r->call);
 }

@@ -16,7 +16,7 @@
 struct backup_repo {
     /* In. */
     struct env *env;
-    struct object_store *store;
+    struct objstore *store;
     struct backup_trust trust;
     /* Private. */
     size_t job_count;
@@ -35,7 +35,7 @@ struct backup_read {
     void *arg;
     /* Out.  call.err is 0, ERR_NOT_FOUND, ERR_CORRUPT (the object is rejected), or an error of the
      * repository.  call.why has the reason. */
-    struct object_call call;
+    struct objstore_call call;
     struct backup_seal seal;
     uint64_t bytes;
     char name[BACKUP_NAME_BYTES];

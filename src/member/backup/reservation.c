@@ -7,13 +7,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "backup/origin.h"
-#include "backup/survey.h"
+#include "backup/timeline_origin.h"
+#include "backup/repo_probe.h"
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/hash.h"
 
-enum { TRIES_MAX = 5, RETRY_MS = 100, FENCE_DIGITS = 19, CONTENT_BYTES = 64 };
+enum { TRIES_MAX = 5, RETRY_MS = 100, REVISION_DIGITS = 19, CONTENT_BYTES = 64 };
 
 /* ---- blocking requests ---- */
 
@@ -21,11 +21,11 @@ enum verb { VERB_PUT, VERB_GET, VERB_LIST, VERB_REMOVE };
 
 struct request {
     const struct backup_fetch *f;
-    struct object_call call;
+    struct objstore_call call;
     bool is_done;
 };
 
-static void on_done(struct object_call *c)
+static void on_done(struct objstore_call *c)
 {
     struct request *q = c->arg;
     q->is_done = true;
@@ -34,15 +34,15 @@ static void on_done(struct object_call *c)
 
 static void request_once(struct request *q, enum verb verb, const char *name, struct rcbuf *body)
 {
-    struct object_store *store = q->f->store;
+    struct objstore *store = q->f->store;
     q->is_done = false;
     q->call.on_done = on_done;
     q->call.arg = q;
     switch (verb) {
-    case VERB_PUT: object_put(store, name, body, &q->call); break;
-    case VERB_GET: object_get(store, name, &q->call); break;
-    case VERB_LIST: object_list(store, "", name, false, &q->call); break;
-    case VERB_REMOVE: object_remove(store, name, &q->call); break;
+    case VERB_PUT: objstore_put(store, name, body, &q->call); break;
+    case VERB_GET: objstore_get(store, name, &q->call); break;
+    case VERB_LIST: objstore_list(store, "", name, false, &q->call); break;
+    case VERB_REMOVE: objstore_remove(store, name, &q->call); break;
     }
     while (!q->is_done) {
         q->f->wait.run(q->f->wait.arg);
@@ -70,9 +70,9 @@ static int request(struct request *q, enum verb verb, const char *name, const ch
 static int request_end(struct request *q, int err, struct buf *why)
 {
     if (err != 0) {
-        buf_append_cstr(why, q->call.why);
+        buf_append_cstr(why, q->call.error);
     }
-    object_call_deinit(&q->call);
+    objstore_call_deinit(&q->call);
     return err;
 }
 
@@ -86,11 +86,11 @@ static int objects_visit(const struct backup_fetch *f, const char *start,
     int err = 0;
     while (is_more && (err = request(&q, VERB_LIST, after, NULL)) == 0) {
         for (size_t i = 0; is_more && i < q.call.count; i++) {
-            is_more = visit(arg, q.call.names[i].name);
+            is_more = visit(arg, q.call.entries[i].name);
         }
-        is_more = is_more && q.call.is_more && q.call.count > 0;
+        is_more = is_more && q.call.has_more && q.call.count > 0;
         mem_free(after);
-        after = is_more ? mem_strdup(q.call.names[q.call.count - 1].name) : NULL;
+        after = is_more ? mem_strdup(q.call.entries[q.call.count - 1].name) : NULL;
     }
     mem_free(after);
     return request_end(&q, err, why);
@@ -98,15 +98,15 @@ static int objects_visit(const struct backup_fetch *f, const char *start,
 
 /* ---- reading ---- */
 
-void backup_reservation_name(int64_t fence, char out[BACKUP_NAME_BYTES])
+void backup_reservation_name(int64_t start_revision, char out[BACKUP_NAME_BYTES])
 {
-    (void)snprintf(out, BACKUP_NAME_BYTES, BACKUP_RESERVATION_PREFIX "%019" PRId64, fence);
+    (void)snprintf(out, BACKUP_NAME_BYTES, BACKUP_RESERVATION_PREFIX "%019" PRId64, start_revision);
 }
 
 static void member_name(const struct backup_reservation *r, char out[BACKUP_NAME_BYTES])
 {
     (void)snprintf(out, BACKUP_NAME_BYTES, BACKUP_RESERVATION_PREFIX "%019" PRId64 "-%016" PRIx64,
-                   r->fence, fnv1a64(r->member, strlen(r->member)));
+                   r->start_revision, fnv1a64(r->member, strlen(r->member)));
 }
 
 /* A member's object counts as well, in case the cluster's object was deleted. */
@@ -114,31 +114,33 @@ static bool highest_visit(void *arg, const char *name)
 {
     const size_t prefix = strlen(BACKUP_RESERVATION_PREFIX);
     int64_t *highest = arg;
-    uint64_t fence;
+    uint64_t start_revision;
     if (strncmp(name, BACKUP_RESERVATION_PREFIX, prefix) != 0) {
         return false;
     }
-    if (strlen(name) >= prefix + FENCE_DIGITS &&
-        gotext_parse_uint(slice_make(name + prefix, FENCE_DIGITS), 10, 64, &fence) == 0 &&
-        fence <= (uint64_t)BACKUP_REV_MAX && (int64_t)fence > *highest) {
-        *highest = (int64_t)fence;
+    if (strlen(name) >= prefix + REVISION_DIGITS &&
+        gocompat_parse_uint(slice_make(name + prefix, REVISION_DIGITS), 10, 64, &start_revision) ==
+            0 &&
+        start_revision <= (uint64_t)BACKUP_REV_MAX && (int64_t)start_revision > *highest) {
+        *highest = (int64_t)start_revision;
     }
     return true;
 }
 
-int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_fence, struct buf *why)
+int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
+                               struct buf *why)
 {
     int64_t highest = 0;
     int err = objects_visit(f, BACKUP_RESERVATION_PREFIX, highest_visit, &highest, why);
     if (err == 0) {
-        *out_fence = highest;
+        *out_start_revision = highest;
     }
     return err;
 }
 
 static bool first_visit(void *arg, const char *name)
 {
-    if (strcmp(name, BACKUP_ABOUT_NAME) == 0 || strcmp(name, SURVEY_PROBE_NAME) == 0) {
+    if (strcmp(name, BACKUP_ABOUT_NAME) == 0 || strcmp(name, BACKUP_PROBE_NAME) == 0) {
         return true;
     }
     buf_append_cstr(arg, name);
@@ -176,7 +178,7 @@ static int create_or_match(struct request *q, const char *name, const char *cont
         err = err == 0 || err == ERR_EXISTS ? request(q, VERB_GET, name, NULL) : err;
     }
     if (err == 0 && !slice_equal_cstr(rcbuf_slice(q->call.bytes), content)) {
-        (void)snprintf(q->call.why, sizeof(q->call.why), "%s/%s belongs to another restore",
+        (void)snprintf(q->call.error, sizeof(q->call.error), "%s/%s belongs to another restore",
                        q->f->store->url, name);
         return ERR_EXISTS;
     }
@@ -189,8 +191,8 @@ int backup_reservation_claim(const struct backup_fetch *f, const struct backup_r
     struct request q = {.f = f};
     char name[BACKUP_NAME_BYTES];
     char content[CONTENT_BYTES];
-    ensure(r->fence > 0 && r->fence <= BACKUP_REV_MAX);
-    backup_reservation_name(r->fence, name);
+    ensure(r->start_revision > 0 && r->start_revision <= BACKUP_REV_MAX);
+    backup_reservation_name(r->start_revision, name);
     (void)snprintf(content, sizeof(content), "cluster %016" PRIx64 "\n", r->cluster_id);
     int err = create_or_match(&q, name, content);
     if (err == 0) {
@@ -208,5 +210,5 @@ void backup_reservation_release(const struct backup_fetch *f, const struct backu
     member_name(r, name);
     /* No retry: a delayed duplicate could remove the claim of the next attempt. */
     request_once(&q, VERB_REMOVE, name, NULL);
-    object_call_deinit(&q.call);
+    objstore_call_deinit(&q.call);
 }

@@ -22,7 +22,7 @@
  * Thread      that of the loop, which f->wait drives; not from inside an event.
  * Failure     The errors of objstore/objstore.h, with the text appended to why.  ERR_NET and ERR_IO are
  *             retried a few times first.
- * See         docs/backup-format.md; test/e2e/restore_guard_test.py; sim/revive.c
+ * See         docs/backup-format.md; test/e2e/restore_guard_test.py; sim/disaster_recovery.c
  */
 #ifndef BACKUP_RESERVATION_H
 #define BACKUP_RESERVATION_H
@@ -32,17 +32,17 @@
 #define BACKUP_RESERVATION_PREFIX "restore-"
 
 struct backup_reservation {
-    int64_t fence;       /* first revision of the restored cluster */
-    uint64_t cluster_id; /* of the restored cluster */
-    const char *member;  /* name of the member; borrowed */
-    uint64_t attempt;    /* random; differs for each data directory that is built */
+    int64_t start_revision; /* first revision of the restored cluster */
+    uint64_t cluster_id;    /* of the restored cluster */
+    const char *member;     /* name of the member; borrowed */
+    uint64_t attempt;       /* random; differs for each data directory that is built */
 };
 
 /* Writes the name of the object that reserves the revisions from `fence` on. */
-void backup_reservation_name(int64_t fence, char out[BACKUP_NAME_BYTES]);
+void backup_reservation_name(int64_t start_revision, char out[BACKUP_NAME_BYTES]);
 
-/* Sets *out_fence to the highest reserved first revision, or 0 if there is no reservation. */
-MUST_USE int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_fence,
+/* Sets *out_start_revision to the highest reserved first revision, or 0 if there is no reservation. */
+MUST_USE int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
                                         struct buf *why);
 
 /* Checks write access by creating an empty object named after `random` and removing it again. */

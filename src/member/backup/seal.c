@@ -9,7 +9,7 @@
 #include <openssl/hmac.h>
 
 #include "backup/cms.h"
-#include "backup/pack.h"
+#include "backup/object_format.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/hex.h"
@@ -67,7 +67,8 @@ static int key_load(struct backup_trust *t, struct env_disk *disk, const char *f
     int err = env_read_file(disk, file, KEY_FILE_BYTES_MAX, &key);
     if (err != 0) {
         buf_printf(why, "cannot read the authentication key %s: %s", file,
-                   err == ERR_TOO_LARGE ? "the file is too large" : disk->ops->last_text(disk));
+                   err == ERR_TOO_LARGE ? "the file is too large"
+                                        : disk->ops->last_error_text(disk));
     } else {
         err = key_add(t, file, buf_slice(&key), why);
     }
@@ -251,9 +252,9 @@ static bool seal_decode(struct slice in, struct backup_seal *out, struct slice *
 /* Two uploaders may write different bytes under one log name, so a log link uses the digest. */
 static uint64_t link_hash(const char *name, const struct backup_seal *s, struct slice tag)
 {
-    struct backup_life life;
-    struct backup_log log;
-    return backup_log_parse(name, &life, &log) ? s->digest.value : load_be64(tag.data);
+    struct backup_timeline timeline;
+    struct backup_segment segment;
+    return backup_segment_parse(name, &timeline, &segment) ? s->digest.value : load_be64(tag.data);
 }
 
 void backup_seal_attach(const struct backup_trust *trust, const char *name,
@@ -266,7 +267,7 @@ void backup_seal_attach(const struct backup_trust *trust, const char *name,
     seal->is_chained = true;
     seal->is_encrypted = cms_is_encrypted(rcbuf_slice(*object));
     size_t end = seal->is_encrypted ? cms_seal_insert(object, buf_slice(&encoded))
-                                    : backup_pack_seal_insert(object, buf_slice(&encoded));
+                                    : backup_header_insert_seal(object, buf_slice(&encoded));
     buf_deinit(&encoded);
     uint8_t *tag = (*object)->data + end - tag_len;
     struct slice all = rcbuf_slice(*object);
@@ -308,17 +309,17 @@ static int discard(void *arg, struct slice bytes)
 }
 
 /* A plaintext object of 0.2.0 has only its header and zstd's checksum to offer. */
-static int unchained_verify(const char *name, const struct backup_head *head, struct slice content,
-                            struct buf *why)
+static int unchained_verify(const char *name, const struct backup_header *header,
+                            struct slice content, struct buf *why)
 {
-    if (head->format >= BACKUP_FORMAT_SEALED) {
+    if (header->format >= BACKUP_FORMAT_SEALED) {
         return reject(why, ERR_CORRUPT, "it is corrupt: its header has no checksum");
     }
-    if (!backup_head_matches_name(head, name)) {
+    if (!backup_header_matches_name(header, name)) {
         return reject(why, ERR_CORRUPT,
                       "it was renamed or copied: its header contradicts its name");
     }
-    if (backup_unpack(head, content, discard, NULL) != 0) {
+    if (backup_unpack(header, content, discard, NULL) != 0) {
         return reject(why, ERR_CORRUPT, "it is corrupt: it cannot be decompressed");
     }
     return 0;
@@ -327,20 +328,20 @@ static int unchained_verify(const char *name, const struct backup_head *head, st
 static int plaintext_verify(const char *name, struct slice object, struct backup_seal *out,
                             struct slice *out_tag, struct buf *why)
 {
-    struct backup_head *head = mem_alloc(sizeof(*head));
+    struct backup_header *header = mem_alloc(sizeof(*header));
     struct slice content;
-    int err = backup_head_read(object, head, &content);
+    int err = backup_header_read(object, header, &content);
     if (err == ERR_VERSION) {
         (void)reject(why, err, "it was written by a newer release of Cairn; use that release");
     } else if (err != 0) {
         err = reject(why, ERR_CORRUPT, "it is corrupt: it has no valid header");
-    } else if (head->seal.len > 0) {
-        err = sealed_verify(name, object, head->seal, out, out_tag, why);
+    } else if (header->seal.len > 0) {
+        err = sealed_verify(name, object, header->seal, out, out_tag, why);
     } else {
-        err = unchained_verify(name, head, content, why);
-        out->raft_index = head->index;
+        err = unchained_verify(name, header, content, why);
+        out->raft_index = header->index;
     }
-    mem_free(head);
+    mem_free(header);
     return err;
 }
 

@@ -15,7 +15,7 @@
 #ifndef BACKUP_SEAL_H
 #define BACKUP_SEAL_H
 
-#include "backup/name.h"
+#include "backup/object_name.h"
 #include "base/hash.h"
 #include "base/rcbuf.h"
 #include "env/env.h"
@@ -61,7 +61,7 @@ struct backup_seal {
     uint64_t raft_index;
     struct backup_digest digest; /* log objects only */
     uint64_t bytes_before;       /* pieces only: stored size of all earlier pieces */
-    uint64_t recipients_id;      /* cms_readers_id */
+    uint64_t recipients_id;      /* cms_recipients_id */
     /* Results of backup_seal_attach and backup_seal_verify. */
     bool is_chained; /* false: written by 0.2.0; only raft_index may be set */
     bool is_encrypted;

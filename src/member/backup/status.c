@@ -44,7 +44,8 @@ void backup_report_add(struct backup_report *r, enum backup_problem_id id, struc
 
 /* ---- evaluation ---- */
 
-static void add(struct backup_status *s, enum backup_problem_id id, const struct backup_report *of)
+static void finding_add(struct backup_status *s, enum backup_problem_id id,
+                        const struct backup_report *member)
 {
     const struct backup_problem *p = &backup_problems[id];
     size_t at = s->count;
@@ -57,7 +58,7 @@ static void add(struct backup_status *s, enum backup_problem_id id, const struct
         s->count += s->count < BACKUP_FINDINGS_MAX ? 1 : 0;
         memmove(s->findings + at + 1, s->findings + at,
                 (s->count - 1 - at) * sizeof(s->findings[0]));
-        s->findings[at] = (struct backup_finding){id, of};
+        s->findings[at] = (struct backup_finding){id, member};
     }
 }
 
@@ -67,10 +68,10 @@ static uint64_t common_repository(const struct backup_status *s)
     uint64_t best = 0;
     size_t best_users = 0;
     for (size_t i = 0; i < s->report_count; i++) {
-        uint64_t id = s->reports[i].word.store_id;
+        uint64_t id = s->reports[i].state.repo_id;
         size_t users = 0;
         for (size_t k = 0; id != 0 && k < s->report_count; k++) {
-            users += s->reports[k].word.store_id == id ? 1 : 0;
+            users += s->reports[k].state.repo_id == id ? 1 : 0;
         }
         if (users > best_users || (users == best_users && id < best)) {
             best = id;
@@ -86,11 +87,11 @@ static const struct backup_report *find_uploader(const struct backup_status *s, 
     const struct backup_report *best = NULL;
     unsigned best_rank = 0;
     for (size_t i = 0; i < s->report_count; i++) {
-        const struct backup_word *w = &s->reports[i].word;
-        unsigned rank = (w->store_id == repository ? 4U : 0) | (w->is_failing ? 0 : 2U) |
+        const struct backup_member_state *w = &s->reports[i].state;
+        unsigned rank = (w->repo_id == repository ? 4U : 0) | (w->is_failing ? 0 : 2U) |
                         (w->has_point ? 1U : 0);
-        if (w->is_shipping && (best == NULL || rank > best_rank ||
-                               (rank == best_rank && w->member_id < best->word.member_id))) {
+        if (w->is_uploading && (best == NULL || rank > best_rank ||
+                                (rank == best_rank && w->member_id < best->state.member_id))) {
             best = &s->reports[i];
             best_rank = rank;
         }
@@ -101,23 +102,24 @@ static const struct backup_report *find_uploader(const struct backup_status *s, 
 /* All times are by the repository's clock. */
 static void evaluate_uploader(struct backup_status *s, const struct backup_report *r)
 {
-    const struct backup_word *w = &r->word;
+    const struct backup_member_state *w = &r->state;
     uint64_t idle_ms =
         IDLE_INTERVALS * (r->interval_ms != 0 ? r->interval_ms : INTERVAL_DEFAULT_MS);
     if (w->lag_ms > idle_ms + STOPPED_MS) {
-        add(s, BACKUP_PROBLEM_LOG_STOPPED, r);
+        finding_add(s, BACKUP_PROBLEM_LOG_STOPPED, r);
     } else if (w->lag_ms > idle_ms + LATE_MS) {
-        add(s, BACKUP_PROBLEM_LOG_LATE, r);
+        finding_add(s, BACKUP_PROBLEM_LOG_LATE, r);
     }
     if (!w->has_point) {
-        add(s, BACKUP_PROBLEM_NO_POINT, r);
+        finding_add(s, BACKUP_PROBLEM_NO_POINT, r);
     } else if (r->base_s > 0 && w->point_s - r->base_s > BASE_OLD_S) {
-        add(s, BACKUP_PROBLEM_BASE_OLD, r);
+        finding_add(s, BACKUP_PROBLEM_BASE_OLD, r);
     }
-    if (w->check.time_s > 0 && w->check.found == BACKUP_DIFFERS) {
-        add(s, BACKUP_PROBLEM_VERIFICATION_FAILED, r);
-    } else if (w->check.time_s > 0 && w->point_s - w->check.time_s > VERIFICATION_OLD_S) {
-        add(s, BACKUP_PROBLEM_VERIFICATION_OLD, r);
+    if (w->verification.time_s > 0 && w->verification.outcome == BACKUP_DIFFERS) {
+        finding_add(s, BACKUP_PROBLEM_VERIFICATION_FAILED, r);
+    } else if (w->verification.time_s > 0 &&
+               w->point_s - w->verification.time_s > VERIFICATION_OLD_S) {
+        finding_add(s, BACKUP_PROBLEM_VERIFICATION_OLD, r);
     }
 }
 
@@ -149,18 +151,18 @@ void backup_status_evaluate(const struct backup_report *reports, size_t count, b
         const struct backup_report *r = &reports[i];
         for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
             if (backup_report_has(r, id) && !is_repeated(out, id)) {
-                add(out, id, is_shared(id) ? NULL : r);
+                finding_add(out, id, is_shared(id) ? NULL : r);
             }
         }
-        if (r->word.store_id != 0 && r->word.store_id != repository) {
-            add(out, BACKUP_PROBLEM_OTHER_REPOSITORY, r);
+        if (r->state.repo_id != 0 && r->state.repo_id != repository) {
+            finding_add(out, BACKUP_PROBLEM_OTHER_REPOSITORY, r);
         }
         sees_all = sees_all && !backup_report_has(r, BACKUP_PROBLEM_STATUS_DENIED);
     }
     if (out->uploader != NULL) {
         evaluate_uploader(out, out->uploader);
     } else if (sees_all || is_final) {
-        add(out, BACKUP_PROBLEM_NO_UPLOADER, NULL);
+        finding_add(out, BACKUP_PROBLEM_NO_UPLOADER, NULL);
     }
 }
 
@@ -181,10 +183,10 @@ static void append_detail(const struct backup_finding *f, struct buf *out)
         buf_append_cstr(out, ": ");
         append_printable(out, detail);
     } else if (f->id == BACKUP_PROBLEM_LOG_LATE || f->id == BACKUP_PROBLEM_LOG_STOPPED) {
-        buf_printf(out, ": no new recovery point for %" PRIu64 " s", r->word.lag_ms / 1000);
-    } else if (f->id == BACKUP_PROBLEM_NO_POINT && r->word.pieces_of > 0) {
+        buf_printf(out, ": no new recovery point for %" PRIu64 " s", r->state.lag_ms / 1000);
+    } else if (f->id == BACKUP_PROBLEM_NO_POINT && r->state.pieces_total > 0) {
         buf_printf(out, ": %" PRIu32 " of %" PRIu32 " parts of the base backup are uploaded",
-                   r->word.pieces, r->word.pieces_of);
+                   r->state.pieces, r->state.pieces_total);
     }
 }
 
@@ -194,7 +196,7 @@ void backup_finding_text(const struct backup_finding *f, struct buf *out)
         append_printable(out, f->member->name);
         buf_append_cstr(out, ": ");
     } else if (f->member != NULL) {
-        buf_printf(out, "member %" PRIx64 ": ", f->member->word.member_id);
+        buf_printf(out, "member %" PRIx64 ": ", f->member->state.member_id);
     }
     buf_append_cstr(out, backup_problems[f->id].summary);
     if (f->member != NULL) {

@@ -2,7 +2,7 @@
  *
  * backup/status: the backup status of a cluster, derived from one report per member.
  *
- * Design      Each member describes its own part in a report: its election state (backup/turn.h),
+ * Design      Each member describes its own part in a report: its election state (backup/uploader_election.h),
  *             its access to the repository and, on the uploader, the state of base backups, the
  *             change log and verification.  backup_status_evaluate turns the reports into findings.
  *             `backup status`, `doctor`, the console, metrics and alerts all show its result, so
@@ -11,12 +11,12 @@
  * Thread      any.  No I/O.
  * Limits      BACKUP_DETAIL_BYTES per text, BACKUP_FINDINGS_MAX findings (the least severe are
  *             dropped).
- * See         api/backup.proto; test/unit/backup/status_test.c, test/fuzz/backup_word_fuzz.c
+ * See         api/backup.proto; test/unit/backup/status_test.c, test/fuzz/backup_status_fuzz.c
  */
 #ifndef BACKUP_STATUS_H
 #define BACKUP_STATUS_H
 
-#include "backup/turn.h"
+#include "backup/uploader_election.h"
 
 enum { BACKUP_DETAIL_BYTES = 512, BACKUP_REPORT_BYTES_MAX = 32768, BACKUP_FINDINGS_MAX = 128 };
 
@@ -59,10 +59,10 @@ enum backup_request {
 /* ---- one member ---- */
 
 struct backup_report {
-    struct backup_word word;
+    struct backup_member_state state;
     struct slice name;      /* of the member */
     struct slice url;       /* of its repository */
-    struct slice location;  /* the same with its parameters, for object_open; empty: unknown */
+    struct slice location;  /* the same with its parameters, for objstore_open; empty: unknown */
     uint64_t interval_ms;   /* --backup-interval; 0: unknown (0.2.0, or no report was received) */
     uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */
     int64_t base_s;         /* uploader: time of the newest base backup; 0: unknown */

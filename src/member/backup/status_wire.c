@@ -9,7 +9,7 @@
 
 /* A report is the election state as a sub-message, under a field number that 0.2.0 never used. */
 enum report_field {
-    R_WORD = 32,
+    R_STATE = 32,
     R_NAME,
     R_URL,
     R_INTERVAL,
@@ -33,7 +33,7 @@ enum status_field {
     S_CHECK_TIME,
     S_CHECK_FOUND,
     S_PIECES,
-    S_PIECES_OF,
+    S_PIECES_TOTAL,
     S_REPORT,
     S_FINDING,
     S_BASE,
@@ -46,8 +46,8 @@ enum { INTERVAL_MAX_MS = 86400000 };
 void backup_report_encode(const struct backup_report *r, struct buf *out)
 {
     size_t start = out->len;
-    backup_word_encode(&r->word, out);
-    wire_close_message(out, start, R_WORD);
+    backup_member_state_encode(&r->state, out);
+    wire_close_message(out, start, R_STATE);
     wire_append_bytes(out, R_NAME, r->name);
     wire_append_bytes(out, R_URL, r->url);
     wire_append_bytes(out, R_LOCATION, r->location);
@@ -85,9 +85,9 @@ static int problem_decode(struct slice in, struct backup_report *r)
 /* 0.2.0 has one flag for all failures, and no reason. */
 static void add_old_failure(struct backup_report *r)
 {
-    if (r->word.is_failing) {
+    if (r->state.is_failing) {
         backup_report_add(
-            r, r->word.is_shipping ? BACKUP_PROBLEM_LOG_FAILING : BACKUP_PROBLEM_NO_ACCESS,
+            r, r->state.is_uploading ? BACKUP_PROBLEM_LOG_FAILING : BACKUP_PROBLEM_NO_ACCESS,
             SLICE_NULL);
     }
 }
@@ -95,12 +95,12 @@ static void add_old_failure(struct backup_report *r)
 int backup_report_decode(struct slice in, struct backup_report *out)
 {
     struct backup_report r = {0};
-    struct slice word = in;
+    struct slice state = in;
     struct wire_scan s;
     int err = in.len > BACKUP_REPORT_BYTES_MAX ? ERR_MALFORMED : 0;
     for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
         if (s.type == WIRE_LEN) {
-            word = s.field == R_WORD ? s.bytes : word;
+            state = s.field == R_STATE ? s.bytes : state;
             r.name = s.field == R_NAME ? s.bytes : r.name;
             r.url = s.field == R_URL ? s.bytes : r.url;
             r.location = s.field == R_LOCATION ? s.bytes : r.location;
@@ -111,11 +111,11 @@ int backup_report_decode(struct slice in, struct backup_report *out)
             r.base_s = s.field == R_BASE ? (int64_t)s.number : r.base_s;
         }
     }
-    if (err != 0 || s.err != 0 || backup_word_decode(word, &r.word) != 0 ||
+    if (err != 0 || s.err != 0 || backup_member_state_decode(state, &r.state) != 0 ||
         r.interval_ms > INTERVAL_MAX_MS || r.base_s < 0 || r.base_s > INT64_MAX / 1000) {
         return ERR_MALFORMED;
     }
-    if (word.data == in.data) {
+    if (state.data == in.data) {
         add_old_failure(&r);
     }
     *out = r;
@@ -140,19 +140,19 @@ static void finding_encode(const struct backup_finding *f, struct buf *out)
 void backup_status_encode(const struct backup_status *s, struct buf *out)
 {
     const struct backup_report *r = s->uploader != NULL ? s->uploader : &s->reports[0];
-    const struct backup_word *w = &r->word;
+    const struct backup_member_state *w = &r->state;
     wire_append_bytes(out, S_URL, s->reports[0].url);
-    wire_append_u64(out, S_TIMELINE, w->life);
+    wire_append_u64(out, S_TIMELINE, w->timeline);
     wire_append_u64(out, S_REVISION, (uint64_t)w->revision);
     wire_append_u64(out, S_POINT, (uint64_t)w->point_s);
     wire_append_u64(out, S_LAG, w->lag_ms);
     wire_append_bytes(out, S_UPLOADER, s->uploader != NULL ? r->name : SLICE_NULL);
     wire_append_u64(out, S_IS_FAILING, w->is_failing || !w->has_point);
-    wire_append_u64(out, S_CHECK_REVISION, (uint64_t)w->check.revision);
-    wire_append_u64(out, S_CHECK_TIME, (uint64_t)w->check.time_s);
-    wire_append_u64(out, S_CHECK_FOUND, w->check.found);
+    wire_append_u64(out, S_CHECK_REVISION, (uint64_t)w->verification.revision);
+    wire_append_u64(out, S_CHECK_TIME, (uint64_t)w->verification.time_s);
+    wire_append_u64(out, S_CHECK_FOUND, w->verification.outcome);
     wire_append_u64(out, S_PIECES, w->pieces);
-    wire_append_u64(out, S_PIECES_OF, w->pieces_of);
+    wire_append_u64(out, S_PIECES_TOTAL, w->pieces_total);
     for (size_t i = 0; i < s->report_count; i++) {
         size_t start = out->len;
         backup_report_encode(&s->reports[i], out);
@@ -173,17 +173,17 @@ static int old_status_decode(const uint64_t n[S_REPORT], struct slice url, struc
         return ERR_MALFORMED;
     }
     *out = (struct backup_report){
-        .word = {.member_id = 1,
-                 .is_shipping = uploader.len > 0,
-                 .life = (uint32_t)n[S_TIMELINE],
-                 .revision = (int64_t)n[S_REVISION],
-                 .point_s = (int64_t)n[S_POINT],
-                 .lag_ms = n[S_LAG],
-                 .has_point = n[S_IS_FAILING] == 0,
-                 .check = {(int64_t)n[S_CHECK_REVISION], (int64_t)n[S_CHECK_TIME],
-                           (enum backup_found)n[S_CHECK_FOUND]},
-                 .pieces = (uint32_t)n[S_PIECES],
-                 .pieces_of = (uint32_t)n[S_PIECES_OF]},
+        .state = {.member_id = 1,
+                  .is_uploading = uploader.len > 0,
+                  .timeline = (uint32_t)n[S_TIMELINE],
+                  .revision = (int64_t)n[S_REVISION],
+                  .point_s = (int64_t)n[S_POINT],
+                  .lag_ms = n[S_LAG],
+                  .has_point = n[S_IS_FAILING] == 0,
+                  .verification = {(int64_t)n[S_CHECK_REVISION], (int64_t)n[S_CHECK_TIME],
+                                   (enum backup_verify_outcome)n[S_CHECK_FOUND]},
+                  .pieces = (uint32_t)n[S_PIECES],
+                  .pieces_total = (uint32_t)n[S_PIECES_TOTAL]},
         .name = uploader,
         .url = url,
     };

@@ -12,57 +12,60 @@ enum {
     LATE_UPLOAD_S = 15, /* an upload that was in flight when the child listed its parent */
     HANDOVER_S = 900,   /* a second uploader of the same cluster finds the child within this time */
 };
-#define FENCE_STEP INT64_C(1000000000)
+#define REVISION_BUMP_STEP INT64_C(1000000000)
 
-void backup_end_origin_set(struct backup_end *end, const struct backup_trust *trust,
-                           struct slice object)
+void backup_timeline_set_origin(struct backup_timeline_info *info, const struct backup_trust *trust,
+                                struct slice object)
 {
     char name[BACKUP_NAME_BYTES];
     if (object.len > BACKUP_ORIGIN_BYTES_MAX) {
         return;
     }
-    backup_life_under(&end->life, BACKUP_ORIGIN_NAME, name);
-    end->seal = backup_seal_json_verify(trust, name, object);
+    backup_timeline_path(&info->timeline, BACKUP_ORIGIN_NAME, name);
+    info->seal = backup_seal_json_verify(trust, name, object);
     /* Every origin with a nonce was written with a seal. */
-    end->has_origin = end->seal.is_intact && backup_origin_parse(object, &end->origin) == 0 &&
-                      (end->seal.is_sealed || end->origin.nonce == 0);
-    end->id = end->has_origin ? backup_timeline_id(object) : 0;
+    info->has_origin = info->seal.is_intact && backup_origin_parse(object, &info->origin) == 0 &&
+                       (info->seal.is_sealed || info->origin.nonce == 0);
+    info->id = info->has_origin ? backup_timeline_id(object) : 0;
 }
 
-static void end_extend(struct backup_end *end, int64_t revision, int64_t time_s)
+static void end_extend(struct backup_timeline_info *info, int64_t revision, int64_t time_s)
 {
-    if (revision > end->revision || (revision == end->revision && time_s > end->time_s)) {
-        end->revision = revision;
-        end->time_s = time_s;
+    if (revision > info->revision || (revision == info->revision && time_s > info->time_s)) {
+        info->revision = revision;
+        info->time_s = time_s;
     }
 }
 
-void backup_end_measure(struct backup_end *end, const struct backup_list *l)
+void backup_timeline_set_bounds(struct backup_timeline_info *info, const struct backup_list *l)
 {
-    end->revision = end->time_s = end->first_revision = end->first_time_s = 0;
-    for (size_t i = l->image_count; i > 0; i--) {
-        const struct backup_seen *s = &l->images[i - 1];
+    info->revision = info->time_s = info->first_revision = info->first_time_s = 0;
+    for (size_t i = l->base_count; i > 0; i--) {
+        const struct backup_listed_base *s = &l->bases[i - 1];
         if (backup_is_complete(s)) {
-            end_extend(end, s->name.revision, s->name.time_s);
-            end->first_revision = s->name.revision;
-            end->first_time_s = s->name.time_s;
+            end_extend(info, s->name.revision, s->name.time_s);
+            info->first_revision = s->name.revision;
+            info->first_time_s = s->name.time_s;
         }
     }
-    if (l->log_count > 0) {
-        end_extend(end, l->logs[l->log_count - 1].to, l->logs[l->log_count - 1].time_s);
+    if (l->segment_count > 0) {
+        end_extend(info, l->segments[l->segment_count - 1].to,
+                   l->segments[l->segment_count - 1].time_s);
     }
 }
 
 /* ---- ancestry ---- */
 
-const struct backup_end *backup_end_parent(const struct backup_end *ends, size_t count,
-                                           const struct backup_end *end)
+const struct backup_timeline_info *
+backup_timeline_parent(const struct backup_timeline_info *timelines, size_t count,
+                       const struct backup_timeline_info *info)
 {
-    const struct backup_origin *o = &end->origin;
+    const struct backup_origin *o = &info->origin;
     /* A parent has a lower number, so forged origins cannot form a cycle. */
-    for (size_t i = 0; end->has_origin && o->parent.number < end->life.number && i < count; i++) {
-        const struct backup_end *e = &ends[i];
-        if (backup_life_is_same(e->life, o->parent) &&
+    for (size_t i = 0; info->has_origin && o->parent.number < info->timeline.number && i < count;
+         i++) {
+        const struct backup_timeline_info *e = &timelines[i];
+        if (backup_timeline_is_same(e->timeline, o->parent) &&
             (o->parent_id == 0 || !e->has_origin || e->id == o->parent_id)) {
             return e;
         }
@@ -70,36 +73,40 @@ const struct backup_end *backup_end_parent(const struct backup_end *ends, size_t
     return NULL;
 }
 
-bool backup_end_descends(const struct backup_end *ends, size_t count, const struct backup_end *end,
-                         const struct backup_end *ancestor)
+bool backup_timeline_descends(const struct backup_timeline_info *timelines, size_t count,
+                              const struct backup_timeline_info *info,
+                              const struct backup_timeline_info *ancestor)
 {
-    while (end != NULL && end != ancestor) {
-        end = backup_end_parent(ends, count, end);
+    while (info != NULL && info != ancestor) {
+        info = backup_timeline_parent(timelines, count, info);
     }
-    return end != NULL;
+    return info != NULL;
 }
 
-static const struct backup_end *root_of(const struct backup_end *ends, size_t count,
-                                        const struct backup_end *end)
+static const struct backup_timeline_info *root_of(const struct backup_timeline_info *timelines,
+                                                  size_t count,
+                                                  const struct backup_timeline_info *info)
 {
-    for (const struct backup_end *p; (p = backup_end_parent(ends, count, end)) != NULL;) {
-        end = p;
+    for (const struct backup_timeline_info *p;
+         (p = backup_timeline_parent(timelines, count, info)) != NULL;) {
+        info = p;
     }
-    return end;
+    return info;
 }
 
 /* ---- choosing ---- */
 
 /* Did `other` receive objects after `newest` began?  A child records the end of its parent, so that
  * case needs no agreement between two clocks. */
-static bool was_written_after(const struct backup_end *other, const struct backup_end *newest)
+static bool was_written_after(const struct backup_timeline_info *other,
+                              const struct backup_timeline_info *newest)
 {
     const struct backup_origin *o = &newest->origin;
     if (o->is_same_cluster && newest->revision >= other->revision &&
         other->time_s <= o->time_s + HANDOVER_S) {
         return false;
     }
-    if (!backup_life_is_same(other->life, o->parent) || o->parent_end_revision == 0) {
+    if (!backup_timeline_is_same(other->timeline, o->parent) || o->parent_end_revision == 0) {
         return other->time_s > o->time_s;
     }
     bool has_grown = other->revision > o->parent_end_revision ||
@@ -108,43 +115,45 @@ static bool was_written_after(const struct backup_end *other, const struct backu
            (other->time_s > o->time_s || other->time_s > o->parent_end_s + LATE_UPLOAD_S);
 }
 
-static void ends_describe(const struct backup_end *ends, size_t count, struct buf *why)
+static void timelines_describe(const struct backup_timeline_info *timelines, size_t count,
+                               struct buf *why)
 {
     for (size_t i = 0; i < count; i++) {
-        if (ends[i].revision > 0) {
-            buf_printf(why, "; --life %" PRIu32 " ends at ", ends[i].life.number);
-            backup_point_describe(why, ends[i].revision, ends[i].time_s);
+        if (timelines[i].revision > 0) {
+            buf_printf(why, "; --life %" PRIu32 " ends at ", timelines[i].timeline.number);
+            backup_point_describe(why, timelines[i].revision, timelines[i].time_s);
         }
     }
 }
 
 /* Returns true, with the reason in `why`, if `newest` is not a safe default because of `other`. */
-static bool is_rival(const struct backup_end *ends, size_t count, const struct backup_end *other,
-                     const struct backup_end *newest, struct buf *why)
+static bool is_conflicting(const struct backup_timeline_info *timelines, size_t count,
+                           const struct backup_timeline_info *other,
+                           const struct backup_timeline_info *newest, struct buf *why)
 {
-    if (other->life.number == newest->life.number ||
-        root_of(ends, count, other) != root_of(ends, count, newest)) {
-        buf_printf(why, "timelines %" PRIu32 " and %" PRIu32 " are unrelated", other->life.number,
-                   newest->life.number);
+    if (other->timeline.number == newest->timeline.number ||
+        root_of(timelines, count, other) != root_of(timelines, count, newest)) {
+        buf_printf(why, "timelines %" PRIu32 " and %" PRIu32 " are unrelated",
+                   other->timeline.number, newest->timeline.number);
         return true;
     }
     if (was_written_after(other, newest)) {
         buf_printf(why,
                    "timeline %" PRIu32 " was written after timeline %" PRIu32
                    " began, as in a restore drill",
-                   other->life.number, newest->life.number);
+                   other->timeline.number, newest->timeline.number);
         return true;
     }
     return false;
 }
 
-int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t number, size_t *out,
-                      struct buf *why)
+int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
+                           uint32_t number, size_t *out, struct buf *why)
 {
     size_t newest = count;
     size_t matches = 0;
     for (size_t i = 0; i < count; i++) {
-        if (ends[i].revision > 0 && (number == 0 || ends[i].life.number == number)) {
+        if (timelines[i].revision > 0 && (number == 0 || timelines[i].timeline.number == number)) {
             newest = i;
             matches++;
         }
@@ -152,7 +161,7 @@ int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t numb
     if (newest == count) {
         buf_append_cstr(why, number == 0 ? "this repository has no recovery point yet"
                                          : "that timeline has no recovery point here");
-        ends_describe(ends, count, why);
+        timelines_describe(timelines, count, why);
         return ERR_NOT_FOUND;
     }
     if (number != 0 && matches > 1) {
@@ -163,9 +172,10 @@ int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t numb
         return ERR_INVALID;
     }
     for (size_t i = 0; number == 0 && i < newest; i++) {
-        if (ends[i].revision > 0 && is_rival(ends, count, &ends[i], &ends[newest], why)) {
+        if (timelines[i].revision > 0 &&
+            is_conflicting(timelines, count, &timelines[i], &timelines[newest], why)) {
             buf_append_cstr(why, ", so there is no default. Choose a timeline");
-            ends_describe(ends, count, why);
+            timelines_describe(timelines, count, why);
             return ERR_INVALID;
         }
     }
@@ -173,8 +183,8 @@ int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t numb
     return 0;
 }
 
-static bool belongs_to_parent(const struct backup_end *child, const struct backup_end *parent,
-                              struct backup_target t)
+static bool belongs_to_parent(const struct backup_timeline_info *child,
+                              const struct backup_timeline_info *parent, struct backup_target t)
 {
     bool has_base = child->first_revision != 0;
     if (t.kind == BACKUP_TO_TIME) {
@@ -182,25 +192,26 @@ static bool belongs_to_parent(const struct backup_end *child, const struct backu
     }
     /* After a revision bump no revision number is used twice.  Without one, only the revisions that
      * both timelines share are unambiguous. */
-    int64_t last = child->origin.fence != 0 ? child->origin.fence - 1 : child->origin.revision;
+    int64_t last = child->origin.start_revision != 0 ? child->origin.start_revision - 1
+                                                     : child->origin.revision;
     return t.kind == BACKUP_TO_REVISION && (!has_base || t.at < child->first_revision) &&
            t.at <= last;
 }
 
 /* Two uploaders of one cluster overlap in time, and agree. */
-static bool is_claimed_twice(const struct backup_end *child, const struct backup_end *parent,
-                             struct backup_target t)
+static bool is_claimed_twice(const struct backup_timeline_info *child,
+                             const struct backup_timeline_info *parent, struct backup_target t)
 {
     return t.kind == BACKUP_TO_TIME && !child->origin.is_same_cluster &&
            child->first_revision != 0 && t.at >= child->first_time_s && t.at <= parent->time_s;
 }
 
-int backup_end_for_target(const struct backup_end *ends, size_t count, struct backup_target target,
-                          size_t *chosen, struct buf *why)
+int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
+                               struct backup_target target, size_t *chosen, struct buf *why)
 {
-    const struct backup_end *end = &ends[*chosen];
-    for (const struct backup_end *child = end, *parent;
-         (parent = backup_end_parent(ends, count, child)) != NULL; child = parent) {
+    const struct backup_timeline_info *info = &timelines[*chosen];
+    for (const struct backup_timeline_info *child = info, *parent;
+         (parent = backup_timeline_parent(timelines, count, child)) != NULL; child = parent) {
         if (parent->revision == 0 && target.kind == BACKUP_TO_TIME) {
             continue; /* it has no data; its own parent may */
         }
@@ -208,38 +219,38 @@ int backup_end_for_target(const struct backup_end *ends, size_t count, struct ba
             buf_printf(why,
                        "timelines %" PRIu32 " and %" PRIu32
                        " both cover that time, because a clock was wrong. Choose a timeline",
-                       parent->life.number, child->life.number);
-            ends_describe(ends, count, why);
+                       parent->timeline.number, child->timeline.number);
+            timelines_describe(timelines, count, why);
             return ERR_INVALID;
         }
         if (target.kind == BACKUP_TO_TIME && target.at > parent->time_s &&
             target.at < child->first_time_s) {
             buf_printf(why, "that time is between two timelines: timeline %" PRIu32 " ends at ",
-                       parent->life.number);
+                       parent->timeline.number);
             backup_point_describe(why, parent->revision, parent->time_s);
-            buf_printf(why, ", and timeline %" PRIu32 " begins at ", child->life.number);
+            buf_printf(why, ", and timeline %" PRIu32 " begins at ", child->timeline.number);
             backup_point_describe(why, child->first_revision, child->first_time_s);
             return ERR_NOT_FOUND;
         }
         if (!belongs_to_parent(child, parent, target)) {
             break;
         }
-        end = parent;
+        info = parent;
     }
-    *chosen = (size_t)(end - ends);
+    *chosen = (size_t)(info - timelines);
     return 0;
 }
 
-int64_t backup_fence(int64_t highest)
+int64_t backup_bump_revision(int64_t highest)
 {
-    return (highest / FENCE_STEP + 2) * FENCE_STEP;
+    return (highest / REVISION_BUMP_STEP + 2) * REVISION_BUMP_STEP;
 }
 
-int64_t backup_fence_behind(const struct backup_end *ends, size_t count)
+int64_t backup_bump_above_timelines(const struct backup_timeline_info *timelines, size_t count)
 {
     int64_t highest = 0;
     for (size_t i = 0; i < count; i++) {
-        highest = ends[i].revision > highest ? ends[i].revision : highest;
+        highest = timelines[i].revision > highest ? timelines[i].revision : highest;
     }
-    return backup_fence(highest);
+    return backup_bump_revision(highest);
 }

@@ -11,12 +11,12 @@
 #ifndef BACKUP_TIMELINE_H
 #define BACKUP_TIMELINE_H
 
-#include "backup/origin.h"
+#include "backup/timeline_origin.h"
 #include "backup/plan.h"
 
 /* Summary of a timeline.  Revisions and times come from object names and are not verified. */
-struct backup_end {
-    struct backup_life life;
+struct backup_timeline_info {
+    struct backup_timeline timeline;
     int64_t revision; /* the highest one, also after a gap; 0: the timeline has no data */
     int64_t time_s;
     struct backup_origin origin; /* the timeline's parent and revision bump, if has_origin */
@@ -27,38 +27,42 @@ struct backup_end {
     int64_t first_time_s;
 };
 
-static inline bool backup_end_is_same(const struct backup_end *a, const struct backup_end *b)
+static inline bool backup_timeline_same_end(const struct backup_timeline_info *a,
+                                            const struct backup_timeline_info *b)
 {
     return a->revision == b->revision && a->time_s == b->time_s;
 }
 
 /* Verifies and parses the origin object of end->life.  A corrupt one leaves has_origin false. */
-void backup_end_origin_set(struct backup_end *end, const struct backup_trust *trust,
-                           struct slice object);
+void backup_timeline_set_origin(struct backup_timeline_info *info, const struct backup_trust *trust,
+                                struct slice object);
 /* Sets the revisions and times of `end` from a listing of its timeline. */
-void backup_end_measure(struct backup_end *end, const struct backup_list *l);
+void backup_timeline_set_bounds(struct backup_timeline_info *info, const struct backup_list *l);
 
 /* Returns the parent of `end` among `ends`, or NULL if it has none in this repository. */
-const struct backup_end *backup_end_parent(const struct backup_end *ends, size_t count,
-                                           const struct backup_end *end);
+const struct backup_timeline_info *
+backup_timeline_parent(const struct backup_timeline_info *timelines, size_t count,
+                       const struct backup_timeline_info *info);
 /* True if `end` is `ancestor` or descends from it. */
-bool backup_end_descends(const struct backup_end *ends, size_t count, const struct backup_end *end,
-                         const struct backup_end *ancestor);
+bool backup_timeline_descends(const struct backup_timeline_info *timelines, size_t count,
+                              const struct backup_timeline_info *info,
+                              const struct backup_timeline_info *ancestor);
 
 /* Sets *out to the index of timeline `number`, or of the default timeline if `number` is 0.
  * `ends` are in name order.
  * Errors: ERR_NOT_FOUND (no such timeline with data), ERR_INVALID (there is no safe default).  `why`
  * lists the timelines. */
-MUST_USE int backup_end_choose(const struct backup_end *ends, size_t count, uint32_t number,
-                               size_t *out, struct buf *why);
+MUST_USE int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
+                                    uint32_t number, size_t *out, struct buf *why);
 /* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
  * ERR_NOT_FOUND: the time is between a timeline and its parent.
  * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */
-MUST_USE int backup_end_for_target(const struct backup_end *ends, size_t count,
-                                   struct backup_target target, size_t *chosen, struct buf *why);
+MUST_USE int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
+                                        struct backup_target target, size_t *chosen,
+                                        struct buf *why);
 
 /* The first revision of a restored cluster: above any that a client can have seen. */
-int64_t backup_fence(int64_t highest);
-int64_t backup_fence_behind(const struct backup_end *ends, size_t count);
+int64_t backup_bump_revision(int64_t highest);
+int64_t backup_bump_above_timelines(const struct backup_timeline_info *timelines, size_t count);
 
 #endif

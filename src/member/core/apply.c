@@ -23,68 +23,68 @@ static void reply_applied(struct core *c, struct core_request *r, const struct a
     r->header_rev = res->rev;
     if (is_physical) {
         core_wait_physical(c, core_proposal_of(r), res->err);
-    } else if (r->go_on != NULL && res->err == 0) {
-        core_go_on(c, r);
+    } else if (r->resume != NULL && res->err == 0) {
+        core_resume(c, r);
     } else {
         r->log_index = index;
         core_waiter_done(c, r, res->err);
     }
 }
 
-static void count_kind(struct core *c, const struct apply_result *res)
+static void count_applied(struct core *c, const struct apply_result *res)
 {
-    ensure(c->applying.kind_count <= CORE_KINDS_MAX);
-    for (size_t i = c->applying.kind_count; i-- > 0;) { /* mostly the last one */
-        if (c->applying.kinds[i].which == res->which &&
-            c->applying.kinds[i].is_ok == (res->err == 0)) {
-            c->applying.kinds[i].count++;
+    ensure(c->apply_stats.len <= CORE_KINDS_MAX);
+    for (size_t i = c->apply_stats.len; i-- > 0;) { /* mostly the last one */
+        if (c->apply_stats.counts[i].which == res->which &&
+            c->apply_stats.counts[i].is_ok == (res->err == 0)) {
+            c->apply_stats.counts[i].count++;
             return;
         }
     }
-    if (c->applying.kind_count < CORE_KINDS_MAX) {
-        c->applying.kinds[c->applying.kind_count++] =
-            (struct core_applied){.which = res->which, .count = 1, .is_ok = res->err == 0};
+    if (c->apply_stats.len < CORE_KINDS_MAX) {
+        c->apply_stats.counts[c->apply_stats.len++] =
+            (struct core_apply_count){.which = res->which, .count = 1, .is_ok = res->err == 0};
     }
 }
 
-const struct core_applied *core_applied_kinds(const struct core *c, size_t *out_count)
+const struct core_apply_count *core_apply_counts(const struct core *c, size_t *out_count)
 {
-    *out_count = c->applying.kind_count;
-    return c->applying.kinds;
+    *out_count = c->apply_stats.len;
+    return c->apply_stats.counts;
 }
 
-void core_applied_forget(struct core *c)
+void core_apply_counts_reset(struct core *c)
 {
-    c->applying.kind_count = 0;
+    c->apply_stats.len = 0;
 }
 
 void core_observe_applied(struct core *c, core_applied_fn fn, void *arg)
 {
-    c->applying.observer = fn;
-    c->applying.observer_arg = arg;
+    c->apply_stats.observer = fn;
+    c->apply_stats.observer_arg = arg;
 }
 
 void core_report_applied(struct core *c, uint64_t id, const struct apply_result *result)
 {
-    if (c->applying.observer != NULL) {
-        c->applying.observer(c->applying.observer_arg, id, result);
+    if (c->apply_stats.observer != NULL) {
+        c->apply_stats.observer(c->apply_stats.observer_arg, id, result);
     }
 }
 
 static int apply_normal(struct core *c, const struct raft_entry *e)
 {
     uint64_t id;
-    int err = machine_apply_begin(c->machine, e, &id);
+    int err = state_machine_apply_begin(c->machine, e, &id);
     if (err != 0) {
         return err;
     }
     struct core_request *r = core_waiter(c, id);
     struct buf *body = r != NULL && r->kind == CORE_PROPOSE ? core_proposal_of(r)->response : NULL;
     struct apply_result res;
-    err = machine_apply(c->machine, e, c->config.quota_bytes, body, &res);
+    err = state_machine_apply(c->machine, e, c->config.quota_bytes, body, &res);
     if (err == ERR_COLD) {
         struct core_job *job = core_job_push(c, CORE_JOB_FETCH, NULL);
-        job->fetch = machine_fetch(c->machine);
+        job->fetch = state_machine_fetch_begin(c->machine);
     }
     if (err != 0) {
         return err;
@@ -92,11 +92,11 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
     if (res.is_v2 && v2store_is_user_write(e->data) && v2_check_stop(c, e->index)) {
         return ERR_UNSUPPORTED;
     }
-    count_kind(c, &res);
+    count_applied(c, &res);
     core_report_applied(c, id, &res);
     core_applied_result(c, r, &res);
     if (r != NULL) {
-        (void)core_waiter_take(c, id);
+        (void)core_waiter_remove(c, id);
         reply_applied(c, r, &res, e->index);
     }
     return 0;
@@ -104,7 +104,7 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
 
 static int apply_entry(struct core *c, const struct raft_entry *e)
 {
-    ensure(e->index == machine_applied(c->machine) + 1); /* I1 of core.h */
+    ensure(e->index == state_machine_applied(c->machine) + 1); /* I1 of core.h */
     if (e->type != RAFT_ENTRY_NORMAL) {
         FAILPOINT(beforeApplyOneConfChange);
         core_conf_change(c, e);
@@ -112,7 +112,7 @@ static int apply_entry(struct core *c, const struct raft_entry *e)
     }
     FAILPOINT(beforeApplyOneEntryNormal);
     if (e->data.len == 0) {
-        core_term_begun(c); /* or a membership change that the leader refused: no harm */
+        core_term_started(c); /* or a membership change that the leader refused: no harm */
         core_proposals_settle(c, e->term);
         return 0;
     }
@@ -122,32 +122,33 @@ static int apply_entry(struct core *c, const struct raft_entry *e)
 bool core_apply_some(struct core *c)
 {
     uint32_t count = 0;
-    bool is_half = false;
+    bool is_partial = false;
     const struct raft_entry *e;
-    while (count < CORE_APPLY_BURST && (e = machine_next(c->machine)) != NULL) {
+    while (count < CORE_APPLY_BURST && (e = state_machine_next(c->machine)) != NULL) {
         int err = apply_entry(c, e);
-        is_half = err == ERR_AGAIN;
-        if (err == ERR_COLD || is_half) {
+        is_partial = err == ERR_AGAIN;
+        if (err == ERR_COLD || is_partial) {
             break;
         }
         if (err != 0) {
             core_fail(c, err, "applying a committed entry");
             return false;
         }
-        machine_advance(c->machine);
+        state_machine_advance(c->machine);
         count++;
     }
     if (count > 0) {
-        ensure(machine_applied(c->machine) <= replica_durable(c->replica)); /* I2 of core.h */
-#ifdef CAIRN_MUTANT_SEAL_PAST_DURABLE /* test/crash proves that this is found */
+        ensure(state_machine_applied(c->machine) <=
+               replica_durable_index(c->replica)); /* I2 of core.h */
+#ifdef CAIRN_MUTANT_SEAL_PAST_DURABLE              /* test/crash proves that this is found */
         struct raft_status st;
         replica_status(c->replica, &st);
-        backend_seal(machine_backend(c->machine), st.last_index, machine_applied_term(c->machine),
-                     c->now_ms);
+        backend_seal(state_machine_backend(c->machine), st.last_index,
+                     state_machine_applied_term(c->machine), c->now_ms);
 #else
-        machine_seal(c->machine);
+        state_machine_seal(c->machine);
 #endif
-        replica_applied(c->replica, machine_applied(c->machine));
+        replica_applied(c->replica, state_machine_applied(c->machine));
     }
-    return is_half || (count == CORE_APPLY_BURST && machine_waiting(c->machine) > 0);
+    return is_partial || (count == CORE_APPLY_BURST && state_machine_queue_len(c->machine) > 0);
 }

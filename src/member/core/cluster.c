@@ -22,31 +22,31 @@
  */
 static void disarm_inherited(struct core *c)
 {
-    ensure(replica_leads(c->replica));
+    ensure(replica_is_leader(c->replica));
     if (!c->cluster.is_newly_restored || c->is_stopping ||
-        apply_has_changed_alarms(machine_state(c->machine))) {
+        apply_has_changed_alarms(state_machine_applier(c->machine))) {
         return;
     }
-    for (size_t i = 0; i < apply_alarm_count(machine_state(c->machine)); i++) {
-        struct schema_alarm a = apply_alarm_at(machine_state(c->machine), i);
+    for (size_t i = 0; i < apply_alarm_count(state_machine_applier(c->machine)); i++) {
+        struct schema_alarm a = apply_alarm_at(state_machine_applier(c->machine), i);
         struct buf body = BUF_INIT;
-        apply_alarm_by_hand(&body, a, false);
+        apply_encode_manual_alarm(&body, a, false);
         log_info("disarming an alarm of the cluster that the snapshot was taken from",
                  LOG_HEX("member-id", a.member_id), LOG_I64("alarm", a.type));
-        core_propose_own(c, WIRE_INTERNAL_ALARM, buf_slice(&body), NULL);
+        core_propose_internal(c, WIRE_INTERNAL_ALARM, buf_slice(&body), NULL);
         buf_deinit(&body);
     }
 }
 
-void core_soft_state(struct core *c, const struct replica_news *news)
+void core_soft_state(struct core *c, const struct replica_ready *ready)
 {
-    ensure(news->has_soft);
-    if (news->was_leader && !replica_leads(c->replica)) {
-        lessor_demote(machine_lessor(c->machine));
+    ensure(ready->soft_changed);
+    if (ready->was_leader && !replica_is_leader(c->replica)) {
+        lessor_demote(state_machine_lessor(c->machine));
         core_leases_changed(c);
     }
-    if (news->has_new_leader) {
-        if (replica_leads(c->replica)) {
+    if (ready->has_new_leader) {
+        if (replica_is_leader(c->replica)) {
             disarm_inherited(c);
         }
         core_reads_leader_changed(c);
@@ -57,13 +57,14 @@ void core_soft_state(struct core *c, const struct replica_news *news)
 
 /* Everything of the terms before is applied: from here on the leases are this leader's.  The one
  * before may renew some until it misses its quorum, which takes it up to two election time-outs, and
- * this one may have come at once (raft/gone.c): so long they live on. */
-void core_term_begun(struct core *c)
+ * this one may have come at once (raft/fast_election.c): so long they live on. */
+void core_term_started(struct core *c)
 {
-    ensure(!machine_is_frozen(c->machine));
-    if (replica_leads(c->replica)) {
-        lessor_promote(machine_lessor(c->machine), c->now_ms, 2 * replica_election_ms(c->replica));
-        core_versions_look(c);
+    ensure(!state_machine_is_frozen(c->machine));
+    if (replica_is_leader(c->replica)) {
+        lessor_promote(state_machine_lessor(c->machine), c->now_ms,
+                       2 * replica_election_timeout_ms(c->replica));
+        core_versions_check_soon(c);
     }
 }
 
@@ -89,24 +90,27 @@ static void publish(struct core *c)
     wire_append_message(&body, 2, buf_slice(&attr));
     c->cluster.is_publishing = true;
     FAILPOINT(beforePublishing);
-    core_propose_own(c, WIRE_INTERNAL_MEMBER_ATTR_SET, buf_slice(&body), publication_done);
+    core_propose_internal(c, WIRE_INTERNAL_MEMBER_ATTR_SET, buf_slice(&body), publication_done);
     buf_deinit(&attr);
     buf_deinit(&body);
 }
 
-static bool is_alone(const struct core *c)
+static bool is_leaderless(const struct core *c)
 {
-    uint64_t election_ms = replica_election_ms(c->replica);
-    return replica_leader(c->replica) == 0 && machine_applied(c->machine) >= c->cluster.known &&
-           c->now_ms >= replica_leader_lost_ms(c->replica) + CORE_ALONE_ELECTIONS * election_ms;
+    uint64_t election_ms = replica_election_timeout_ms(c->replica);
+    return replica_leader(c->replica) == 0 &&
+           state_machine_applied(c->machine) >= c->cluster.boot_commit &&
+           c->now_ms >=
+               replica_leader_lost_ms(c->replica) + CORE_LEADERLESS_ELECTIONS * election_ms;
 }
 
-static void ready_look(struct core *c)
+static void update_readiness(struct core *c)
 {
-    ensure(c->cluster.is_ready || !c->cluster.ready_told);
+    ensure(c->cluster.is_ready || !c->cluster.ready_reported);
     c->cluster.is_ready =
-        c->cluster.is_ready || ((c->cluster.is_published || is_alone(c)) &&
-                                !semver_is_none(apply_cluster_version(machine_state(c->machine))));
+        c->cluster.is_ready ||
+        ((c->cluster.is_published || is_leaderless(c)) &&
+         !semver_is_none(apply_cluster_version(state_machine_applier(c->machine))));
 }
 
 void core_cluster_tick(struct core *c)
@@ -115,7 +119,7 @@ void core_cluster_tick(struct core *c)
     if (c->is_stopping) {
         return;
     }
-    ready_look(c);
+    update_readiness(c);
     if (replica_leader(c->replica) == 0) {
         return;
     }
@@ -129,8 +133,8 @@ void core_cluster_tick(struct core *c)
  * again may have other URLs, and more of the log behind it. */
 static bool is_own_publication(struct core_request *r, const struct apply_result *res)
 {
-    return res->published && r != NULL && r->kind == CORE_OWN &&
-           core_own_of(r)->which == WIRE_INTERNAL_MEMBER_ATTR_SET;
+    return res->published && r != NULL && r->kind == CORE_INTERNAL &&
+           core_internal_of(r)->which == WIRE_INTERNAL_MEMBER_ATTR_SET;
 }
 
 void core_applied_result(struct core *c, struct core_request *r, const struct apply_result *res)
@@ -139,8 +143,8 @@ void core_applied_result(struct core *c, struct core_request *r, const struct ap
     if (res->is_over_quota) {
         core_raise_nospace(c);
     }
-    if (res->took_alarm) {
-        core_alarm_again(c);
+    if (res->cleared_manual_alarm) {
+        core_restore_manual_alarm(c);
     }
     core_leases_applied(c, res);
     if (is_own_publication(r, res) && !c->cluster.is_published) {
@@ -152,7 +156,7 @@ void core_applied_result(struct core *c, struct core_request *r, const struct ap
     }
     core_version_applied(c, res);
     if (res->published || res->version_changed) {
-        ready_look(c);
+        update_readiness(c);
     }
 }
 
@@ -166,9 +170,9 @@ static const char *const change_names[] = {
 /* 0, or why the change is refused (client errors), or what must stop the member. */
 static int change_members(struct core *c, const struct raft_conf_change *cc)
 {
-    ensure(!machine_is_frozen(c->machine));
+    ensure(!state_machine_is_frozen(c->machine));
     enum member_effect effect;
-    int err = machine_change_members(c->machine, cc, &effect);
+    int err = state_machine_change_members(c->machine, cc, &effect);
     c->cluster.members_changed = c->cluster.members_changed || effect != MEMBER_EFFECT_NONE;
     if (effect == MEMBER_EFFECT_REMOVED && cc->node_id == c->member_id) {
         c->cluster.removed_ms =
@@ -184,42 +188,42 @@ void core_conf_change(struct core *c, const struct raft_entry *e)
     struct raft_conf_change_v2 change;
     struct raft_conf_change v1 = {0};
     int err = raft_conf_change_decode(e->type, e->data, &change);
-    int refused = ERR_RPC_INTERNAL; /* etcd never writes a V2 change: no members behind it */
+    int reject_err = ERR_RPC_INTERNAL; /* etcd never writes a V2 change: no members behind it */
     if (err == 0 && e->type == RAFT_ENTRY_CONF_CHANGE) {
         err = raft_conf_change_v1_decode(e->data, &v1);
-        refused = err == 0 ? change_members(c, &v1) : err;
+        reject_err = err == 0 ? change_members(c, &v1) : err;
     }
-    if (err != 0 || (refused != 0 && !err_is_rpc(refused))) {
-        core_fail(c, err != 0 ? err : refused, "applying a membership change");
+    if (err != 0 || (reject_err != 0 && !err_is_rpc(reject_err))) {
+        core_fail(c, err != 0 ? err : reject_err, "applying a membership change");
         return;
     }
-    for (uint32_t i = 0; refused != 0 && i < change.count; i++) {
+    for (uint32_t i = 0; reject_err != 0 && i < change.count; i++) {
         change.changes[i].node_id = 0;
     }
     if (replica_change_members(c->replica, &change) != 0) {
         core_fail(c, ERR_CORRUPT, "applying a membership change");
         return;
     }
-    const struct apply_result result = {.err = refused, .rev = machine_rev(c->machine)};
+    const struct apply_result result = {.err = reject_err, .rev = state_machine_rev(c->machine)};
     core_report_applied(c, v1.id, &result);
-    struct core_request *r = core_waiter_take(c, v1.id);
+    struct core_request *r = core_waiter_remove(c, v1.id);
     if (r != NULL) {
         log_info("applied a configuration change through raft",
                  LOG_HEX("local-member-id", c->member_id),
                  LOG_STR("raft-conf-change", change_names[v1.type]),
                  LOG_HEX("raft-conf-change-node-id", v1.node_id));
-        r->header_rev = machine_rev(c->machine);
-        core_waiter_done(c, r, refused);
+        r->header_rev = state_machine_rev(c->machine);
+        core_waiter_done(c, r, reject_err);
     }
 }
 
 /* ---- what the driver is told ---- */
 
-void core_cluster_start(struct core *c, bool is_newly_restored, raft_index known)
+void core_cluster_start(struct core *c, bool is_newly_restored, raft_index boot_commit)
 {
-    ensure(machine_applied(c->machine) <= known);
+    ensure(state_machine_applied(c->machine) <= boot_commit);
     c->cluster.is_newly_restored = is_newly_restored;
-    c->cluster.known = known;
+    c->cluster.boot_commit = boot_commit;
     /* It was told before, and started again. */
     c->cluster.removed_ms = membership_is_removed(core_members(c), c->member_id) ? 1 : 0;
 }
@@ -227,7 +231,7 @@ void core_cluster_start(struct core *c, bool is_newly_restored, raft_index known
 /* A leader sent the database: its alarms are the cluster's. */
 void core_cluster_replaced(struct core *c)
 {
-    ensure(!machine_is_frozen(c->machine));
+    ensure(!state_machine_is_frozen(c->machine));
     c->cluster.is_newly_restored = false;
     c->cluster.members_changed = true;
 }
@@ -237,15 +241,15 @@ uint64_t core_removed_ms(const struct core *c)
     return c->cluster.removed_ms;
 }
 
-void core_cluster_take(struct core *c, struct core_update *out)
+void core_cluster_collect(struct core *c, struct core_ready *out)
 {
     struct core_cluster *cl = &c->cluster;
-    ensure(cl->is_ready || !cl->ready_told); /* P2 */
-    ensure(cl->removed_ms != 0 || !cl->removed_told);
-    out->became_ready = cl->is_ready && !cl->ready_told;
-    cl->ready_told = cl->is_ready;
+    ensure(cl->is_ready || !cl->ready_reported); /* P2 */
+    ensure(cl->removed_ms != 0 || !cl->removed_reported);
+    out->became_ready = cl->is_ready && !cl->ready_reported;
+    cl->ready_reported = cl->is_ready;
     out->members_changed = cl->members_changed;
     cl->members_changed = false;
-    out->is_removed = cl->removed_ms != 0 && c->now_ms >= cl->removed_ms && !cl->removed_told;
-    cl->removed_told = cl->removed_told || out->is_removed;
+    out->is_removed = cl->removed_ms != 0 && c->now_ms >= cl->removed_ms && !cl->removed_reported;
+    cl->removed_reported = cl->removed_reported || out->is_removed;
 }

@@ -5,18 +5,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "core/internal.h"
 #include "core/v2_data.h"
 #include "membership/v2store.h"
 
 /* ---- life ---- */
 
-static void config_take(struct core *c, const struct core_config *config)
+static void config_copy(struct core *c, const struct core_config *config)
 {
     ensure(config->level != NULL);
     c->config = *config;
-    c->member_id = config->log.member_id;
+    c->member_id = config->replica.member_id;
     c->name = mem_strdup(config->name);
     c->client_urls = mem_alloc_array(config->client_url_count, sizeof(*c->client_urls));
     for (size_t i = 0; i < config->client_url_count; i++) {
@@ -33,16 +33,16 @@ static void config_free(struct core *c)
     mem_free(c->name);
 }
 
-static void parts_init(struct core *c)
+static void init_components(struct core *c)
 {
     ensure(c->member_id != 0); /* raft has taken it */
-    core_desk_init(c);
+    core_inflight_init(c);
     core_queue_init(c);
     core_proposals_init(c);
     core_quota_init(c);
     core_disk_init(c);
     core_reads_init(c);
-    core_tasks_init(c);
+    core_maintenance_init(c);
     core_leases_init(c);
     core_transfers_init(c);
     core_stop_init(c);
@@ -58,49 +58,49 @@ static bool is_newly_restored(const struct core_boot *boot)
            r->applied == r->base.index;
 }
 
-static struct machine *make_machine(const struct core *c, const struct core_boot *boot)
+static struct state_machine *make_machine(const struct core *c, const struct core_boot *boot)
 {
     struct raft_status st;
     replica_status(c->replica, &st);
     ensure(st.applied <= st.hard.commit);
     ensure(st.applied == boot->epoch->schema.consistent_index);
-    const struct machine_config mc = {
+    const struct state_machine_config mc = {
         .member_id = c->member_id,
-        .level = c->config.level,
+        .compat_version = c->config.level,
         .max_learners = c->config.max_learners,
-        .ignores_strangers = c->config.ignores_strangers,
+        .ignore_unknown_members = c->config.ignore_unknown_members,
         .compaction_batch = c->config.compaction_batch,
         .compaction_sleep_ms = c->config.compaction_sleep_ms,
         .has_persisted_checkpoints = c->config.has_persisted_checkpoints,
     };
-    return machine_create(&mc, boot->epoch, st.applied, st.hard.commit);
+    return state_machine_create(&mc, boot->epoch, st.applied, st.hard.commit);
 }
 
 int core_create(const struct core_config *config, const struct core_boot *boot, struct core **out)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     struct core *c = mem_zalloc(sizeof(*c));
-    config_take(c, config);
-    int err = replica_create(&config->log, boot->raft, boot->snapshot_index, &c->replica);
+    config_copy(c, config);
+    int err = replica_create(&config->replica, boot->raft, boot->snapshot_index, &c->replica);
     if (err != 0) {
         config_free(c);
         mem_free(c);
         return err;
     }
-    parts_init(c);
+    init_components(c);
     c->machine = make_machine(c, boot);
-    core_cluster_start(c, is_newly_restored(boot), machine_committed(c->machine));
-    core_level_follow(c, false);
+    core_cluster_start(c, is_newly_restored(boot), state_machine_committed(c->machine));
+    core_compat_follow_cluster(c, false);
     *out = c;
     return 0;
 }
 
 void core_destroy(struct core *c)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     core_sends_deinit(c);
     core_install_deinit(c);
-    machine_destroy(c->machine);
+    state_machine_destroy(c->machine);
     replica_destroy(c->replica);
     core_proposals_deinit(c);
     core_queue_deinit(c);
@@ -111,7 +111,7 @@ void core_destroy(struct core *c)
 int core_bootstrap(struct core *c, const struct raft_entry *entries, size_t count)
 {
     ensure(c->now_ms == 0); /* nothing has happened yet */
-    ensure(machine_applied(c->machine) == 0);
+    ensure(state_machine_applied(c->machine) == 0);
     return replica_bootstrap(c->replica, entries, count);
 }
 
@@ -128,7 +128,7 @@ static void on_tick(struct core *c)
     }
     core_proposals_expire(c);
     core_quota_tick(c);
-    core_fill_tick(c);
+    core_forecast_tick(c);
     core_disk_tick(c);
     core_reads_expire(c);
     core_cluster_tick(c);
@@ -136,10 +136,11 @@ static void on_tick(struct core *c)
     core_reads_tick(c);
     core_transfers_check(c, true);
     core_integrity_tick(c);
-    machine_file_pause(c->machine, replica_own_pause_ms(c->replica));
+    state_machine_commit_deadline_extend(c->machine, replica_detect_pause_ms(c->replica));
     /* A batch that waits for room does not hang. */
-    replica_disk_tick(c->replica,
-                      c->is_short_of_space ? UINT64_MAX : machine_file_since_ms(c->machine));
+    replica_disk_tick(c->replica, c->is_short_of_space
+                                      ? UINT64_MAX
+                                      : state_machine_commit_deadline_ms(c->machine));
 }
 
 static void on_proposal(struct core *c, struct core_request *r)
@@ -147,7 +148,7 @@ static void on_proposal(struct core *c, struct core_request *r)
     int err = core_propose_as(c, r, core_proposal_of(r));
     ensure(err == 0 || !list_node_is_linked(&r->node));
     if (err == ERR_RPC_NO_SPACE) {
-        core_refuse_for_space(c, r);
+        core_reject_no_space(c, r);
     } else if (err != 0) {
         core_reply(c, r, err);
     }
@@ -158,14 +159,14 @@ static void on_read(struct core *c, struct core_request *r)
     if (core_read_of(r)->is_serializable) {
         core_read_local(c, r);
     } else {
-        core_read_point(c, r, NULL);
+        core_read_index(c, r, NULL);
     }
 }
 
 static void on_request(struct core *c, struct core_request *r)
 {
-    int err = core_enter(c, r);
-    if (err == 0 && c->config.is_read_only && core_request_writes(r)) {
+    int err = core_admit(c, r);
+    if (err == 0 && c->config.is_read_only && core_request_is_write(r)) {
         err = ERR_RPC_READ_ONLY;
     }
     if (err != 0) {
@@ -181,34 +182,34 @@ static void on_request(struct core *c, struct core_request *r)
     case CORE_HASH_KV:
     case CORE_VIEW:
     case CORE_DEFRAG:
-    case CORE_SET_QUOTA: core_task_start(c, r); break;
+    case CORE_SET_QUOTA: core_maintenance_start(c, r); break;
     case CORE_CATCH_UP: core_catch_up(c, r, NULL); break;
     case CORE_CONF_CHANGE: core_conf_request(c, r); break;
     case CORE_TRANSFER_LEADER: core_transfer(c, r); break;
-    case CORE_RAISE_LEVEL: core_raise_level(c, r); break;
+    case CORE_RAISE_COMPAT_VERSION: core_raise_compat_version(c, r); break;
     case CORE_LEASE_RENEW: core_lease_renew(c, r); break;
-    case CORE_OWN:
+    case CORE_INTERNAL:
     case CORE_FORWARDED: ensure(false); break;
     }
 }
 
 static void on_cancel(struct core *c, struct core_request *r)
 {
-    ensure(r->kind != CORE_OWN);
+    ensure(r->kind != CORE_INTERNAL);
     ensure(r->kind != CORE_FORWARDED);
     if (r->stage == CORE_STAGE_NONE) {
         return; /* its reply is on the way */
     }
     if (r->has_job) {
         r->is_canceled = true;
-    } else if (r->stage == CORE_STAGE_BUILD) {
+    } else if (r->stage == CORE_STAGE_READING) {
         core_read_cancel(c, r, ERR_RPC_CONTEXT_CANCELED);
-    } else if (r->stage == CORE_STAGE_TASK) {
-        core_task_cancel(c, r, ERR_RPC_CONTEXT_CANCELED);
+    } else if (r->stage == CORE_STAGE_MAINTENANCE) {
+        core_maintenance_cancel(c, r, ERR_RPC_CONTEXT_CANCELED);
     } else if (r->stage == CORE_STAGE_PROPOSED && r->entry.data.len >= LIMIT_LARGE_REQUEST_BYTES) {
         return; /* raft has it, and it counts until it is applied */
     } else {
-        core_answer_waiting(c, r, ERR_RPC_CONTEXT_CANCELED);
+        core_abort_request(c, r, ERR_RPC_CONTEXT_CANCELED);
     }
 }
 
@@ -217,18 +218,18 @@ static void on_job_done(struct core *c, struct core_job *job)
     ensure(!list_node_is_linked(&job->node));
     ensure(job->view != NULL || job->kind == CORE_JOB_LOG_READ);
     core_job_end(c, job);
-    if (job->kind == CORE_JOB_SEND) {
-        core_send_built(c, job);
+    if (job->kind == CORE_JOB_SNAPSHOT_META) {
+        core_send_job_done(c, job);
     } else if (job->kind == CORE_JOB_LOG_READ) {
         core_log_read_done(c, job);
     } else if (job->kind == CORE_JOB_SORT) {
-        core_read_worked(c, job);
+        core_read_job_done(c, job);
     } else if (job->kind != CORE_JOB_FETCH) {
-        core_task_job_done(c, job);
+        core_maintenance_job_done(c, job);
     } else if (job->request != NULL) {
-        core_read_worked(c, job);
+        core_read_job_done(c, job);
     } else {
-        machine_fetched(c->machine, job->fetch, job->err);
+        state_machine_fetch_done(c->machine, job->fetch, job->err);
         if (job->err != 0) {
             core_fail(c, job->err, "reading a value that a committed entry needs");
         }
@@ -240,17 +241,17 @@ static void on_job_done(struct core *c, struct core_job *job)
 }
 
 /* The leader and this member cannot both be right.  Nobody here can know who is: people can. */
-static int contradicted(struct core *c)
+static int fail_log_conflict(struct core *c)
 {
     char what[CORE_TEXT_BYTES];
-    struct raft_contradiction x = replica_contradiction(c->replica);
-    if (x.theirs == 0) {
+    struct raft_log_conflict conflict = replica_log_conflict(c->replica);
+    if (conflict.leader_term == 0) {
         (void)snprintf(what, sizeof(what),
                        "this member has acknowledged entry %" PRIu64 " to the leader %" PRIx64
                        " and does not have it: its disk is an older copy that was put back, or has "
                        "lost its end. Remove this member and add it anew with an empty directory "
                        "(operations.md, \"A disk from the past\")",
-                       x.index, x.from);
+                       conflict.index, conflict.from);
     } else {
         (void)snprintf(what, sizeof(what),
                        "entry %" PRIu64 " is committed here, and the leader %" PRIx64
@@ -258,7 +259,7 @@ static int contradicted(struct core *c)
                        "): older copies of disks were put back, and there are two histories now. "
                        "Keep all data directories and choose one "
                        "(operations.md, \"A disk from the past\")",
-                       x.index, x.from, x.theirs);
+                       conflict.index, conflict.from, conflict.leader_term);
     }
     core_fail(c, ERR_CORRUPT, what);
     return ERR_CORRUPT;
@@ -271,12 +272,12 @@ static int on_message(struct core *c, const struct raft_message *m)
     }
     /* A stop ends when the WAL and the database are idle, which new entries would prevent. Passing
      * a peer's proposal on to the leader writes nothing here. */
-    if (c->is_stopping && (m->type != RAFT_MSG_PROP || replica_leads(c->replica))) {
+    if (c->is_stopping && (m->type != RAFT_MSG_PROP || replica_is_leader(c->replica))) {
         return 0;
     }
     int err = replica_message(c->replica, m);
     if (err == ERR_CORRUPT) {
-        return contradicted(c);
+        return fail_log_conflict(c);
     }
     if (err == ERR_AGAIN) {
         err = core_propose_forwarded(c, m) ? 0 : ERR_DROPPED;
@@ -290,7 +291,7 @@ static int on_snapshot(struct core *c, const struct raft_message *m, struct slic
         return ERR_UNSUPPORTED;
     }
     int err = replica_snapshot_received(c->replica, m, v2_json);
-    return err == ERR_CORRUPT ? contradicted(c) : err;
+    return err == ERR_CORRUPT ? fail_log_conflict(c) : err;
 }
 
 static void on_appended(struct core *c, struct replica_append *a, int err)
@@ -310,8 +311,8 @@ static void on_appended(struct core *c, struct replica_append *a, int err)
 
 static void on_committed(struct core *c, struct backend_batch *batch, int err)
 {
-    ensure(machine_is_committing(c->machine));
-    err = machine_batch_done(c->machine, batch, err);
+    ensure(state_machine_is_committing(c->machine));
+    err = state_machine_batch_done(c->machine, batch, err);
     if (err != 0) {
         core_fail(c, err, "writing the database file");
     }
@@ -319,10 +320,10 @@ static void on_committed(struct core *c, struct backend_batch *batch, int err)
 
 static void on_saved(struct core *c, struct replica_save *save, int err)
 {
-    ensure(replica_save_runs(c->replica));
+    ensure(replica_save_is_writing(c->replica));
     if (err == ERR_AGAIN) {
-        c->save_again_ms = c->now_ms + CORE_SAVE_AGAIN_MS;
-        replica_save_soon(c->replica, false);
+        c->save_retry_ms = c->now_ms + CORE_SAVE_RETRY_MS;
+        replica_force_save(c->replica, false);
     } else if (err != 0 && !c->is_fenced) {
         core_fail(c, err, "saving a raft snapshot");
     }
@@ -330,25 +331,26 @@ static void on_saved(struct core *c, struct replica_save *save, int err)
 }
 
 /* Others may have room. */
-static void on_no_space(struct core *c, bool is_short, bool is_out)
+static void on_no_space(struct core *c, bool is_low, bool is_exhausted)
 {
-    ensure(is_short != c->is_short_of_space || is_out != c->is_out_of_space); /* changes only */
-    ensure(is_short || !is_out);
-    if (is_short && !core_disk_is_full(c)) {
+    ensure(is_low != c->is_short_of_space ||
+           is_exhausted != c->is_disk_exhausted); /* changes only */
+    ensure(is_low || !is_exhausted);
+    if (is_low && !core_disk_is_full(c)) {
         core_disk_filled(c);
     }
-    c->is_short_of_space = is_short;
-    c->is_out_of_space = is_out;
+    c->is_short_of_space = is_low;
+    c->is_disk_exhausted = is_exhausted;
 }
 
 /* What the last take has handed out is dead. */
 static void begin_step(struct core *c, uint64_t now_ms)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(now_ms >= c->now_ms);
     c->now_ms = now_ms;
-    replica_begin(c->replica, now_ms);
-    machine_begin(c->machine, now_ms);
+    replica_begin_step(c->replica, now_ms);
+    state_machine_set_time(c->machine, now_ms);
 }
 
 int core_step(struct core *c, const struct core_event *ev)
@@ -361,28 +363,28 @@ int core_step(struct core *c, const struct core_event *ev)
     case CORE_EV_CANCEL: on_cancel(c, ev->request); break;
     case CORE_EV_APPENDED: on_appended(c, ev->append, ev->err); break;
     case CORE_EV_COMMITTED: on_committed(c, ev->batch, ev->err); break;
-    case CORE_EV_SAVED: on_saved(c, ev->save, ev->err); break;
+    case CORE_EV_SNAPSHOT_SAVED: on_saved(c, ev->save, ev->err); break;
     case CORE_EV_JOB_DONE: on_job_done(c, ev->job); break;
     case CORE_EV_MESSAGE: err = on_message(c, ev->message); break;
     case CORE_EV_SNAPSHOT: err = on_snapshot(c, ev->message, ev->v2_json); break;
     case CORE_EV_INSTALLED: core_installed(c, ev->installed, ev->err); break;
     case CORE_EV_UNREACHABLE:
         replica_unreachable(c->replica, ev->peer);
-        core_propose_lost(c, ev->peer);
+        core_proposals_peer_reset(c, ev->peer);
         break;
     case CORE_EV_SNAPSHOT_STATUS: core_send_status(c, ev->peer, ev->has_failed); break;
-    case CORE_EV_SNAPSHOT_WANTED: err = core_send_wanted(c, ev->peer, ev->least); break;
+    case CORE_EV_RESYNC_REQUEST: err = core_send_for_resync(c, ev->peer, ev->min_index); break;
     case CORE_EV_PEER_ACTIVE:
         replica_peer_active(c->replica, ev->peer, ev->is_active);
-        core_propose_lost(c, ev->peer);
+        core_proposals_peer_reset(c, ev->peer);
         break;
     case CORE_EV_VERSIONS: core_versions(c, ev->versions, ev->version_count); break;
-    case CORE_EV_NO_SPACE: on_no_space(c, ev->is_short, ev->is_out); break;
-    case CORE_EV_PEER_GONE: replica_peer_gone(c->replica, ev->peer); break;
+    case CORE_EV_NO_SPACE: on_no_space(c, ev->is_low_on_space, ev->is_exhausted); break;
+    case CORE_EV_PEER_DOWN: replica_peer_down(c->replica, ev->peer); break;
     case CORE_EV_DIVERGED: core_integrity_diverged(c); break;
     case CORE_EV_DISK_SPACE: core_disk_reported(c, &ev->disk); break;
     case CORE_EV_FENCE: core_fence(c); break;
-    case CORE_EV_LEAVE: core_leave(c); break;
+    case CORE_EV_PREPARE_STOP: core_prepare_stop(c); break;
     case CORE_EV_STOP: core_stop(c); break;
     }
     return err;
@@ -391,28 +393,28 @@ int core_step(struct core *c, const struct core_event *ev)
 /* ---- updates ---- */
 
 /* Everything that raft has decided, into the core's own lists. */
-static bool take_log_news(struct core *c)
+static bool process_raft_ready(struct core *c)
 {
     ensure(!replica_has_messages(c->replica));
-    struct replica_news news;
-    if (!replica_take(c->replica, &news)) {
+    struct replica_ready ready;
+    if (!replica_ready(c->replica, &ready)) {
         return false;
     }
-    machine_push(c->machine, news.committed, news.committed_count);
-    if (news.install != NULL) {
-        core_install_begin(c, news.install);
+    state_machine_push(c->machine, ready.committed, ready.committed_count);
+    if (ready.install != NULL) {
+        core_install_begin(c, ready.install);
     }
-    core_reads_answered(c, news.reads, news.read_count);
-    for (size_t i = 0; i < news.message_count; i++) {
-        if (news.messages[i].type == RAFT_MSG_SNAP) {
-            core_send_begin(c, &news.messages[i]);
+    core_reads_confirmed(c, ready.reads, ready.read_count);
+    for (size_t i = 0; i < ready.message_count; i++) {
+        if (ready.messages[i].type == RAFT_MSG_SNAP) {
+            core_send_begin(c, &ready.messages[i]);
         }
     }
-    for (size_t i = 0; i < news.log_read_count; i++) {
-        core_log_read(c, &news.log_reads[i]);
+    for (size_t i = 0; i < ready.log_read_count; i++) {
+        core_log_read(c, &ready.log_reads[i]);
     }
-    if (news.has_soft) {
-        core_soft_state(c, &news);
+    if (ready.soft_changed) {
+        core_soft_state(c, &ready);
     }
     return true;
 }
@@ -420,37 +422,37 @@ static bool take_log_news(struct core *c)
 /* When something is due by time; what is due already waits for an event. */
 static uint64_t wake_ms(const struct core *c)
 {
-    uint64_t wake = machine_wake_ms(c->machine), removed = core_removed_ms(c);
+    uint64_t wake = state_machine_wake_ms(c->machine), removed = core_removed_ms(c);
     if (removed > c->now_ms && removed < wake) {
         wake = removed;
     }
     return c->fatal == 0 && wake > c->now_ms ? wake : UINT64_MAX;
 }
 
-static bool has_log_work(const struct core *c)
+static bool has_raft_work(const struct core *c)
 {
-    return replica_has_news(c->replica) || core_wants_round(c) || core_can_propose(c);
+    return replica_has_ready(c->replica) || core_wants_round(c) || core_can_propose(c);
 }
 
 /* To and from raft, and applying, until there is nothing more or messages are to leave first: they
  * die with the next call of raft.  True when committed entries are left. */
-static bool run_log(struct core *c)
+static bool run_raft(struct core *c)
 {
     for (;;) {
         ensure(!replica_has_messages(c->replica));
         core_leases_withdraw(c);
         core_propose_flush(c);
-        core_reads_ask(c);
-        while (!replica_has_messages(c->replica) && take_log_news(c)) {
+        core_reads_send_round(c);
+        while (!replica_has_messages(c->replica) && process_raft_ready(c)) {
         }
         if (replica_has_messages(c->replica)) {
-            return machine_waiting(c->machine) > 0;
+            return state_machine_queue_len(c->machine) > 0;
         }
         bool is_apply_left = core_apply_some(c);
-        if (machine_waiting(c->machine) == 0) {
-            replica_campaign_alone(c->replica);
+        if (state_machine_queue_len(c->machine) == 0) {
+            replica_campaign_if_sole_voter(c->replica);
         }
-        if (is_apply_left || c->fatal != 0 || !has_log_work(c)) {
+        if (is_apply_left || c->fatal != 0 || !has_raft_work(c)) {
             return is_apply_left;
         }
     }
@@ -460,55 +462,57 @@ static bool run_log(struct core *c)
 static bool run(struct core *c)
 {
     ensure(c->fatal == 0);
-    bool is_apply_left = run_log(c), has_messages = replica_has_messages(c->replica);
-    if (!has_messages) { /* it may step raft, as replica_leave_step */
+    bool is_apply_left = run_raft(c), has_messages = replica_has_messages(c->replica);
+    if (!has_messages) { /* it may step raft, as replica_step_down_poll */
         core_sends_run(c);
     }
     if (c->fatal == 0) { /* else they are answered when it stops */
         core_reads_serve(c);
     }
     bool has_leases = core_leases_run(c);
-    bool has_tasks = core_tasks_run(c);
+    bool has_maintenance = core_maintenance_run(c);
     core_snapshot_maybe(c);
-    machine_commit_maybe(c->machine, replica_durable(c->replica), replica_save_waits(c->replica));
+    state_machine_commit_maybe(c->machine, replica_durable_index(c->replica),
+                               replica_save_is_waiting(c->replica));
     if (!has_messages) {
         core_stop_step(c);
     }
-    bool wants_raft = core_wants_sends(c) || replica_is_leaving(c->replica) || core_finishes(c);
-    return is_apply_left || has_log_work(c) || (c->fatal == 0 && core_has_half_reads(c)) ||
-           has_tasks || has_leases || (has_messages && wants_raft);
+    bool wants_raft =
+        core_wants_sends(c) || replica_is_stepping_down(c->replica) || core_is_draining(c);
+    return is_apply_left || has_raft_work(c) || (c->fatal == 0 && core_has_partial_reads(c)) ||
+           has_maintenance || has_leases || (has_messages && wants_raft);
 }
 
 static bool is_stopped(const struct core *c)
 {
-    bool is_waited_for = replica_appends_running(c->replica) > 0 || core_has_jobs(c) ||
-                         machine_is_committing(c->machine) || replica_save_runs(c->replica) ||
-                         core_is_installing(c) || core_has_parked(c);
-    return c->is_stopping && !is_waited_for && (c->fatal != 0 || machine_is_saved(c->machine));
+    bool is_busy = replica_appends_in_flight(c->replica) > 0 || core_has_jobs(c) ||
+                   state_machine_is_committing(c->machine) || replica_save_is_writing(c->replica) ||
+                   core_is_installing(c) || core_has_parked(c);
+    return c->is_stopping && !is_busy && (c->fatal != 0 || state_machine_is_saved(c->machine));
 }
 
-void core_take(struct core *c, uint64_t now_ms, struct core_update *out)
+void core_ready(struct core *c, uint64_t now_ms, struct core_ready *out)
 {
-    *out = (struct core_update){0};
-    core_applied_forget(c);
+    *out = (struct core_ready){0};
+    core_apply_counts_reset(c);
     begin_step(c, now_ms);
     if (c->fatal == 0) {
         out->has_more = run(c);
     }
     if (c->fatal == 0) {
-        out->install = core_install_take(c);
+        out->install = core_install_poll(c);
     } else {
         out->has_more = false;
         core_stop_failed(c);
     }
     out->wake_ms = wake_ms(c);
-    out->batch = machine_batch_take(c->machine);
-    out->epoch_changed = core_epoch_take(c);
-    out->wants_versions = core_versions_take(c);
-    core_desk_take(c, out);
-    core_sends_take(c, out);
-    core_cluster_take(c, out);
-    replica_work_take(c->replica, &out->log);
+    out->batch = state_machine_next_batch(c->machine);
+    out->db_replaced = core_consume_db_replaced(c);
+    out->wants_versions = core_consume_wants_versions(c);
+    core_inflight_collect(c, out);
+    core_sends_collect(c, out);
+    core_cluster_collect(c, out);
+    replica_take_work(c->replica, &out->log);
     out->is_stopped = is_stopped(c);
     ensure(!out->is_stopped || !core_has_requests(c)); /* each has come back */
     out->fatal = c->fatal;
@@ -520,19 +524,19 @@ void core_take(struct core *c, uint64_t now_ms, struct core_update *out)
 void core_status(const struct core *c, struct core_status *out)
 {
     *out = (struct core_status){
-        .committed = machine_committed(c->machine),
-        .applied = machine_applied(c->machine),
+        .committed = state_machine_committed(c->machine),
+        .applied = state_machine_applied(c->machine),
         .leader = c->is_fenced ? 0 : replica_leader(c->replica),
         .is_replacing_leader = !c->is_fenced && replica_is_replacing_leader(c->replica),
-        .rev = machine_rev(c->machine),
-        .compact_rev = mvcc_compact_rev(machine_store(c->machine)),
-        .db_size = backend_reported_size_bytes(machine_backend(c->machine)),
-        .db_size_in_use = backend_size_in_use_bytes(machine_backend(c->machine)),
+        .rev = state_machine_rev(c->machine),
+        .compact_rev = mvcc_compact_rev(state_machine_store(c->machine)),
+        .db_size = backend_reported_size_bytes(state_machine_backend(c->machine)),
+        .db_size_in_use = backend_size_in_use_bytes(state_machine_backend(c->machine)),
         .db_used = core_used_bytes(c),
         .quota = c->config.quota_bytes,
         .leader_changes = replica_leader_changes(c->replica),
         .snapshot_index = replica_snapshot_index(c->replica),
-        .level = core_level(c),
+        .level = core_compat_version(c),
     };
     ensure(out->applied <= out->committed);
     replica_status(c->replica, &out->raft);
@@ -545,11 +549,12 @@ void core_status(const struct core *c, struct core_status *out)
 void core_check(const struct core *c)
 {
     replica_check(c->replica);
-    machine_check(c->machine);
-    ensure(backend_committed_index(machine_backend(c->machine)) <= replica_durable(c->replica));
+    state_machine_check(c->machine);
+    ensure(backend_committed_index(state_machine_backend(c->machine)) <=
+           replica_durable_index(c->replica));
     core_queue_check(c);
     core_proposals_check(c);
     core_reads_check(c);
     core_install_check(c);
-    core_level_check(c);
+    core_compat_check(c);
 }

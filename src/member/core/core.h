@@ -5,7 +5,7 @@
  *
  * Problem     The server and the simulator must run the same member, and every run must be a
  *             function of its inputs.
- * Design      core_step() takes one event (with the time in it); core_take() then hands out, for
+ * Design      core_step() takes one event (with the time in it); core_ready() then hands out, for
  *             all events since the last one, what is to be done: entries to append to the WAL, a
  *             batch for the file, values to read, a raft snapshot to save, replies. Nothing is done
  *             inside: no disk, no network, no lock, nobody is called back. What was done comes back
@@ -34,26 +34,26 @@
 /* ---- configuration ---- */
 
 struct core_config {
-    struct replica_config log; /* member_id is in here */
+    struct replica_config replica; /* member_id is in here */
     uint64_t cluster_id;
     const char *name;               /* published at start; copied */
     const char *const *client_urls; /* published at start; copied */
     size_t client_url_count;
-    struct level_now *level; /* of the whole member; outlives the core, which alone changes it */
-    bool rises_by_itself;    /* as an etcd does when its program is replaced (architecture.md) */
+    struct compat_state *level; /* of the whole member; outlives the core, which alone changes it */
+    bool auto_upgrade;          /* as an etcd does when its program is replaced (architecture.md) */
     uint64_t request_bytes_max;
     uint32_t txn_ops_max;
     int64_t quota_bytes;          /* <= 0: no quota; CORE_SET_QUOTA changes it */
     uint64_t quota_floor_bytes;   /* a smaller one has no zones before its end (core/quota.c) */
     uint32_t compaction_batch;    /* records of a batch; a large one goes in slices */
     uint64_t compaction_sleep_ms; /* pause behind a batch; its slices share it */
-    bool hashes_compactions;      /* peers get cached hashes too (gate CompactHashCheck) */
+    bool compact_hash_check;      /* peers get cached hashes too (gate CompactHashCheck) */
     uint64_t request_id_seed_ms;  /* wall clock at start: request ids (peer-protocol 4.1) */
     uint32_t max_learners;
     bool strict_reconfig_check;
     bool fast_keep_alive;           /* FastLeaseKeepAlive: a known lease is renewed at once */
-    bool revokes_first;             /* PriorityRequest: LIMIT_APPLY_GAP_REVOKE */
-    bool ignores_strangers;         /* apply_options */
+    bool prioritize_revokes;        /* PriorityRequest: LIMIT_APPLY_GAP_REVOKE */
+    bool ignore_unknown_members;    /* apply_options */
     bool has_persisted_checkpoints; /* LeaseCheckpointPersist: whatever the cluster version */
     bool discards_v2_data;          /* instead of refusing to run (driver/v2_check.h) */
     bool is_read_only;              /* what would change something is refused: ERR_RPC_READ_ONLY */
@@ -61,7 +61,7 @@ struct core_config {
 
 /* What the data directory held; made by the driver (driver/boot.h). */
 struct core_boot {
-    struct epoch *epoch; /* stays the driver's; changed by the core only */
+    struct db_generation *epoch; /* stays the driver's; changed by the core only */
     const struct raft_boot *raft;
     uint64_t snapshot_index; /* newest raft snapshot */
 };
@@ -70,19 +70,19 @@ struct core_boot {
 
 /* A MsgSnap that is to be sent: the database is what the view shows, meta and v2_json are read out
  * of the same view.  From update.sends; the view's reference is the taker's. */
-struct core_send {
+struct core_snapshot_send {
     struct list_node node;
     uint64_t to;
     raft_term term; /* of the message */
     struct raft_snapshot_meta meta;
     struct buf v2_json;
     struct backend_view *view;
-    bool is_for_repair;    /* asked for by who gets it, not by raft */
+    bool is_for_resync;    /* asked for by who gets it, not by raft */
     raft_index wait_index; /* private */
     uint64_t start_ms;     /* private: end of the backoff */
 };
 
-void core_send_free(struct core_send *s);
+void core_snapshot_send_free(struct core_snapshot_send *s);
 
 /* ---- events ---- */
 
@@ -91,10 +91,10 @@ enum core_job_kind {
     CORE_JOB_SORT, /* sort: of the request */
     CORE_JOB_HASH,
     CORE_JOB_HASH_ALL,
-    CORE_JOB_SEND,       /* send: meta and v2_json are read out of the view */
-    CORE_JOB_LOG_READ,   /* read -> entries, out of the WAL */
-    CORE_JOB_KEEP_QUOTA, /* quota_bytes, for the next start */
-    CORE_JOB_INDEX,      /* index: the next part of the file */
+    CORE_JOB_SNAPSHOT_META, /* send: meta and v2_json are read out of the view */
+    CORE_JOB_LOG_READ,      /* read -> entries, out of the WAL */
+    CORE_JOB_SAVE_QUOTA,    /* quota_bytes, for the next start */
+    CORE_JOB_INDEX_FILE,    /* index: the next part of the file */
 };
 
 /* Work that blocks, for the work or backend lane. Comes back with CORE_EV_JOB_DONE. */
@@ -108,8 +108,8 @@ struct core_job {
     struct mvcc_hash *hash;
     struct core_request *request; /* NULL: apply, or the compaction's hash */
     uint32_t hash_all;
-    struct core_send *send;
-    struct machine_index_job *index;
+    struct core_snapshot_send *send;
+    struct state_machine_index_job *index;
     struct raft_log_read read;
     struct raft_entry *entries; /* each with a reference; the core frees them */
     size_t entry_count;
@@ -123,35 +123,35 @@ enum core_event_type {
     CORE_EV_CANCEL,          /* request: the client has gone; its reply still comes */
     CORE_EV_APPENDED,        /* append, err: durable, or failed */
     CORE_EV_COMMITTED,       /* batch, err */
-    CORE_EV_SAVED,           /* save, err; ERR_AGAIN: no room for it, nothing has changed */
+    CORE_EV_SNAPSHOT_SAVED,  /* save, err; ERR_AGAIN: no room for it, nothing has changed */
     CORE_EV_JOB_DONE,        /* job */
     CORE_EV_MESSAGE,         /* message: from a peer */
     CORE_EV_NO_SPACE,        /* is_short: the WAL has no spare segment left (or has one again);
                               * is_out: nor room for small requests */
     CORE_EV_DISK_SPACE,      /* disk: after each commit, and periodically */
     CORE_EV_FENCE,           /* the data files are lost: stop at once, but keep serving CORE_VIEW */
-    CORE_EV_LEAVE,           /* hand over leadership, and serve on; a stop follows */
+    CORE_EV_PREPARE_STOP,    /* hand over leadership, and serve on; a stop follows */
     CORE_EV_STOP,            /* nobody new comes: finish what was accepted, commit everything */
     CORE_EV_SNAPSHOT,        /* message: a MsgSnap whose database is there; v2_json */
     CORE_EV_INSTALLED,       /* installed, err: what stands in the received database */
     CORE_EV_UNREACHABLE,     /* peer: something for it was dropped */
-    CORE_EV_SNAPSHOT_STATUS, /* peer, has_failed: what became of a core_send */
-    CORE_EV_SNAPSHOT_WANTED, /* peer, least: its database is damaged */
+    CORE_EV_SNAPSHOT_STATUS, /* peer, has_failed: what became of a core_snapshot_send */
+    CORE_EV_RESYNC_REQUEST,  /* peer, least: its database is damaged */
     CORE_EV_PEER_ACTIVE,     /* peer, is_active: it can be reached, or cannot any more */
-    CORE_EV_PEER_GONE,       /* peer: its process has ended, as far as can be seen from here */
+    CORE_EV_PEER_DOWN,       /* peer: its process has ended, as far as can be seen from here */
     CORE_EV_DIVERGED,        /* a majority holds other data than this member */
     CORE_EV_VERSIONS,        /* versions, version_count: of the other members */
 };
 
 /* What a member says it is; none: it could not be asked. */
-struct core_version {
+struct core_member_version {
     uint64_t member_id;
     struct semver version;
 };
 
 struct core_disk_report {
     uint64_t free_bytes;    /* of the database's disk; UINT64_MAX: unknown */
-    bool is_wal_short;      /* the next WAL segment does not fit */
+    bool is_wal_low;        /* the next WAL segment does not fit */
     bool is_commit_blocked; /* a commit has failed with ENOSPC repeatedly */
 };
 
@@ -168,21 +168,21 @@ struct core_event {
             const struct raft_message *message;
             struct slice v2_json;
         };
-        struct epoch *installed;
+        struct db_generation *installed;
         struct core_disk_report disk;
         struct {
             uint64_t peer;
-            raft_index least;
+            raft_index min_index;
             bool has_failed;
             bool is_active;
         };
         struct {
-            const struct core_version *versions;
+            const struct core_member_version *versions;
             size_t version_count;
         };
         struct {
-            bool is_short;
-            bool is_out;
+            bool is_low_on_space;
+            bool is_exhausted;
         };
     };
     int err;
@@ -192,18 +192,18 @@ struct core_event {
 
 enum { CORE_TEXT_BYTES = 512 }; /* why a member must stop */
 
-struct core_update {
+struct core_ready {
     struct list replies;             /* core_request.node */
     struct replica_work log;         /* to peers and to the log lane */
     struct list jobs;                /* core_job.node */
     struct backend_batch *batch;     /* to the backend lane, or NULL */
-    struct list sends;               /* core_send.node: to the transport */
+    struct list snapshots;           /* core_snapshot_send.node: to the transport */
     struct replica_install *install; /* put the database in place (driver/boot.h), or NULL */
     uint64_t wake_ms;                /* take again then; UINT64_MAX = an event will tell */
     bool has_more;                   /* more to do now: take again after handling this */
     bool became_ready;               /* the member may serve (once): core/cluster.c says when */
     bool members_changed;            /* core_members() is another list, or has other URLs */
-    bool epoch_changed;              /* store, backend, lessor and apply are others than before */
+    bool db_replaced;                /* store, backend, lessor and apply are others than before */
     bool wants_versions;             /* CORE_EV_VERSIONS, please */
     bool is_removed;                 /* the cluster has removed this member: it must stop (once) */
     bool is_stopped;                 /* after CORE_EV_STOP: nothing is under way any more */
@@ -220,7 +220,7 @@ void core_destroy(struct core *c);
  * sender is no member), ERR_DROPPED. */
 int core_step(struct core *c, const struct core_event *ev);
 /* now_ms: as of events. */
-void core_take(struct core *c, uint64_t now_ms, struct core_update *out);
+void core_ready(struct core *c, uint64_t now_ms, struct core_ready *out);
 /* First start of a cluster: the ConfChange entries of all members (peer-protocol 6.1). */
 MUST_USE int core_bootstrap(struct core *c, const struct raft_entry *entries, size_t count);
 
@@ -248,7 +248,7 @@ struct core_status {
     uint64_t leases_granted; /* applied, as leases_revoked */
     uint64_t leases_revoked;
     uint64_t snapshot_index;
-    enum level level;
+    enum compat_version level;
 };
 
 void core_status(const struct core *c, struct core_status *out);
@@ -257,19 +257,19 @@ bool core_is_over_quota(const struct core *c, uint64_t cost);
 /* True when a write is refused that makes the contents larger (core/quota.c). */
 bool core_is_nearly_full(const struct core *c);
 /* That, or an alarm NOSPACE that will not go as things are. */
-bool core_lacks_room(const struct core *c);
+bool core_is_out_of_space(const struct core *c);
 uint64_t core_used_bytes(const struct core *c);
 /* That of the quota; 0: there is none. */
 unsigned core_quota_percent(const struct core *c);
 /* Until the quota is reached, at the last hour's rate; UINT64_MAX: not at that, or it has no quota. */
-uint64_t core_full_in_ms(const struct core *c);
+uint64_t core_time_to_quota_ms(const struct core *c);
 /* raft_member_statuses: meaningful on the leader. */
-size_t core_progress(const struct core *c, struct raft_member_status *out, size_t max);
+size_t core_raft_progress(const struct core *c, struct raft_member_status *out, size_t max);
 uint64_t core_member_id(const struct core *c);
-bool core_leads(const struct core *c);
+bool core_is_leader(const struct core *c);
 /* For how long nothing has become durable that should have; 0: the disk works.  Never less than two
  * election time-outs; also known when nobody writes (LIMIT_DISK_IDLE_MS). */
-uint64_t core_disk_hangs_ms(const struct core *c);
+uint64_t core_disk_stall_ms(const struct core *c);
 /* The WAL or the database cannot grow: writes that add data are rejected with ERR_RPC_DISK_FULL. */
 bool core_disk_is_full(const struct core *c);
 /* The disk is so full that commits fail. Deleting and compacting cannot free space in this state. */
@@ -282,20 +282,20 @@ bool core_is_diverged(const struct core *c);
 /* Returns true once committed entries could not be read back from the WAL. */
 bool core_is_wal_corrupt(const struct core *c);
 /* Memory is short: caches give way, a piece a call. */
-void core_shrink(struct core *c);
+void core_shrink_caches(struct core *c);
 uint64_t core_applied_index(const struct core *c);
 /* How far the log is: there, durable here, committed as far as this member knows, applied. */
-struct core_reach {
+struct core_log_positions {
     uint64_t last, durable, committed, applied;
 };
-struct core_reach core_reach(const struct core *c);
-/* Requests of one kind and outcome that the last core_take has applied. */
-struct core_applied {
+struct core_log_positions core_log_positions(const struct core *c);
+/* Requests of one kind and outcome that the last core_ready has applied. */
+struct core_apply_count {
     uint32_t which; /* WIRE_INTERNAL_* */
     uint32_t count;
     bool is_ok;
 };
-const struct core_applied *core_applied_kinds(const struct core *c, size_t *out_count);
+const struct core_apply_count *core_apply_counts(const struct core *c, size_t *out_count);
 uint64_t core_cluster_id(const struct core *c);
 raft_term core_term(const struct core *c);
 const struct raft_conf_state *core_conf(const struct core *c);
@@ -310,14 +310,14 @@ struct auth_store *core_auth(struct core *c);
 struct semver core_cluster_version(const struct core *c);
 struct semver core_storage_version(const struct core *c);
 /* What the member is at present: its reports, proposals and files. */
-enum level core_level(const struct core *c);
+enum compat_version core_compat_version(const struct core *c);
 /* enabled false: no downgrade is under way. */
 struct schema_downgrade core_downgrade(const struct core *c);
 bool core_is_learner(const struct core *c);
 /* So many requests are under way: the rest of LIMIT_PENDING_REQUESTS is for clients that have few.
  */
-enum { CORE_CROWD = 49152 };
-bool core_is_crowded(const struct core *c);
+enum { CORE_FAIR_SHARE_THRESHOLD = 49152 };
+bool core_is_overloaded(const struct core *c);
 /* A number that nobody else in the cluster has got: for ids that the server chooses. */
 uint64_t core_new_id(struct core *c);
 void core_check(const struct core *c);

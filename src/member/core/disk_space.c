@@ -79,7 +79,7 @@ static void reserve_check(struct core *c)
 void core_disk_reported(struct core *c, const struct core_disk_report *report)
 {
     struct core_disk_space *s = &c->space;
-    struct backend *b = machine_backend(c->machine);
+    struct backend *b = state_machine_backend(c->machine);
     uint64_t size = backend_size_bytes(b);
     s->report = *report;
     s->capacity_bytes =
@@ -92,7 +92,7 @@ void core_disk_reported(struct core *c, const struct core_disk_report *report)
 void core_disk_filled(struct core *c)
 {
     c->space.wants_transfer = true;
-    replica_hand_over_for(c->replica, core_disk_transfer_reason(c));
+    replica_transfer_to_best_voter(c->replica, core_disk_transfer_reason(c));
 }
 
 const char *core_disk_transfer_reason(const struct core *c)
@@ -106,11 +106,11 @@ void core_disk_tick(struct core *c)
     reserve_check(c);
     /* integrity.c retries the transfer until leadership has moved. A member that is elected with a
      * full disk keeps leadership, because all disks usually fill together. */
-    s->wants_transfer = s->wants_transfer && core_disk_is_full(c) && replica_leads(c->replica);
+    s->wants_transfer = s->wants_transfer && core_disk_is_full(c) && replica_is_leader(c->replica);
     /* A raft snapshot releases old WAL segments, which the driver then purges. */
-    if (s->report.is_wal_short && c->now_ms >= s->next_save_ms) {
+    if (s->report.is_wal_low && c->now_ms >= s->next_save_ms) {
         s->next_save_ms = c->now_ms + RELEASE_WAL_MS;
-        replica_save_soon(c->replica, false);
+        replica_force_save(c->replica, false);
     }
 }
 
@@ -120,7 +120,7 @@ void core_disk_tick(struct core *c)
 static bool has_space_to_grow(const struct core *c)
 {
     return !core_disk_is_full(c) &&
-           available_bytes(c) >= core_held_bytes(c) + core_disk_reserve_bytes(c) / 2;
+           available_bytes(c) >= core_inflight_bytes(c) + core_disk_reserve_bytes(c) / 2;
 }
 
 /* A quarter of the space stays for the compaction that removes the tombstones again. */
@@ -129,7 +129,8 @@ static bool has_space_to_delete(const struct core *c, struct slice body)
     struct wire_delete_req req;
     return c->space.capacity_bytes == UINT64_MAX || wire_delete_req_decode(body, &req) != 0 ||
            req.range_end.len == 0 ||
-           mvcc_tombstone_bytes(machine_store(c->machine), &req) <= available_bytes(c) / 4 * 3;
+           mvcc_tombstone_bytes(state_machine_store(c->machine), &req) <=
+               available_bytes(c) / 4 * 3;
 }
 
 /* kube-apiserver writes one small key before every compaction, and does not compact if that fails. */
@@ -145,7 +146,7 @@ static bool starts_kube_compaction(const struct core *c, const struct core_propo
     bool is_match =
         wire_txn_req_decode(p->body, &arena, &txn) == 0 && txn.success_count == 1 &&
         txn.success[0].kind == WIRE_OP_PUT &&
-        !mvcc_put_grows(machine_store(c->machine), &txn.success[0].put, MVCC_NO_CHANGE) &&
+        !mvcc_put_grows(state_machine_store(c->machine), &txn.success[0].put, MVCC_ANY_PUT_GROWS) &&
         (txn.failure_count == 0 ||
          (txn.failure_count == 1 && txn.failure[0].kind == WIRE_OP_RANGE));
     arena_deinit(&arena);
@@ -155,8 +156,9 @@ static bool starts_kube_compaction(const struct core *c, const struct core_propo
 int core_disk_admit(const struct core *c, const struct core_proposal *p)
 {
     bool is_blocked = core_is_commit_blocked(c);
-    if (c->is_out_of_space || (is_blocked && (p->which == WIRE_INTERNAL_COMPACTION ||
-                                              backend_is_full(machine_backend(c->machine))))) {
+    if (c->is_disk_exhausted ||
+        (is_blocked && (p->which == WIRE_INTERNAL_COMPACTION ||
+                        backend_is_full(state_machine_backend(c->machine))))) {
         return ERR_RPC_DISK_FULL;
     }
     if (p->quota_cost > 0 && !has_space_to_grow(c)) {

@@ -55,11 +55,11 @@ static bool is_corruption(const struct core *c, const struct raft_log_read *read
 
 void core_integrity_log_unreadable(struct core *c, const struct raft_log_read *read, int err)
 {
-    if (!replica_leads(c->replica) || read->term != core_term(c)) {
+    if (!replica_is_leader(c->replica) || read->term != core_term(c)) {
         return; /* another leader may have replaced these entries */
     }
     if (replica_snapshot_index(c->replica) == 0) {
-        replica_save_soon(c->replica, false); /* Raft sends a snapshot only if one was saved */
+        replica_force_save(c->replica, false); /* Raft sends a snapshot only if one was saved */
     }
     if (!is_corruption(c, read, err)) {
         return;
@@ -92,19 +92,19 @@ static const char *transfer_reason(const struct core *c)
 void core_integrity_tick(struct core *c)
 {
     struct core_integrity *x = &c->integrity;
-    if (backend_damage(machine_backend(c->machine)).lost == 0) {
+    if (backend_corruption(state_machine_backend(c->machine)).missing == 0) {
         x->pages_intact_ms = c->now_ms;
     }
     /* A transfer can time out or find no active voter, so it is retried until leadership has moved. */
-    x->has_wal_failure = x->has_wal_failure && replica_leads(c->replica);
+    x->has_wal_failure = x->has_wal_failure && replica_is_leader(c->replica);
     if (c->now_ms < x->transfer_ms) {
         return;
     }
     const char *reason = transfer_reason(c);
     if (reason == NULL) {
         x->transfers = x->is_wal_corrupt ? x->transfers : 0;
-    } else if (replica_leads(c->replica) && c->fatal == 0) {
-        replica_hand_over_for(c->replica, reason);
+    } else if (replica_is_leader(c->replica) && c->fatal == 0) {
+        replica_transfer_to_best_voter(c->replica, reason);
         /* Back off only if a transfer started. No voter counts as active just after Raft's quorum
          * check, and every retry could fall on that tick. */
         if (replica_transferee(c->replica) != 0) {

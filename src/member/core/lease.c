@@ -35,8 +35,8 @@ static bool is_lease_entry(uint32_t which)
 
 void core_leases_withdraw(struct core *c)
 {
-    if (c->leases.entries > 0 && !replica_leads_now(c->replica)) {
-        core_own_withdraw(c, is_lease_entry);
+    if (c->leases.entries > 0 && !replica_raft_is_leader(c->replica)) {
+        core_internal_withdraw(c, is_lease_entry);
     }
 }
 
@@ -60,17 +60,17 @@ static void propose(struct core *c, uint32_t which, const struct buf *body)
     ensure(is_lease_entry(which));
     ensure(c->leases.entries < LEASE_EXPIRED_MAX + CORE_CHECKPOINT_ENTRIES); /* E2 */
     c->leases.entries++;
-    core_propose_own(c, which, buf_slice(body), proposal_done);
+    core_propose_internal(c, which, buf_slice(body), proposal_done);
 }
 
 /* True when more may be due. */
 static bool revoke_expired(struct core *c)
 {
-    ensure(replica_leads(c->replica)); /* E1 */
+    ensure(replica_is_leader(c->replica)); /* E1 */
     ensure(c->leases.entries < LEASE_EXPIRED_MAX);
     int64_t ids[LEASE_EXPIRED_MAX];
     size_t max = LEASE_EXPIRED_MAX - c->leases.entries;
-    size_t count = lessor_expired(machine_lessor(c->machine), c->now_ms, ids, max);
+    size_t count = lessor_expired(state_machine_lessor(c->machine), c->now_ms, ids, max);
     struct buf body = BUF_INIT;
     for (size_t i = 0; i < count; i++) {
         buf_clear(&body);
@@ -93,13 +93,13 @@ static void checkpoint_append(struct buf *body, int64_t id, int64_t remaining_s)
 
 static void write_checkpoints(struct core *c)
 {
-    ensure(replica_leads(c->replica)); /* E1 */
+    ensure(replica_is_leader(c->replica)); /* E1 */
     struct lease_checkpoint *due = mem_alloc_array(LEASE_CHECKPOINT_BATCH, sizeof(*due));
     struct buf body = BUF_INIT;
     size_t count = LEASE_CHECKPOINT_BATCH;
     for (unsigned k = 0; k < CORE_CHECKPOINT_ENTRIES && count == LEASE_CHECKPOINT_BATCH; k++) {
-        count =
-            lessor_checkpoints(machine_lessor(c->machine), c->now_ms, due, LEASE_CHECKPOINT_BATCH);
+        count = lessor_checkpoints(state_machine_lessor(c->machine), c->now_ms, due,
+                                   LEASE_CHECKPOINT_BATCH);
         buf_clear(&body);
         for (size_t i = 0; i < count; i++) {
             checkpoint_append(&body, due[i].id, due[i].remaining_ttl_s);
@@ -114,11 +114,11 @@ static void write_checkpoints(struct core *c)
 
 /* A leader that stood still may have been replaced: for an election time-out its word on leases
  * needs a quorum. */
-static void note_gap(struct core *c)
+static void detect_stall(struct core *c)
 {
-    uint64_t tick = c->config.log.heartbeat_ms;
+    uint64_t tick = c->config.replica.heartbeat_ms;
     if (c->leases.tick_ms != 0 && c->now_ms > c->leases.tick_ms + CORE_ACTIVE_TICKS * tick) {
-        c->leases.doubt_ms = c->now_ms + replica_election_ms(c->replica);
+        c->leases.confirm_until_ms = c->now_ms + replica_election_timeout_ms(c->replica);
     }
     c->leases.tick_ms = c->now_ms;
 }
@@ -126,9 +126,9 @@ static void note_gap(struct core *c)
 void core_leases_tick(struct core *c)
 {
     ensure(c->leases.entries <= LEASE_EXPIRED_MAX + CORE_CHECKPOINT_ENTRIES); /* E2 */
-    note_gap(c);
-    bool may_propose = replica_leads(c->replica) && !c->is_stopping && c->fatal == 0 &&
-                       !c->is_out_of_space && !replica_is_leaving(c->replica);
+    detect_stall(c);
+    bool may_propose = replica_is_leader(c->replica) && !c->is_stopping && c->fatal == 0 &&
+                       !c->is_disk_exhausted && !replica_is_stepping_down(c->replica);
     if (!may_propose || c->now_ms < c->leases.scan_ms || c->leases.entries >= LEASE_EXPIRED_MAX) {
         return;
     }
@@ -140,82 +140,87 @@ void core_leases_tick(struct core *c)
 /* ---- renewal ---- */
 
 /* What this member may not do (any more): whoever leads is to be asked. */
-static int as_not_leader(const struct core_renewal *w, int err)
+static int as_not_leader(const struct core_renewal *renewal, int err)
 {
-    return err == ERR_RPC_NOT_PRIMARY_LESSOR && !w->is_from_peer ? ERR_RPC_NOT_LEADER : err;
+    return err == ERR_RPC_NOT_PRIMARY_LESSOR && !renewal->is_from_peer ? ERR_RPC_NOT_LEADER : err;
 }
 
 /* Through the log, in the name of the request. */
-static void clear_checkpoint(struct core *c, struct core_renewal *w)
+static void clear_checkpoint(struct core *c, struct core_renewal *renewal)
 {
-    ensure(w->clears != 0);
+    ensure(renewal->clears != 0);
     struct buf body = BUF_INIT;
-    checkpoint_append(&body, w->lease_id, 0);
+    checkpoint_append(&body, renewal->lease_id, 0);
     const struct core_proposal p = {.which = WIRE_INTERNAL_LEASE_CHECKPOINT,
                                     .body = buf_slice(&body),
-                                    .auth_revision = w->auth_revision};
-    w->req.deadline_ms = c->now_ms + core_request_timeout_ms(c);
-    w->req.go_on = core_lease_renew_now;
-    int err = core_propose_as(c, &w->req, &p);
+                                    .auth_revision = renewal->auth_revision};
+    renewal->req.deadline_ms = c->now_ms + core_request_timeout_ms(c);
+    renewal->req.resume = core_lease_renew_now;
+    int err = core_propose_as(c, &renewal->req, &p);
     if (err != 0) {
-        core_reply(c, &w->req, err);
+        core_reply(c, &renewal->req, err);
     }
     buf_deinit(&body);
 }
 
-static int permit(struct core *c, struct core_renewal *w)
+static int authorize(struct core *c, struct core_renewal *renewal)
 {
-    struct auth_who who;
-    if (w->caller == NULL) {
+    struct auth_info identity;
+    if (renewal->caller == NULL) {
         return 0;
     }
-    int err = machine_identify(c->machine, w->caller, &who, &w->auth_revision);
+    int err =
+        state_machine_identify(c->machine, renewal->caller, &identity, &renewal->auth_revision);
     if (err == 0) {
-        err = auth_check_known(machine_auth(c->machine), &who);
+        err = auth_check_authenticated(state_machine_auth(c->machine), &identity);
     }
-    return err == 0 ? apply_permit_lease(machine_state(c->machine), &who, w->lease_id) : err;
+    return err == 0 ? apply_authorize_lease_write(state_machine_applier(c->machine), &identity,
+                                                  renewal->lease_id)
+                    : err;
 }
 
 /* In no list, and everything that it may be about is applied. */
 void core_lease_renew_now(struct core *c, struct core_request *r)
 {
     ensure(!list_node_is_linked(&r->node));
-    struct core_renewal *w = core_renewal_of(r);
-    int err = permit(c, w);
+    struct core_renewal *renewal = core_renewal_of(r);
+    int err = authorize(c, renewal);
     if (err != 0) {
         core_reply(c, r, err);
         return;
     }
     FAILPOINT(beforeCheckpointInLeaseRenew);
-    err = lessor_renew(machine_lessor(c->machine), w->lease_id, c->now_ms, &w->ttl_s, &w->clears);
+    err = lessor_renew(state_machine_lessor(c->machine), renewal->lease_id, c->now_ms,
+                       &renewal->ttl_s, &renewal->clears);
     if (err == ERR_AGAIN) {
         r->stage = CORE_STAGE_RENEW;
         r->deadline_ms = UINT64_MAX;
         list_push_back(&c->leases.renewing, &r->node);
-    } else if (err == 0 && w->clears != 0) {
-        clear_checkpoint(c, w);
+    } else if (err == 0 && renewal->clears != 0) {
+        clear_checkpoint(c, renewal);
     } else {
         c->leases.renewed += err == 0;
-        core_reply(c, r, as_not_leader(w, err));
+        core_reply(c, r, as_not_leader(renewal, err));
     }
 }
 
-static void renew_known(struct core *c, struct core_renewal *w)
+static void renew_known(struct core *c, struct core_renewal *renewal)
 {
-    ensure(!list_node_is_linked(&w->req.node));
-    bool is_fast = c->config.fast_keep_alive && !w->is_from_peer;
-    if (is_fast && lessor_has(machine_lessor(c->machine), w->lease_id)) {
-        core_lease_renew_now(c, &w->req);
+    ensure(!list_node_is_linked(&renewal->req.node));
+    bool is_fast = c->config.fast_keep_alive && !renewal->is_from_peer;
+    if (is_fast && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)) {
+        core_lease_renew_now(c, &renewal->req);
     } else {
-        core_catch_up(c, &w->req, core_lease_renew_now); /* it may be in what is not applied yet */
+        core_catch_up(c, &renewal->req,
+                      core_lease_renew_now); /* it may be in what is not applied yet */
     }
 }
 
 /* The read round has shown that this member led. */
-static void confirmed(struct core *c, struct core_request *r)
+static void on_leadership_confirmed(struct core *c, struct core_request *r)
 {
     ensure(!list_node_is_linked(&r->node));
-    if (replica_leads(c->replica)) {
+    if (replica_is_leader(c->replica)) {
         renew_known(c, core_renewal_of(r));
     } else {
         core_reply(c, r, ERR_RPC_NOT_PRIMARY_LESSOR);
@@ -225,17 +230,18 @@ static void confirmed(struct core *c, struct core_request *r)
 void core_lease_renew(struct core *c, struct core_request *r)
 {
     ensure(r->stage == CORE_STAGE_NONE);
-    struct core_renewal *w = core_renewal_of(r);
-    uint64_t active_ms = CORE_ACTIVE_TICKS * (uint64_t)c->config.log.heartbeat_ms;
+    struct core_renewal *renewal = core_renewal_of(r);
+    uint64_t active_ms = CORE_ACTIVE_TICKS * (uint64_t)c->config.replica.heartbeat_ms;
     bool is_active = c->now_ms <= c->leases.tick_ms + active_ms;
-    bool is_sure = w->is_from_peer || (is_active && c->now_ms >= c->leases.doubt_ms);
-    if (!w->is_from_peer && !replica_leads(c->replica)) {
+    bool is_confirmed =
+        renewal->is_from_peer || (is_active && c->now_ms >= c->leases.confirm_until_ms);
+    if (!renewal->is_from_peer && !replica_is_leader(c->replica)) {
         core_reply(c, r, ERR_RPC_NOT_LEADER);
-    } else if (is_sure && lessor_has(machine_lessor(c->machine), w->lease_id)) {
-        renew_known(c, w);
+    } else if (is_confirmed && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)) {
+        renew_known(c, renewal);
     } else {
         /* A client drops what it hears is not there: a leader that was replaced may not say it. */
-        core_read_point(c, r, confirmed);
+        core_read_index(c, r, on_leadership_confirmed);
     }
 }
 
@@ -263,7 +269,7 @@ bool core_leases_run(struct core *c)
         c->leases.has_changed = false;
         renew_waiting(c);
     }
-    return replica_leads(c->replica) && lessor_start_some(machine_lessor(c->machine));
+    return replica_is_leader(c->replica) && lessor_promote_step(state_machine_lessor(c->machine));
 }
 
 void core_leases_applied(struct core *c, const struct apply_result *res)
@@ -276,7 +282,7 @@ void core_leases_applied(struct core *c, const struct apply_result *res)
 void core_leases_stop(struct core *c)
 {
     ensure(c->is_stopping);
-    core_answer_all(c, &c->leases.renewing, ERR_RPC_STOPPED);
+    core_abort_all(c, &c->leases.renewing, ERR_RPC_STOPPED);
     ensure(list_is_empty(&c->leases.renewing));
 }
 

@@ -7,7 +7,7 @@
  * Design      The entry is InternalRaftRequest around the client's own bytes (architecture.md,
  *             Life of a put): one allocation holds many entries (the slab below). What waits goes
  *             to raft in one step when there is a leader, as long as raft has less than
- *             CORE_GIVEN_BYTES to work on: all that it has stands before whoever comes next, and
+ *             CORE_PROPOSED_BYTES_MAX to work on: all that it has stands before whoever comes next, and
  *             stays in memory, whether its client is there or not.
  *
  *               queue (WAITING) -> raft has it: pending, by_id (PROPOSED) -> applied
@@ -36,21 +36,21 @@ void core_proposals_deinit(struct core *c)
 
 static uint64_t apply_gap_max(const struct core *c, uint32_t which)
 {
-    bool is_first = c->config.revokes_first && which == WIRE_INTERNAL_LEASE_REVOKE;
-    return is_first ? LIMIT_APPLY_GAP_REVOKE : LIMIT_APPLY_GAP;
+    bool has_priority = c->config.prioritize_revokes && which == WIRE_INTERNAL_LEASE_REVOKE;
+    return has_priority ? LIMIT_APPLY_GAP_REVOKE : LIMIT_APPLY_GAP;
 }
 
 /* client-api 2.0.1 step 3 and 2.0.3. */
 static int admit(const struct core *c, const struct core_proposal *p, size_t entry_bytes)
 {
-    ensure(machine_applied(c->machine) <= machine_committed(c->machine));
+    ensure(state_machine_applied(c->machine) <= state_machine_committed(c->machine));
     if (core_is_over_quota(c, p->quota_cost)) {
         return ERR_RPC_NO_SPACE;
     }
-    if (p->refusal != 0) {
-        return p->refusal;
+    if (p->reject_err != 0) {
+        return p->reject_err;
     }
-    if (core_is_growth_refused(c, p)) {
+    if (core_is_growth_rejected(c, p)) {
         return ERR_RPC_NO_SPACE;
     }
     /* As with the quota, deletes and compactions go on, as long as there is room for themselves. */
@@ -61,7 +61,8 @@ static int admit(const struct core *c, const struct core_proposal *p, size_t ent
     if (entry_bytes > c->config.request_bytes_max) {
         return ERR_RPC_REQUEST_TOO_LARGE;
     }
-    if (machine_committed(c->machine) > machine_applied(c->machine) + apply_gap_max(c, p->which)) {
+    if (state_machine_committed(c->machine) >
+        state_machine_applied(c->machine) + apply_gap_max(c, p->which)) {
         return ERR_RPC_TOO_MANY_REQUESTS;
     }
     return 0;
@@ -70,7 +71,7 @@ static int admit(const struct core *c, const struct core_proposal *p, size_t ent
 /* ---- entries ---- */
 
 /* The reference is the slab's. */
-static uint8_t *slab_take(struct core_proposals *all, size_t bytes)
+static uint8_t *slab_alloc(struct core_proposals *all, size_t bytes)
 {
     if (all->slab == NULL || all->slab->cap - all->slab->len < bytes) {
         size_t cap = bytes > CORE_SLAB_BYTES ? bytes : CORE_SLAB_BYTES;
@@ -87,10 +88,10 @@ static uint8_t *slab_take(struct core_proposals *all, size_t bytes)
     return p;
 }
 
-static uint8_t *entry_make(struct core *c, struct core_request *r, size_t bytes)
+static uint8_t *entry_alloc(struct core *c, struct core_request *r, size_t bytes)
 {
     ensure(r->entry.owner == NULL);
-    uint8_t *data = slab_take(&c->proposals, bytes);
+    uint8_t *data = slab_alloc(&c->proposals, bytes);
     if (data != NULL) {
         r->entry.data = slice_make(data, bytes);
         r->entry.owner = rcbuf_ref(c->proposals.slab);
@@ -99,10 +100,10 @@ static uint8_t *entry_make(struct core *c, struct core_request *r, size_t bytes)
 }
 
 /* The request around its body, into the slab: the body is the caller's for this call only. */
-static int enter(struct core *c, struct core_request *r, const struct wire_internal *in,
-                 size_t bytes)
+static int encode_and_enqueue(struct core *c, struct core_request *r,
+                              const struct wire_internal *in, size_t bytes)
 {
-    uint8_t *data = entry_make(c, r, bytes);
+    uint8_t *data = entry_alloc(c, r, bytes);
     if (data == NULL) {
         return ERR_RPC_TOO_MANY_REQUESTS;
     }
@@ -113,7 +114,7 @@ static int enter(struct core *c, struct core_request *r, const struct wire_inter
 
 int core_propose_as(struct core *c, struct core_request *r, const struct core_proposal *p)
 {
-    ensure(r->stage != CORE_STAGE_WAITING);
+    ensure(r->stage != CORE_STAGE_QUEUED);
     r->id = core_new_id(c);
     const struct wire_internal in = {.id = r->id,
                                      .username = p->username,
@@ -122,14 +123,14 @@ int core_propose_as(struct core *c, struct core_request *r, const struct core_pr
                                      .body = p->body};
     size_t bytes = wire_internal_size(&in);
     int err = admit(c, p, bytes);
-    return err == 0 ? enter(c, r, &in, bytes) : err;
+    return err == 0 ? encode_and_enqueue(c, r, &in, bytes) : err;
 }
 
 int core_propose_change(struct core *c, struct core_request *r, struct slice change)
 {
     ensure(r->kind == CORE_CONF_CHANGE);
     ensure(change.len > 0);
-    uint8_t *data = entry_make(c, r, change.len);
+    uint8_t *data = entry_alloc(c, r, change.len);
     if (data == NULL) {
         return ERR_RPC_TOO_MANY_REQUESTS;
     }
@@ -139,23 +140,23 @@ int core_propose_change(struct core *c, struct core_request *r, struct slice cha
     return 0;
 }
 
-void core_propose_own(struct core *c, uint32_t which, struct slice body,
-                      void (*on_done)(struct core *c, uint32_t which, int err))
+void core_propose_internal(struct core *c, uint32_t which, struct slice body,
+                           void (*on_done)(struct core *c, uint32_t which, int err))
 {
     ensure(!c->is_stopping); /* nobody would end it */
-    struct core_own *o = mem_alloc(sizeof(*o));
-    core_request_init(&o->req, CORE_OWN);
-    core_own_enter(c, o);
+    struct core_internal *o = mem_alloc(sizeof(*o));
+    core_request_init(&o->req, CORE_INTERNAL);
+    core_internal_admit(c, o);
     o->which = which;
     o->on_done = on_done;
     o->req.id = core_new_id(c);
     struct wire_internal in = {.id = o->req.id, .which = which, .body = body};
-    const struct auth_store *auth = machine_auth(c->machine);
+    const struct auth_store *auth = state_machine_auth(c->machine);
     if (which == WIRE_INTERNAL_LEASE_REVOKE && auth_is_enabled(auth)) {
         in.username = SLICE_LIT(AUTH_ROOT); /* an expired lease goes whoever has its keys */
         in.auth_revision = auth_revision(auth);
     }
-    int err = enter(c, &o->req, &in, wire_internal_size(&in));
+    int err = encode_and_enqueue(c, &o->req, &in, wire_internal_size(&in));
     if (err != 0) {
         core_waiter_done(c, &o->req, err);
     }
@@ -186,7 +187,7 @@ static void forwarded_free(struct core *c, struct core_request *r)
     ensure(c->proposals.forwarded_count > 0);
     ensure(!list_node_is_linked(&r->node));
     c->proposals.forwarded_count--;
-    core_entry_drop(r);
+    core_entry_release(r);
     mem_free(r);
 }
 
@@ -198,7 +199,7 @@ static size_t batch_fill(const struct list *from, struct raft_entry *entries)
     size_t count = 0, bytes = 0;
     LIST_FOREACH (from, n) {
         const struct core_request *r = LIST_ENTRY(n, struct core_request, node);
-        ensure(r->stage == CORE_STAGE_WAITING);
+        ensure(r->stage == CORE_STAGE_QUEUED);
         if (count == CORE_PROPOSE_ENTRIES || bytes >= CORE_PROPOSE_BYTES) {
             break;
         }
@@ -213,20 +214,20 @@ static size_t batch_fill(const struct list *from, struct raft_entry *entries)
 }
 
 /* Nobody waits for it any more before he gives raft something. */
-static void given_forget(struct core_proposals *all)
+static void start_new_window(struct core_proposals *all)
 {
-    all->given_round++;
-    all->given_bytes = 0;
+    all->window++;
+    all->proposed_bytes = 0;
 }
 
-void core_propose_lost(struct core *c, uint64_t peer)
+void core_proposals_peer_reset(struct core *c, uint64_t peer)
 {
     if (peer == replica_leader(c->replica)) {
-        given_forget(&c->proposals);
+        start_new_window(&c->proposals);
     }
 }
 
-static void proposed(struct core *c, struct core_request *r, const struct raft_status *then)
+static void mark_proposed(struct core *c, struct core_request *r, const struct raft_status *status)
 {
     struct core_proposals *all = &c->proposals;
     ensure(!list_node_is_linked(&r->node));
@@ -234,32 +235,32 @@ static void proposed(struct core *c, struct core_request *r, const struct raft_s
         forwarded_free(c, r);
         return;
     }
-    core_entry_drop(r);
-    r->given_to = then->leader;
-    r->given_term = then->hard.term;
+    core_entry_release(r);
+    r->proposed_to = status->leader;
+    r->proposed_term = status->hard.term;
     r->stage = CORE_STAGE_PROPOSED;
     const void *other = map_put(&all->by_id, r->id, r);
     ensure(other == NULL); /* Q2 */
     list_push_back(r->kind == CORE_CONF_CHANGE ? &all->conf_pending : &all->pending, &r->node);
     all->pending_count++;
-    if (r->given_term != all->given_term) {
-        all->given_term = r->given_term; /* what an older leader got holds up nobody */
-        given_forget(all);
+    if (r->proposed_term != all->window_term) {
+        all->window_term = r->proposed_term; /* what an older leader got holds up nobody */
+        start_new_window(all);
     }
-    r->wait = all->given_round;
-    all->given_bytes += r->entry.data.len;
+    r->wait = all->window;
+    all->proposed_bytes += r->entry.data.len;
 }
 
 /* Raft refuses it for good. */
-static void dropped(struct core *c, struct core_request *r, int err)
+static void fail_dropped(struct core *c, struct core_request *r, int err)
 {
     ensure(err != 0);
     if (r->kind == CORE_FORWARDED) {
         forwarded_free(c, r);
         return;
     }
-    core_entry_drop(r);
-    c->proposals.failed += r->kind != CORE_OWN && !err_is_rpc(err);
+    core_entry_release(r);
+    c->proposals.failed += r->kind != CORE_INTERNAL && !err_is_rpc(err);
     core_waiter_done(c, r, err == ERR_DROPPED ? ERR_RPC_RAFT_DROPPED : err);
 }
 
@@ -273,9 +274,9 @@ static void batch_end(struct core *c, const struct list *from, size_t count, int
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         core_queue_remove(c, r);
         if (err == 0) {
-            proposed(c, r, &st);
+            mark_proposed(c, r, &st);
         } else {
-            dropped(c, r, err);
+            fail_dropped(c, r, err);
         }
     }
 }
@@ -285,20 +286,20 @@ static bool raft_wants_more(const struct core *c)
 {
     const struct core_proposals *all = &c->proposals;
     return replica_can_reach_leader(c->replica) &&
-           (all->given_bytes < CORE_GIVEN_BYTES || all->given_term != core_term(c));
+           (all->proposed_bytes < CORE_PROPOSED_BYTES_MAX || all->window_term != core_term(c));
 }
 
 void core_propose_flush(struct core *c)
 {
     struct raft_entry entries[CORE_PROPOSE_ENTRIES];
-    c->proposals.is_held = false;
+    c->proposals.is_paused = false;
     while (!core_queue_is_empty(c) && raft_wants_more(c)) {
-        const struct list *from = core_queue_turn(c);
+        const struct list *from = core_queue_select(c);
         size_t count = batch_fill(from, entries);
         ensure(count > 0);
         int err = replica_propose(c->replica, entries, count);
         if (err == ERR_AGAIN) {
-            c->proposals.is_held = true;
+            c->proposals.is_paused = true;
             return;
         }
         batch_end(c, from, count, err);
@@ -307,34 +308,34 @@ void core_propose_flush(struct core *c)
 
 bool core_can_propose(const struct core *c)
 {
-    return !core_queue_is_empty(c) && raft_wants_more(c) && !c->proposals.is_held;
+    return !core_queue_is_empty(c) && raft_wants_more(c) && !c->proposals.is_paused;
 }
 
-void core_own_withdraw(struct core *c, bool (*is_it)(uint32_t which))
+void core_internal_withdraw(struct core *c, bool (*matches)(uint32_t which))
 {
     const struct list *queue = core_queue_next(c, NULL); /* the member has no line of its own */
     LIST_FOREACH (queue, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
-        ensure(r->stage == CORE_STAGE_WAITING);
-        if (r->kind == CORE_OWN && is_it(core_own_of(r)->which)) {
+        ensure(r->stage == CORE_STAGE_QUEUED);
+        if (r->kind == CORE_INTERNAL && matches(core_internal_of(r)->which)) {
             core_queue_remove(c, r);
             core_waiter_done(c, r, ERR_DROPPED);
         }
     }
 }
 
-void core_own_forget(struct core *c)
+void core_internal_abandon(struct core *c)
 {
     LIST_FOREACH (&c->proposals.conf_pending, n) {
-        LIST_ENTRY(n, struct core_request, node)->given_to = 0;
+        LIST_ENTRY(n, struct core_request, node)->proposed_to = 0;
     }
     LIST_FOREACH (&c->proposals.pending, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(r->stage == CORE_STAGE_PROPOSED);
-        if (r->kind == CORE_OWN) {
-            core_answer_waiting(c, r, ERR_RPC_TIMEOUT);
-        } else if (r->given_to == c->member_id) {
-            r->given_to = 0; /* the snapshot may contain it, so settle() cannot call it lost */
+        if (r->kind == CORE_INTERNAL) {
+            core_abort_request(c, r, ERR_RPC_TIMEOUT);
+        } else if (r->proposed_to == c->member_id) {
+            r->proposed_to = 0; /* the snapshot may contain it, so settle() cannot call it lost */
         }
     }
 }
@@ -357,14 +358,14 @@ static void settle(struct core *c, struct list *l, raft_term term)
     LIST_FOREACH (l, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(r->stage == CORE_STAGE_PROPOSED);
-        if (r->given_term >= term) {
+        if (r->proposed_term >= term) {
             return; /* as all behind it */
         }
-        if (r->given_to == c->member_id || r->kind == CORE_OWN) {
+        if (r->proposed_to == c->member_id || r->kind == CORE_INTERNAL) {
             c->proposals.failed++;
-            core_answer_waiting(c, r, ERR_RPC_TIMEOUT_LEADER_FAIL);
+            core_abort_request(c, r, ERR_RPC_TIMEOUT_LEADER_FAIL);
         } else {
-            r->given_to = 0;
+            r->proposed_to = 0;
         }
     }
 }
@@ -384,18 +385,18 @@ struct core_request *core_waiter(const struct core *c, uint64_t id)
     return r;
 }
 
-struct core_request *core_waiter_take(struct core *c, uint64_t id)
+struct core_request *core_waiter_remove(struct core *c, uint64_t id)
 {
     struct core_request *r = map_remove(&c->proposals.by_id, id);
     if (r != NULL) {
         struct core_proposals *all = &c->proposals;
         ensure(all->pending_count > 0);
-        bytes_fetch(r->node.next, sizeof(*r)); /* most often the next one to be applied */
+        bytes_prefetch(r->node.next, sizeof(*r)); /* most often the next one to be applied */
         list_remove(&r->node);
         all->pending_count--;
-        if (r->wait == all->given_round) {
-            ensure(all->given_bytes >= r->entry.data.len);
-            all->given_bytes -= r->entry.data.len;
+        if (r->wait == all->window) {
+            ensure(all->proposed_bytes >= r->entry.data.len);
+            all->proposed_bytes -= r->entry.data.len;
         }
     }
     return r;
@@ -404,20 +405,20 @@ struct core_request *core_waiter_take(struct core *c, uint64_t id)
 void core_waiter_done(struct core *c, struct core_request *r, int err)
 {
     ensure(!list_node_is_linked(&r->node));
-    if (r->kind != CORE_OWN) {
+    if (r->kind != CORE_INTERNAL) {
         core_reply(c, r, err);
         return;
     }
-    struct core_own *o = core_own_of(r);
+    struct core_internal *o = core_internal_of(r);
     uint32_t which = o->which;
     void (*on_done)(struct core * c, uint32_t which, int err) = o->on_done;
-    core_own_leave(c, o);
+    core_internal_free(c, o);
     if (on_done != NULL) {
         on_done(c, which, err);
     }
 }
 
-void core_answer_waiting(struct core *c, struct core_request *r, int err)
+void core_abort_request(struct core *c, struct core_request *r, int err)
 {
     ensure(r->has_job || list_node_is_linked(&r->node));
     if (r->has_job) {
@@ -426,9 +427,9 @@ void core_answer_waiting(struct core *c, struct core_request *r, int err)
         core_queue_remove(c, r);
         forwarded_free(c, r);
     } else if (r->stage == CORE_STAGE_PROPOSED) {
-        (void)core_waiter_take(c, r->id);
+        (void)core_waiter_remove(c, r->id);
         core_waiter_done(c, r, err);
-    } else if (r->stage == CORE_STAGE_WAITING) {
+    } else if (r->stage == CORE_STAGE_QUEUED) {
         core_queue_remove(c, r);
         core_waiter_done(c, r, err);
     } else {
@@ -436,20 +437,20 @@ void core_answer_waiting(struct core *c, struct core_request *r, int err)
     }
 }
 
-void core_answer_all(struct core *c, struct list *l, int err)
+void core_abort_all(struct core *c, struct list *l, int err)
 {
     LIST_FOREACH (l, n) {
-        core_answer_waiting(c, LIST_ENTRY(n, struct core_request, node), err);
+        core_abort_request(c, LIST_ENTRY(n, struct core_request, node), err);
     }
 }
 
 /* The other members may still commit these. After an early error the client would move on, and the
  * failed write could then overwrite a newer one. */
-static void park(struct core *c, struct list *proposed, struct list *parked)
+static void park(struct core *c, struct list *mark_proposed, struct list *parked)
 {
-    LIST_FOREACH (proposed, n) {
+    LIST_FOREACH (mark_proposed, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
-        if (r->kind == CORE_OWN || r->has_job || core_waiter_take(c, r->id) == NULL) {
+        if (r->kind == CORE_INTERNAL || r->has_job || core_waiter_remove(c, r->id) == NULL) {
             continue;
         }
         if (r->deadline_ms == UINT64_MAX) {
@@ -471,17 +472,17 @@ void core_proposals_stop(struct core *c)
     struct core_request *r;
     ensure(c->is_stopping);
     while ((r = core_queue_first(c)) != NULL) {
-        core_answer_waiting(c, r, ERR_RPC_STOPPED);
+        core_abort_request(c, r, ERR_RPC_STOPPED);
     }
-    core_answer_all(c, &c->proposals.pending, ERR_RPC_STOPPED);
-    core_answer_all(c, &c->proposals.conf_pending, ERR_RPC_STOPPED);
+    core_abort_all(c, &c->proposals.pending, ERR_RPC_STOPPED);
+    core_abort_all(c, &c->proposals.conf_pending, ERR_RPC_STOPPED);
     ensure(c->proposals.pending_count == 0);
     ensure(c->proposals.forwarded_count == 0);
 }
 
 /* ---- time-outs ---- */
 
-struct core_request *core_expired(const struct core *c, const struct list *l)
+struct core_request *core_first_expired(const struct core *c, const struct list *l)
 {
     LIST_FOREACH (l, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
@@ -496,17 +497,17 @@ struct core_request *core_expired(const struct core *c, const struct list *l)
 static int timeout_reason(const struct core *c, const struct core_request *r)
 {
     ensure(r->deadline_ms != UINT64_MAX);
-    if (r->given_to == 0) {
+    if (r->proposed_to == 0) {
         return ERR_RPC_TIMEOUT_LEADER_FAIL;
     }
     uint64_t start = r->deadline_ms - core_request_timeout_ms(c);
-    uint64_t elections = 2 * replica_election_ms(c->replica);
+    uint64_t elections = 2 * replica_election_timeout_ms(c->replica);
     uint64_t elected = replica_elected_ms(c->replica), leader = replica_leader(c->replica);
     if (start < elected && start + elections > elected) {
         return ERR_RPC_TIMEOUT_LEADER_FAIL;
     }
     bool is_connected = true;
-    if (replica_leads(c->replica)) {
+    if (replica_is_leader(c->replica)) {
         is_connected = replica_connected_voters(c->replica, start) >=
                        replica_conf(c->replica)->voters.count / 2 + 1;
     } else if (leader != 0) {
@@ -520,7 +521,7 @@ static struct core_request *expired_in_queue(const struct core *c)
 {
     struct core_request *r = NULL;
     for (const struct list *l = NULL; r == NULL && (l = core_queue_next(c, l)) != NULL;) {
-        r = core_expired(c, l);
+        r = core_first_expired(c, l);
     }
     return r;
 }
@@ -530,11 +531,11 @@ void core_proposals_expire(struct core *c)
     struct core_request *r;
     while ((r = expired_in_queue(c)) != NULL) {
         c->proposals.failed++;
-        core_answer_waiting(c, r, ERR_RPC_CONTEXT_DEADLINE);
+        core_abort_request(c, r, ERR_RPC_CONTEXT_DEADLINE);
     }
-    while ((r = core_expired(c, &c->proposals.pending)) != NULL) {
+    while ((r = core_first_expired(c, &c->proposals.pending)) != NULL) {
         c->proposals.failed++;
-        core_answer_waiting(c, r, timeout_reason(c, r));
+        core_abort_request(c, r, timeout_reason(c, r));
     }
 }
 
@@ -544,10 +545,10 @@ void core_proposals_status(const struct core *c, struct core_status *out)
     out->proposals_failed = c->proposals.failed;
 }
 
-static bool has_guests(const struct list *l)
+static bool has_external(const struct list *l)
 {
     LIST_FOREACH (l, n) {
-        if (LIST_ENTRY(n, struct core_request, node)->kind != CORE_OWN) {
+        if (LIST_ENTRY(n, struct core_request, node)->kind != CORE_INTERNAL) {
             return true;
         }
     }
@@ -558,11 +559,11 @@ bool core_has_proposals(const struct core *c)
 {
     ensure(c->proposals.pending_count > 0 || list_is_empty(&c->proposals.pending));
     for (const struct list *l = NULL; (l = core_queue_next(c, l)) != NULL;) {
-        if (has_guests(l)) {
+        if (has_external(l)) {
             return true;
         }
     }
-    return has_guests(&c->proposals.pending) || has_guests(&c->proposals.conf_pending);
+    return has_external(&c->proposals.pending) || has_external(&c->proposals.conf_pending);
 }
 
 void core_proposals_check(const struct core *c)

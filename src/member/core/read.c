@@ -30,9 +30,9 @@ enum {
 void core_reads_init(struct core *c)
 {
     list_init(&c->reads.in_round);
-    list_init(&c->reads.answered);
-    list_init(&c->reads.building);
-    list_init(&c->reads.catching);
+    list_init(&c->reads.wait_applied);
+    list_init(&c->reads.executing);
+    list_init(&c->reads.catching_up);
 }
 
 /* ---- points ---- */
@@ -40,22 +40,22 @@ void core_reads_init(struct core *c)
 void core_read_local(struct core *c, struct core_request *r)
 {
     ensure(!list_node_is_linked(&r->node));
-    r->stage = CORE_STAGE_ANSWERED;
+    r->stage = CORE_STAGE_WAIT_APPLIED;
     r->wait = 0;
-    list_push_front(&c->reads.answered, &r->node);
+    list_push_front(&c->reads.wait_applied, &r->node);
 }
 
-void core_read_point(struct core *c, struct core_request *r,
-                     void (*go_on)(struct core *c, struct core_request *r))
+void core_read_index(struct core *c, struct core_request *r,
+                     void (*resume)(struct core *c, struct core_request *r))
 {
     ensure(!list_node_is_linked(&r->node));
     struct core_reads *all = &c->reads;
-    if (!all->is_round_open && !all->is_round_refused) {
+    if (!all->is_round_open && !all->is_round_dropped) {
         all->round = core_new_id(c);
         all->is_round_open = true;
     }
-    r->go_on = go_on;
-    r->stage = CORE_STAGE_ROUND;
+    r->resume = resume;
+    r->stage = CORE_STAGE_READ_INDEX;
     r->wait = all->round;
     list_push_back(&all->in_round, &r->node);
 }
@@ -65,53 +65,53 @@ bool core_wants_round(const struct core *c)
     return c->reads.is_round_open;
 }
 
-void core_reads_ask(struct core *c)
+void core_reads_send_round(struct core *c)
 {
     struct core_reads *all = &c->reads;
     if (!all->is_round_open) {
         return;
     }
-    ensure(all->round != all->round_asked);
+    ensure(all->round != all->round_sent);
     struct raft_context context = {.len = ROUND_BYTES};
     store_be64(context.bytes, all->round);
-    store_be64(context.bytes + 8, c->config.log.raft_seed);
+    store_be64(context.bytes + 8, c->config.replica.raft_seed);
     all->is_round_open = false;
     all->round_ticks = 0;
-    all->is_round_refused = replica_read_index(c->replica, &context) != 0;
-    if (!all->is_round_refused) {
-        all->round_asked = all->round;
+    all->is_round_dropped = replica_read_index(c->replica, &context) != 0;
+    if (!all->is_round_dropped) {
+        all->round_sent = all->round;
     }
 }
 
-static void ask_again(struct core *c)
+static void reopen_round(struct core *c)
 {
     ensure(!c->reads.is_round_open);
     c->reads.round = core_new_id(c);
     c->reads.is_round_open = true;
-    c->reads.is_round_refused = false;
+    c->reads.is_round_dropped = false;
 }
 
 void core_reads_tick(struct core *c)
 {
     struct core_reads *all = &c->reads;
-    ensure(!all->is_round_open || !all->is_round_refused); /* R2 */
-    bool is_waiting = all->is_round_refused || !list_is_empty(&all->in_round);
+    ensure(!all->is_round_open || !all->is_round_dropped); /* R2 */
+    bool is_waiting = all->is_round_dropped || !list_is_empty(&all->in_round);
     if (is_waiting && !all->is_round_open && ++all->round_ticks >= CORE_READ_RETRY_TICKS) {
-        ask_again(c);
+        reopen_round(c);
     }
 }
 
 void core_reads_expire(struct core *c)
 {
     struct core_request *r;
-    while ((r = core_expired(c, &c->reads.catching)) != NULL) {
+    while ((r = core_first_expired(c, &c->reads.catching_up)) != NULL) {
         core_reply(c, r, ERR_RPC_TIMEOUT_WAIT_APPLIED);
     }
-    while ((r = core_expired(c, &c->reads.in_round)) != NULL) {
+    while ((r = core_first_expired(c, &c->reads.in_round)) != NULL) {
         c->reads.slow++;
         core_reply(c, r, ERR_RPC_TIMEOUT);
     }
-    while ((r = core_expired(c, &c->reads.answered)) != NULL) {
+    while ((r = core_first_expired(c, &c->reads.wait_applied)) != NULL) {
         core_reply(c, r, ERR_RPC_TIMEOUT);
     }
 }
@@ -120,40 +120,40 @@ void core_reads_leader_changed(struct core *c)
 {
     LIST_FOREACH (&c->reads.in_round, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
-        ensure(r->stage == CORE_STAGE_ROUND);
-        if (r->wait > c->reads.round_asked) {
+        ensure(r->stage == CORE_STAGE_READ_INDEX);
+        if (r->wait > c->reads.round_sent) {
             break;
         }
         c->reads.failed++;
         core_reply(c, r, ERR_RPC_LEADER_CHANGED);
     }
-    if (c->reads.is_round_refused) {
-        ask_again(c); /* nobody knew of it: no reason to tell clients */
+    if (c->reads.is_round_dropped) {
+        reopen_round(c); /* nobody knew of it: no reason to tell clients */
     }
 }
 
-static void answered(struct core *c, uint64_t round, raft_index index)
+static void confirm_round(struct core *c, uint64_t round, raft_index index)
 {
     LIST_FOREACH (&c->reads.in_round, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
-        ensure(r->stage == CORE_STAGE_ROUND);
+        ensure(r->stage == CORE_STAGE_READ_INDEX);
         if (r->wait > round) {
             break;
         }
         list_remove(n);
-        r->stage = CORE_STAGE_ANSWERED;
+        r->stage = CORE_STAGE_WAIT_APPLIED;
         r->wait = index;
-        list_push_back(&c->reads.answered, n);
+        list_push_back(&c->reads.wait_applied, n);
     }
 }
 
-void core_reads_answered(struct core *c, const struct raft_read_state *reads, size_t count)
+void core_reads_confirmed(struct core *c, const struct raft_read_state *reads, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const struct raft_context *context = &reads[i].context;
         if (context->len == ROUND_BYTES &&
-            load_be64(context->bytes + 8) == c->config.log.raft_seed) {
-            answered(c, load_be64(context->bytes), reads[i].index);
+            load_be64(context->bytes + 8) == c->config.replica.raft_seed) {
+            confirm_round(c, load_be64(context->bytes), reads[i].index);
         }
     }
 }
@@ -161,55 +161,56 @@ void core_reads_answered(struct core *c, const struct raft_read_state *reads, si
 /* Committed, also when it is not durable here yet: a follower may have applied it and told a
  * client. */
 void core_catch_up(struct core *c, struct core_request *r,
-                   void (*go_on)(struct core *c, struct core_request *r))
+                   void (*resume)(struct core *c, struct core_request *r))
 {
     ensure(!list_node_is_linked(&r->node));
     struct raft_status st;
     replica_status(c->replica, &st);
-    ensure(st.hard.commit >= machine_applied(c->machine));
-    r->go_on = go_on;
+    ensure(st.hard.commit >= state_machine_applied(c->machine));
+    r->resume = resume;
     r->stage = CORE_STAGE_CATCH_UP;
     r->wait = st.hard.commit;
     r->deadline_ms = c->now_ms + CORE_CATCH_UP_MS;
-    list_push_back(&c->reads.catching, &r->node);
+    list_push_back(&c->reads.catching_up, &r->node);
 }
 
-static void caught_up(struct core *c)
+static void finish_catch_ups(struct core *c)
 {
-    LIST_FOREACH (&c->reads.catching, n) {
+    LIST_FOREACH (&c->reads.catching_up, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(r->stage == CORE_STAGE_CATCH_UP);
-        if (r->wait > machine_applied(c->machine)) {
+        if (r->wait > state_machine_applied(c->machine)) {
             return;
         }
-        if (r->go_on != NULL) {
+        if (r->resume != NULL) {
             list_remove(n);
-            core_go_on(c, r);
+            core_resume(c, r);
         } else {
-            core_reply_now(c, r, 0);
+            core_reply_with_rev(c, r, 0);
         }
     }
 }
 
 /* ---- reading ---- */
 
-static int permit(struct core *c, struct core_read *q)
+static int authorize(struct core *c, struct core_read *q)
 {
-    ensure(q->req.stage == CORE_STAGE_BUILD);
-    struct auth_who who;
-    struct auth_store *auth = machine_auth(c->machine);
+    ensure(q->req.stage == CORE_STAGE_READING);
+    struct auth_info identity;
+    struct auth_store *auth = state_machine_auth(c->machine);
     if (q->caller == NULL) {
         return 0;
     }
-    int err = machine_identify(c->machine, q->caller, &who, &q->auth_revision);
+    int err = state_machine_identify(c->machine, q->caller, &identity, &q->auth_revision);
     if (err != 0) {
         return err;
     }
     if (q->req.kind == CORE_RANGE) {
-        return auth_check_read(auth, &who, q->range->key, q->range->range_end);
+        return auth_check_read(auth, &identity, q->range->key, q->range->range_end);
     }
-    return q->req.kind == CORE_TXN_READ ? apply_permit_txn(machine_state(c->machine), &who, q->txn)
-                                        : auth_check_known(auth, &who);
+    return q->req.kind == CORE_TXN_READ
+               ? apply_authorize_txn(state_machine_applier(c->machine), &identity, q->txn)
+               : auth_check_authenticated(auth, &identity);
 }
 
 static struct mvcc_values *values_of(const struct core_read *q)
@@ -219,7 +220,7 @@ static struct mvcc_values *values_of(const struct core_read *q)
 }
 
 /* On a work thread, what would take long here or wait for the disk. */
-static void work(struct core *c, struct core_read *q)
+static void start_job(struct core *c, struct core_read *q)
 {
     ensure(q->req.kind != CORE_BARRIER);
     struct mvcc_plan *sort = q->req.kind == CORE_TXN_READ ? mvcc_txn_read_sort(q->txn_read)
@@ -232,26 +233,27 @@ static void work(struct core *c, struct core_read *q)
     }
 }
 
-static int range_go_on(struct core *c, struct core_read *q)
+static int range_step(struct core *c, struct core_read *q)
 {
     ensure(q->plan != NULL);
-    int err = machine_range_step(c->machine, q->plan, &q->values);
+    int err = state_machine_range_step(c->machine, q->plan, &q->values);
     if (err == 0 && q->plan->needs_sort) {
         return ERR_COLD;
     }
-    if (err == 0 && machine_is_permit_old(c->machine, q->auth_revision)) {
+    if (err == 0 && state_machine_is_auth_stale(c->machine, q->auth_revision)) {
         mvcc_plan_end(q->plan);
         err = ERR_RPC_AUTH_OLD_REVISION;
     }
-    q->req.header_rev = err == 0 ? q->plan->header_rev : machine_rev(c->machine);
+    q->req.header_rev = err == 0 ? q->plan->header_rev : state_machine_rev(c->machine);
     return err;
 }
 
-static int txn_go_on(struct core *c, struct core_read *q)
+static int txn_step(struct core *c, struct core_read *q)
 {
     ensure(q->response != NULL);
-    int err = machine_txn_read(c->machine, q->txn, &q->txn_read, q->response, &q->req.header_rev);
-    if (err == 0 && machine_is_permit_old(c->machine, q->auth_revision)) {
+    int err =
+        state_machine_txn_read(c->machine, q->txn, &q->txn_read, q->response, &q->req.header_rev);
+    if (err == 0 && state_machine_is_auth_stale(c->machine, q->auth_revision)) {
         buf_clear(q->response);
         err = ERR_RPC_AUTH_OLD_REVISION;
     }
@@ -259,24 +261,24 @@ static int txn_go_on(struct core *c, struct core_read *q)
 }
 
 /* One step of a read whose point is reached; the request stands in no list. */
-static void go_on(struct core *c, struct core_read *q)
+static void read_step(struct core *c, struct core_read *q)
 {
-    ensure(q->req.stage == CORE_STAGE_BUILD);
-    ensure(q->epoch == machine_epoch(c->machine)); /* R3 */
+    ensure(q->req.stage == CORE_STAGE_READING);
+    ensure(q->db_generation == state_machine_generation(c->machine)); /* R3 */
     ensure(!list_node_is_linked(&q->req.node));
     int err = 0;
     if (q->req.kind == CORE_RANGE) {
-        err = range_go_on(c, q);
+        err = range_step(c, q);
     } else if (q->req.kind == CORE_TXN_READ) {
-        err = txn_go_on(c, q);
+        err = txn_step(c, q);
     } else {
-        q->req.header_rev = machine_rev(c->machine);
+        q->req.header_rev = state_machine_rev(c->machine);
     }
     if (err == ERR_AGAIN) {
         c->reads.long_steps++;
-        list_push_back(&c->reads.building, &q->req.node);
+        list_push_back(&c->reads.executing, &q->req.node);
     } else if (err == ERR_COLD) {
-        work(c, q);
+        start_job(c, q);
     } else if (err != 0 && !err_is_rpc(err)) {
         core_fail(c, err, "reading");
         core_reply(c, &q->req, ERR_RPC_INTERNAL);
@@ -287,66 +289,66 @@ static void go_on(struct core *c, struct core_read *q)
 
 static void start(struct core *c, struct core_request *r)
 {
-    ensure(r->stage == CORE_STAGE_ANSWERED);
-    ensure(r->wait <= machine_applied(c->machine)); /* R1 */
+    ensure(r->stage == CORE_STAGE_WAIT_APPLIED);
+    ensure(r->wait <= state_machine_applied(c->machine)); /* R1 */
     list_remove(&r->node);
-    if (r->go_on != NULL) {
-        core_go_on(c, r);
+    if (r->resume != NULL) {
+        core_resume(c, r);
         return;
     }
     struct core_read *q = core_read_of(r);
-    r->stage = CORE_STAGE_BUILD;
-    r->point_ms = c->now_ms;
-    q->epoch = machine_epoch(c->machine);
-    int err = permit(c, q);
+    r->stage = CORE_STAGE_READING;
+    r->read_start_ms = c->now_ms;
+    q->db_generation = state_machine_generation(c->machine);
+    int err = authorize(c, q);
     if (err == 0 && r->kind == CORE_RANGE) {
-        err = mvcc_plan_begin(machine_store(c->machine), q->range, q->plan);
-        q->plan->sorts_later = true;
+        err = mvcc_plan_begin(state_machine_store(c->machine), q->range, q->plan);
+        q->plan->may_defer_sort = true;
     }
     if (err != 0) {
-        core_reply_now(c, r, err);
+        core_reply_with_rev(c, r, err);
         return;
     }
     bool may_be_long = r->kind == CORE_TXN_READ || (r->kind == CORE_RANGE && !q->plan->is_built);
     if (may_be_long && c->reads.long_steps >= STARTS_LONG_MAX) {
-        list_push_front(&c->reads.building, &r->node); /* most need one step, and no turn */
+        list_push_front(&c->reads.executing, &r->node); /* most need one step, and no turn */
         return;
     }
-    go_on(c, q);
+    read_step(c, q);
 }
 
 void core_reads_serve(struct core *c)
 {
     ensure(c->fatal == 0);
     /* Those under way first: each gets a step a take, in turns where many are long. */
-    struct list now;
-    list_init(&now);
-    list_splice_back(&now, &c->reads.building);
+    struct list runnable;
+    list_init(&runnable);
+    list_splice_back(&runnable, &c->reads.executing);
     c->reads.long_steps = 0;
-    while (!list_is_empty(&now) && c->reads.long_steps < STEPS_LONG_MAX) {
-        struct list_node *n = list_first(&now);
+    while (!list_is_empty(&runnable) && c->reads.long_steps < STEPS_LONG_MAX) {
+        struct list_node *n = list_first(&runnable);
         list_remove(n);
-        go_on(c, core_read_of(LIST_ENTRY(n, struct core_request, node)));
+        read_step(c, core_read_of(LIST_ENTRY(n, struct core_request, node)));
     }
-    list_splice_back(&now, &c->reads.building); /* who has had none is the next */
-    list_splice_back(&c->reads.building, &now);
-    LIST_FOREACH (&c->reads.answered, n) {
+    list_splice_back(&runnable, &c->reads.executing); /* who has had none is the next */
+    list_splice_back(&c->reads.executing, &runnable);
+    LIST_FOREACH (&c->reads.wait_applied, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
-        if (r->wait > machine_applied(c->machine)) {
+        if (r->wait > state_machine_applied(c->machine)) {
             break;
         }
         start(c, r);
     }
-    caught_up(c);
+    finish_catch_ups(c);
 }
 
-bool core_has_half_reads(const struct core *c)
+bool core_has_partial_reads(const struct core *c)
 {
-    return !list_is_empty(&c->reads.building);
+    return !list_is_empty(&c->reads.executing);
 }
 
 /* What it had of the database is given back. */
-static void give_up(struct core_read *q)
+static void release_read(struct core_read *q)
 {
     ensure(!q->req.has_job);
     if (q->req.kind == CORE_RANGE) {
@@ -354,43 +356,44 @@ static void give_up(struct core_read *q)
     } else if (q->req.kind == CORE_TXN_READ) {
         buf_clear(q->response);
     }
-    core_values_drop(q);
+    core_values_release(q);
 }
 
 /* From the beginning, on the database of now. */
-static void read_again(struct core *c, struct core_read *q)
+static void restart_read(struct core *c, struct core_read *q)
 {
-    give_up(q);
+    release_read(q);
     core_read_local(c, &q->req);
 }
 
 void core_reads_restart(struct core *c)
 {
-    LIST_FOREACH (&c->reads.building, n) {
+    LIST_FOREACH (&c->reads.executing, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
-        ensure(r->stage == CORE_STAGE_BUILD);
+        ensure(r->stage == CORE_STAGE_READING);
         list_remove(n);
-        read_again(c, core_read_of(r));
+        restart_read(c, core_read_of(r));
     }
 }
 
-void core_read_worked(struct core *c, struct core_job *job)
+void core_read_job_done(struct core *c, struct core_job *job)
 {
     struct core_read *q = core_read_of(job->request);
     struct core_request *r = &q->req;
-    ensure(r->stage == CORE_STAGE_BUILD);
+    ensure(r->stage == CORE_STAGE_READING);
     ensure(!list_node_is_linked(&r->node));
     if (job->kind == CORE_JOB_FETCH) {
         mvcc_fetch_finish(job->fetch, job->err == 0 ? values_of(q) : NULL);
     }
-    bool is_over = c->is_stopping || c->fatal != 0; /* no later take would serve it */
-    if (!r->is_canceled && !is_over && q->epoch != machine_epoch(c->machine)) {
-        read_again(c, q);
-    } else if (job->err == 0 && !r->is_canceled && !is_over) {
-        go_on(c, q);
+    bool is_stopped = c->is_stopping || c->fatal != 0; /* no later take would serve it */
+    if (!r->is_canceled && !is_stopped &&
+        q->db_generation != state_machine_generation(c->machine)) {
+        restart_read(c, q);
+    } else if (job->err == 0 && !r->is_canceled && !is_stopped) {
+        read_step(c, q);
     } else {
-        int err = is_over ? ERR_RPC_STOPPED : err_is_rpc(job->err) ? job->err : ERR_RPC_INTERNAL;
-        give_up(q);
+        int err = is_stopped ? ERR_RPC_STOPPED : err_is_rpc(job->err) ? job->err : ERR_RPC_INTERNAL;
+        release_read(q);
         core_reply(c, r, r->is_canceled ? ERR_RPC_CONTEXT_CANCELED : err);
     }
 }
@@ -398,8 +401,8 @@ void core_read_worked(struct core *c, struct core_job *job)
 void core_read_cancel(struct core *c, struct core_request *r, int err)
 {
     ensure(!r->has_job);
-    if (r->stage == CORE_STAGE_BUILD) {
-        give_up(core_read_of(r));
+    if (r->stage == CORE_STAGE_READING) {
+        release_read(core_read_of(r));
     }
     core_reply(c, r, err);
 }
@@ -407,16 +410,16 @@ void core_read_cancel(struct core *c, struct core_request *r, int err)
 void core_reads_stop(struct core *c)
 {
     ensure(c->is_stopping);
-    core_answer_all(c, &c->reads.in_round, ERR_RPC_STOPPED);
-    core_answer_all(c, &c->reads.answered, ERR_RPC_STOPPED);
-    LIST_FOREACH (&c->reads.building, n) {
+    core_abort_all(c, &c->reads.in_round, ERR_RPC_STOPPED);
+    core_abort_all(c, &c->reads.wait_applied, ERR_RPC_STOPPED);
+    LIST_FOREACH (&c->reads.executing, n) {
         core_read_cancel(c, LIST_ENTRY(n, struct core_request, node), ERR_RPC_STOPPED);
     }
-    core_answer_all(c, &c->reads.catching, ERR_RPC_STOPPED);
+    core_abort_all(c, &c->reads.catching_up, ERR_RPC_STOPPED);
     ensure(list_is_empty(&c->reads.in_round));
-    ensure(list_is_empty(&c->reads.answered));
-    ensure(list_is_empty(&c->reads.building));
-    ensure(list_is_empty(&c->reads.catching));
+    ensure(list_is_empty(&c->reads.wait_applied));
+    ensure(list_is_empty(&c->reads.executing));
+    ensure(list_is_empty(&c->reads.catching_up));
 }
 
 void core_reads_status(const struct core *c, struct core_status *out)
@@ -427,8 +430,8 @@ void core_reads_status(const struct core *c, struct core_status *out)
 
 bool core_has_reads(const struct core *c)
 {
-    return !list_is_empty(&c->reads.in_round) || !list_is_empty(&c->reads.answered) ||
-           !list_is_empty(&c->reads.building);
+    return !list_is_empty(&c->reads.in_round) || !list_is_empty(&c->reads.wait_applied) ||
+           !list_is_empty(&c->reads.executing);
 }
 
 void core_reads_check(const struct core *c)
@@ -436,7 +439,7 @@ void core_reads_check(const struct core *c)
     uint64_t before = 0;
     LIST_FOREACH (&c->reads.in_round, n) {
         const struct core_request *r = LIST_ENTRY(n, struct core_request, node);
-        ensure(r->stage == CORE_STAGE_ROUND && r->wait >= before && r->wait <= c->reads.round);
+        ensure(r->stage == CORE_STAGE_READ_INDEX && r->wait >= before && r->wait <= c->reads.round);
         before = r->wait;
     }
 }

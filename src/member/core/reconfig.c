@@ -21,7 +21,8 @@ static uint64_t healthy_since(const struct core *c)
     return c->now_ms > CORE_HEALTHY_MS ? c->now_ms - CORE_HEALTHY_MS : 0;
 }
 
-static int refuse(const struct core *c, const struct core_change *r, int err, const char *what)
+static int reject(const struct core *c, const struct core_member_change *r, int err,
+                  const char *what)
 {
     ensure(err_is_rpc(err));
     log_warn(what, LOG_HEX("local-member-id", c->member_id),
@@ -29,33 +30,33 @@ static int refuse(const struct core *c, const struct core_change *r, int err, co
     return err;
 }
 
-static int may_add(const struct core *c, const struct core_change *r)
+static int check_add(const struct core *c, const struct core_member_change *r)
 {
     ensure(r->op == CORE_MEMBER_ADD || r->op == CORE_MEMBER_ADD_LEARNER);
-    const struct membership *ms = machine_members(c->machine);
+    const struct membership *ms = state_machine_members(c->machine);
     if (r->op == CORE_MEMBER_ADD && !membership_is_ready_to_add_voter(ms)) {
-        return refuse(c, r, ERR_RPC_MEMBER_NOT_ENOUGH_STARTED,
+        return reject(c, r, ERR_RPC_MEMBER_NOT_ENOUGH_STARTED,
                       "rejecting member add request; not enough healthy members");
     }
     size_t voters = membership_voter_count(ms);
     if (voters > 1 && replica_connected_voters(c->replica, healthy_since(c)) < quorum(voters + 1)) {
-        return refuse(c, r, ERR_RPC_UNHEALTHY,
+        return reject(c, r, ERR_RPC_UNHEALTHY,
                       "rejecting member add request; local member has not been connected to "
                       "majority peers, reconfigure breaks active quorum");
     }
     return 0;
 }
 
-static int may_remove(const struct core *c, const struct core_change *r)
+static int check_remove(const struct core *c, const struct core_member_change *r)
 {
     ensure(r->op == CORE_MEMBER_REMOVE);
-    const struct membership *ms = machine_members(c->machine);
+    const struct membership *ms = state_machine_members(c->machine);
     const struct member *m = membership_find(ms, r->member_id);
     if (m != NULL && m->is_learner) {
         return 0;
     }
     if (!membership_is_ready_to_remove_voter(ms, r->member_id)) {
-        return refuse(c, r, ERR_RPC_MEMBER_NOT_ENOUGH_STARTED,
+        return reject(c, r, ERR_RPC_MEMBER_NOT_ENOUGH_STARTED,
                       "rejecting member remove request; not enough healthy members");
     }
     if (r->member_id != c->member_id && replica_active_since_ms(c->replica, r->member_id) == 0) {
@@ -63,7 +64,7 @@ static int may_remove(const struct core *c, const struct core_change *r)
     }
     size_t left = 1 + (membership_voter_count(ms) - 1) / 2;
     if (replica_connected_voters(c->replica, healthy_since(c)) < left + 1) {
-        return refuse(c, r, ERR_RPC_UNHEALTHY,
+        return reject(c, r, ERR_RPC_UNHEALTHY,
                       "rejecting member remove request; local member has not been connected to "
                       "all peers, reconfigure breaks active quorum");
     }
@@ -71,11 +72,11 @@ static int may_remove(const struct core *c, const struct core_change *r)
 }
 
 /* Leader only: nobody else knows how far a learner is. */
-static int may_promote(const struct core *c, const struct core_change *r)
+static int check_promote(const struct core *c, const struct core_member_change *r)
 {
     ensure(r->op == CORE_MEMBER_PROMOTE);
     struct raft_member_status st[2 * RAFT_MEMBERS_MAX];
-    if (!replica_leads(c->replica)) {
+    if (!replica_is_leader(c->replica)) {
         return ERR_RPC_NOT_LEADER;
     }
     size_t count = replica_progress(c->replica, st, ARRAY_LEN(st));
@@ -92,25 +93,25 @@ static int may_promote(const struct core *c, const struct core_change *r)
         return ERR_RPC_MEMBER_NOT_FOUND;
     }
     if ((double)match < (double)own * 0.9) {
-        return refuse(c, r, ERR_RPC_LEARNER_NOT_READY,
+        return reject(c, r, ERR_RPC_LEARNER_NOT_READY,
                       "rejecting promote learner: learner is not ready");
     }
     if (c->config.strict_reconfig_check &&
-        !membership_is_ready_to_promote(machine_members(c->machine))) {
-        return refuse(c, r, ERR_RPC_MEMBER_NOT_ENOUGH_STARTED,
+        !membership_is_ready_to_promote(state_machine_members(c->machine))) {
+        return reject(c, r, ERR_RPC_MEMBER_NOT_ENOUGH_STARTED,
                       "rejecting member promote request; not enough healthy members");
     }
     return 0;
 }
 
-static int may(const struct core *c, const struct core_change *r)
+static int check_change(const struct core *c, const struct core_member_change *r)
 {
     FAILPOINT(afterIsMemberExist);
     switch (r->op) {
     case CORE_MEMBER_ADD:
-    case CORE_MEMBER_ADD_LEARNER: return c->config.strict_reconfig_check ? may_add(c, r) : 0;
-    case CORE_MEMBER_REMOVE: return c->config.strict_reconfig_check ? may_remove(c, r) : 0;
-    case CORE_MEMBER_PROMOTE: return may_promote(c, r);
+    case CORE_MEMBER_ADD_LEARNER: return c->config.strict_reconfig_check ? check_add(c, r) : 0;
+    case CORE_MEMBER_REMOVE: return c->config.strict_reconfig_check ? check_remove(c, r) : 0;
+    case CORE_MEMBER_PROMOTE: return check_promote(c, r);
     case CORE_MEMBER_UPDATE: return 0;
     }
     return ERR_INVALID;
@@ -119,7 +120,7 @@ static int may(const struct core *c, const struct core_change *r)
 /* ---- the entry ---- */
 
 /* The change's context, and the id of a new member. */
-static void context_make(struct core_change *r, struct buf *json)
+static void encode_context(struct core_member_change *r, struct buf *json)
 {
     ensure(r->op != CORE_MEMBER_REMOVE); /* has none */
     struct member m;
@@ -129,7 +130,7 @@ static void context_make(struct core_change *r, struct buf *json)
         return;
     }
     member_init(&m);
-    strs_copy(&m.peer_urls, r->peer_urls);
+    strv_copy(&m.peer_urls, r->peer_urls);
     if (is_add) {
         r->member_id = member_id_compute(r->peer_urls, "", r->unix_s);
         m.is_learner = r->op == CORE_MEMBER_ADD_LEARNER;
@@ -152,11 +153,11 @@ static enum raft_conf_change_type change_type(enum core_member_op op)
     return RAFT_CONF_ADD_NODE;
 }
 
-static int entry_propose(struct core *c, struct core_change *r)
+static int entry_propose(struct core *c, struct core_member_change *r)
 {
     struct buf json = BUF_INIT, bytes = BUF_INIT;
     if (r->op != CORE_MEMBER_REMOVE) {
-        context_make(r, &json);
+        encode_context(r, &json);
     }
     r->req.id = core_new_id(c);
     const struct raft_conf_change cc = {
@@ -165,7 +166,7 @@ static int entry_propose(struct core *c, struct core_change *r)
         .node_id = r->member_id,
         .context = buf_slice(&json),
     };
-    raftpb_conf_change_encode(&bytes, &cc, c->config.level->rules->emission);
+    raftpb_conf_change_encode(&bytes, &cc, c->config.level->rules->encoding);
     int err = core_propose_change(c, &r->req, buf_slice(&bytes));
     buf_deinit(&json);
     buf_deinit(&bytes);
@@ -175,20 +176,20 @@ static int entry_propose(struct core *c, struct core_change *r)
 static void propose(struct core *c, struct core_request *r)
 {
     ensure(!list_node_is_linked(&r->node));
-    struct core_change *change = core_change_of(r);
-    int err = may(c, change);
+    struct core_member_change *change = core_member_change_of(r);
+    int err = check_change(c, change);
     if (err == 0) {
         r->deadline_ms = UINT64_MAX; /* as in etcd: only the client gives up */
         err = entry_propose(c, change);
     }
     if (err != 0) {
-        core_reply_now(c, r, err);
+        core_reply_with_rev(c, r, err);
     }
 }
 
 void core_conf_request(struct core *c, struct core_request *r)
 {
-    if (core_change_of(r)->op == CORE_MEMBER_PROMOTE) {
+    if (core_member_change_of(r)->op == CORE_MEMBER_PROMOTE) {
         core_catch_up(c, r, propose); /* its member may be in what is not applied yet */
     } else {
         propose(c, r);

@@ -14,11 +14,11 @@ static const size_t sizes[] = {
     [CORE_DEFRAG] = sizeof(struct core_defrag),
     [CORE_SET_QUOTA] = sizeof(struct core_quota_set),
     [CORE_CATCH_UP] = sizeof(struct core_request),
-    [CORE_CONF_CHANGE] = sizeof(struct core_change),
+    [CORE_CONF_CHANGE] = sizeof(struct core_member_change),
     [CORE_TRANSFER_LEADER] = sizeof(struct core_transfer),
-    [CORE_RAISE_LEVEL] = sizeof(struct core_request),
+    [CORE_RAISE_COMPAT_VERSION] = sizeof(struct core_request),
     [CORE_LEASE_RENEW] = sizeof(struct core_renewal),
-    [CORE_OWN] = sizeof(struct core_own),
+    [CORE_INTERNAL] = sizeof(struct core_internal),
     [CORE_FORWARDED] = sizeof(struct core_request),
 };
 
@@ -41,7 +41,7 @@ static bool is_alarm_list(struct slice body)
     return s.err == 0 && !has_action;
 }
 
-static bool is_question(const struct core_proposal *p)
+static bool is_read_only(const struct core_proposal *p)
 {
     switch (p->which) {
     case WIRE_INTERNAL_AUTHENTICATE:
@@ -55,7 +55,7 @@ static bool is_question(const struct core_proposal *p)
     }
 }
 
-bool core_request_writes(struct core_request *r)
+bool core_request_is_write(struct core_request *r)
 {
     switch (r->kind) {
     case CORE_RANGE:
@@ -65,14 +65,14 @@ bool core_request_writes(struct core_request *r)
     case CORE_HASH_KV:
     case CORE_VIEW:
     case CORE_CATCH_UP: return false;
-    case CORE_PROPOSE: return !is_question(core_proposal_of(r));
+    case CORE_PROPOSE: return !is_read_only(core_proposal_of(r));
     case CORE_DEFRAG:
     case CORE_SET_QUOTA:
     case CORE_CONF_CHANGE:
     case CORE_TRANSFER_LEADER:
-    case CORE_RAISE_LEVEL:
+    case CORE_RAISE_COMPAT_VERSION:
     case CORE_LEASE_RENEW:
-    case CORE_OWN:
+    case CORE_INTERNAL:
     case CORE_FORWARDED: return true;
     }
     return true;

@@ -14,7 +14,7 @@
 #include "state_machine/state_machine.h"
 
 struct core;
-struct core_line;
+struct core_client_queue;
 
 enum core_kind {
     CORE_PROPOSE,   /* core_proposal: through the log; answered when it is applied */
@@ -28,13 +28,13 @@ enum core_kind {
     CORE_SET_QUOTA, /* core_quota_set: of this member, from now on */
     CORE_CATCH_UP,  /* core_request: applied >= what is committed now; ERR_RPC_TIMEOUT_WAIT_APPLIED
                       after 1 s */
-    CORE_CONF_CHANGE,     /* core_change; no time-out */
+    CORE_CONF_CHANGE,     /* core_member_change; no time-out */
     CORE_TRANSFER_LEADER, /* core_transfer; no time-out */
-    CORE_RAISE_LEVEL, /* core_request: this member reports one minor more (architecture.md, Levels)
+    CORE_RAISE_COMPAT_VERSION, /* core_request: this member reports one minor more (architecture.md, Levels)
                        */
-    CORE_LEASE_RENEW, /* core_renewal; no time-out while its revocation is waited for */
-    CORE_OWN,         /* private: what the member itself proposes */
-    CORE_FORWARDED,   /* private: another member's proposal, for which nobody waits here */
+    CORE_LEASE_RENEW,          /* core_renewal; no time-out while its revocation is waited for */
+    CORE_INTERNAL,             /* private: what the member itself proposes */
+    CORE_FORWARDED,            /* private: another member's proposal, for which nobody waits here */
 };
 
 /* The bytes of an entry on its way to raft.  Private to core. */
@@ -51,13 +51,14 @@ struct core_request {
     /* Out. */
     int err;
     int64_t header_rev;
-    uint64_t log_index; /* of a proposal that was applied: its entry's; else 0 */
-    uint64_t point_ms;  /* of a read: its point was reached; else 0 */
+    uint64_t log_index;     /* of a proposal that was applied: its entry's; else 0 */
+    uint64_t read_start_ms; /* of a read: its point was reached; else 0 */
 
     /* The caller's: what the driver calls with the reply, on the main loop. */
     void (*on_reply)(struct core_request *r);
     void *user;
-    bool has_most;   /* its client has more than his part, and core_is_crowded: it is refused */
+    bool
+        is_over_fair_share; /* its client has more than his part, and core_is_overloaded: it is refused */
     uint64_t client; /* a number for whoever asks; proposals of one go in order.  0: nobody */
 
     /* Private. */
@@ -69,12 +70,13 @@ struct core_request {
     /* Read round, applied index, position in the file; of a proposal its place in the queue, then
      * the round in which raft got it. */
     uint64_t wait;
-    uint64_t submitted_ns;  /* driver's (stages.c) */
-    struct core_line *line; /* a proposal that waits for raft: its client's own, or NULL */
-    raft_term given_term;   /* a proposal: when raft got it */
-    uint64_t given_to;      /* the leader then; 0: it leads no more, and the outcome is unknown */
+    uint64_t submitted_ns; /* driver's (latency_stages.c) */
+    struct core_client_queue
+        *client_queue;       /* a proposal that waits for raft: its client's own, or NULL */
+    raft_term proposed_term; /* a proposal: when raft got it */
+    uint64_t proposed_to;    /* the leader then; 0: it leads no more, and the outcome is unknown */
     /* Goes on with it when what it waits for is there; NULL: it is answered then. */
-    void (*go_on)(struct core *c, struct core_request *r);
+    void (*resume)(struct core *c, struct core_request *r);
     struct core_entry entry;
 };
 
@@ -84,15 +86,15 @@ struct core_proposal {
     uint32_t which;         /* enum wire_internal_field */
     struct slice body;      /* the request's own bytes; copied */
     uint64_t quota_cost;    /* client-api 2.5.1; 0 = none */
-    int refusal;            /* not 0: it is refused with that, unless the quota refuses it */
+    int reject_err;         /* not 0: it is refused with that, unless the quota refuses it */
     bool wants_physical;    /* a compaction: answered when the records are out of the file */
     struct slice username;  /* in whose name, into the entry; copied */
     uint64_t auth_revision; /* the same */
     /* Out. */
     struct buf *response; /* the body behind the header is appended; NULL: not wanted */
     /* Private. */
-    size_t held_bytes; /* of the body, counted */
-    bool is_finished;  /* physical: records are gone, the commit is not there */
+    size_t counted_bytes; /* of the body, counted */
+    bool is_finished;     /* physical: records are gone, the commit is not there */
 };
 
 /* At a linearizable point, or at once. */
@@ -102,7 +104,7 @@ struct core_read {
     bool is_serializable; /* no ReadIndex round */
     /* Who asks, and must have the keys (BARRIER: must be somebody).  Looked at when the point is
      * reached.  NULL: the member itself. */
-    const struct auth_caller *caller;
+    const struct auth_credentials *caller;
     const struct wire_range_req *range;
     const struct wire_txn_req *txn;
     /* Out. */
@@ -110,7 +112,7 @@ struct core_read {
     struct buf *response;   /* TXN_READ: the body behind the header is appended */
     /* Private. */
     uint64_t auth_revision;         /* under which it was permitted */
-    uint32_t epoch;                 /* of the database that it reads */
+    uint32_t db_generation;         /* of the database that it reads */
     struct mvcc_values *values;     /* RANGE */
     struct mvcc_txn_read *txn_read; /* TXN_READ */
 };
@@ -130,13 +132,13 @@ struct core_view {
 
 struct core_defrag {
     struct core_request req;
-    uint64_t squeeze; /* private: of the machine; 0: it has not begun */
+    uint64_t ticket; /* private: of the machine; 0: it has not begun */
 };
 
 struct core_quota_set {
     struct core_request req;
-    int64_t bytes; /* in; as the flag: 0 default, negative none */
-    bool is_kept;  /* out: the next start has it, too, if the flag stays what it is */
+    int64_t bytes;     /* in; as the flag: 0 default, negative none */
+    bool is_persisted; /* out: the next start has it, too, if the flag stays what it is */
 };
 
 enum core_member_op {
@@ -154,11 +156,11 @@ enum core_member_op {
  * ERR_RPC_LEARNER_NOT_READY, ERR_RPC_TIMEOUT_WAIT_APPLIED.  Refused where it is applied:
  * ERR_RPC_MEMBER_EXISTS, ERR_RPC_PEER_URL_EXISTS, ERR_RPC_MEMBER_NOT_FOUND,
  * ERR_RPC_MEMBER_NOT_LEARNER, ERR_RPC_TOO_MANY_LEARNERS. */
-struct core_change {
+struct core_member_change {
     struct core_request req;
     enum core_member_op op;
     uint64_t member_id;           /* out of an add: its id */
-    const struct strs *peer_urls; /* add, update; checked by urls_check */
+    const struct strv *peer_urls; /* add, update; checked by urls_check */
     int64_t unix_s;               /* add; the wall clock, for the id */
 };
 
@@ -175,8 +177,8 @@ struct core_renewal {
     struct core_request req;
     /* In. */
     int64_t lease_id;
-    const struct auth_caller *caller; /* as of core_read */
-    bool is_from_peer;                /* by the peer port, after catching up */
+    const struct auth_credentials *caller; /* as of core_read */
+    bool is_from_peer;                     /* by the peer port, after catching up */
     /* Out. */
     int64_t ttl_s;
     /* Private. */
@@ -193,7 +195,7 @@ union core_any_request {
     struct core_view view;
     struct core_defrag defrag;
     struct core_quota_set quota;
-    struct core_change change;
+    struct core_member_change change;
     struct core_transfer transfer;
     struct core_renewal renewal;
 };
@@ -202,7 +204,7 @@ union core_any_request {
 void core_request_init(struct core_request *r, enum core_kind kind);
 /* Would it change keys, leases, users, members, or the member itself?  Some proposals only ask:
  * etcd answers them behind all writes. */
-bool core_request_writes(struct core_request *r);
+bool core_request_is_write(struct core_request *r);
 
 /* ---- the kind's struct of a request ---- */
 
@@ -242,10 +244,10 @@ static inline struct core_view *core_view_of(struct core_request *r)
     return container_of(r, struct core_view, req);
 }
 
-static inline struct core_change *core_change_of(struct core_request *r)
+static inline struct core_member_change *core_member_change_of(struct core_request *r)
 {
     ensure(r->kind == CORE_CONF_CHANGE);
-    return container_of(r, struct core_change, req);
+    return container_of(r, struct core_member_change, req);
 }
 
 static inline struct core_transfer *core_transfer_of(struct core_request *r)

@@ -23,51 +23,53 @@
 void core_install_begin(struct core *c, const struct replica_install *in)
 {
     ensure(c->install.stage == CORE_INSTALL_NONE);
-    ensure(in->meta.index > machine_applied(c->machine));
+    ensure(in->meta.index > state_machine_applied(c->machine));
     log_info("applying snapshot",
              LOG_U64("current-snapshot-index", replica_snapshot_index(c->replica)),
-             LOG_U64("current-applied-index", machine_applied(c->machine)),
+             LOG_U64("current-applied-index", state_machine_applied(c->machine)),
              LOG_U64("incoming-leader-snapshot-index", in->meta.index),
              LOG_U64("incoming-leader-snapshot-term", in->meta.term));
-    machine_freeze(c->machine, in->meta.index);
-    c->install.stage = CORE_INSTALL_WRITES;
+    state_machine_freeze(c->machine, in->meta.index);
+    c->install.stage = CORE_INSTALL_WRITING;
 }
 
 void core_install_written(struct core *c, struct replica_install *in)
 {
-    ensure(c->install.stage == CORE_INSTALL_WRITES);
+    ensure(c->install.stage == CORE_INSTALL_WRITING);
     ensure(c->install.snapshot == NULL);
     c->install.snapshot = in;
-    c->install.stage = CORE_INSTALL_WAITS;
+    c->install.stage = CORE_INSTALL_WAITING;
 }
 
-struct replica_install *core_install_take(struct core *c)
+struct replica_install *core_install_poll(struct core *c)
 {
-    if (c->install.stage != CORE_INSTALL_WAITS || !machine_is_quiet(c->machine)) {
+    if (c->install.stage != CORE_INSTALL_WAITING || !state_machine_is_io_idle(c->machine)) {
         return NULL;
     }
-    ensure(machine_is_frozen(c->machine));
+    ensure(state_machine_is_frozen(c->machine));
     ensure(c->install.snapshot != NULL);
-    c->install.stage = CORE_INSTALL_RUNS;
+    c->install.stage = CORE_INSTALL_RUNNING;
     return c->install.snapshot;
 }
 
-static void take_over(struct core *c, struct epoch *epoch, const struct raft_snapshot_meta *meta)
+static void switch_database(struct core *c, struct db_generation *epoch,
+                            const struct raft_snapshot_meta *meta)
 {
-    bool was_undecided = semver_is_undecided(apply_cluster_version(machine_state(c->machine)));
-    machine_replace(c->machine, epoch, meta->index, meta->term);
-    ensure(machine_applied(c->machine) == meta->index);
+    bool was_undecided =
+        semver_is_undecided(apply_cluster_version(state_machine_applier(c->machine)));
+    state_machine_replace(c->machine, epoch, meta->index, meta->term);
+    ensure(state_machine_applied(c->machine) == meta->index);
     core_leases_changed(c);
     core_cluster_replaced(c);
-    core_level_follow(c, was_undecided);
+    core_compat_follow_cluster(c, was_undecided);
     core_reads_restart(c);
-    core_tasks_restart(c);
-    c->install.is_new = true;
+    core_maintenance_restart(c);
+    c->install.is_db_replaced = true;
 }
 
-void core_installed(struct core *c, struct epoch *epoch, int err)
+void core_installed(struct core *c, struct db_generation *epoch, int err)
 {
-    ensure(c->install.stage == CORE_INSTALL_RUNS);
+    ensure(c->install.stage == CORE_INSTALL_RUNNING);
     struct replica_install *in = c->install.snapshot;
     c->install.snapshot = NULL;
     c->install.stage = CORE_INSTALL_NONE;
@@ -76,14 +78,14 @@ void core_installed(struct core *c, struct epoch *epoch, int err)
         replica_install_free(in);
         return;
     }
-    take_over(c, epoch, &in->meta);
+    switch_database(c, epoch, &in->meta);
     /* What the member itself has proposed may be in the snapshot: it is looked at, and proposed,
      * anew.  Clients' requests wait for their time-out: nobody can tell what became of them. */
-    core_own_forget(c);
+    core_internal_abandon(c);
     replica_installed(c->replica, &in->meta);
     log_info("applied snapshot",
              LOG_U64("current-snapshot-index", replica_snapshot_index(c->replica)),
-             LOG_U64("current-applied-index", machine_applied(c->machine)),
+             LOG_U64("current-applied-index", state_machine_applied(c->machine)),
              LOG_U64("incoming-leader-snapshot-index", in->meta.index),
              LOG_U64("incoming-leader-snapshot-term", in->meta.term));
     replica_install_free(in);
@@ -98,19 +100,19 @@ void core_install_deinit(struct core *c)
 
 bool core_is_installing(const struct core *c)
 {
-    return c->install.stage == CORE_INSTALL_RUNS;
+    return c->install.stage == CORE_INSTALL_RUNNING;
 }
 
 void core_install_check(const struct core *c)
 {
-    ensure(machine_is_frozen(c->machine) == (c->install.stage != CORE_INSTALL_NONE) ||
+    ensure(state_machine_is_frozen(c->machine) == (c->install.stage != CORE_INSTALL_NONE) ||
            c->fatal != 0);
 }
 
-bool core_epoch_take(struct core *c)
+bool core_consume_db_replaced(struct core *c)
 {
-    bool is_new = c->install.is_new;
-    c->install.is_new = false;
+    bool is_new = c->install.is_db_replaced;
+    c->install.is_db_replaced = false;
     return is_new;
 }
 
@@ -118,13 +120,15 @@ bool core_epoch_take(struct core *c)
 
 void core_snapshot_maybe(struct core *c)
 {
-    if (replica_wants_save(c->replica, machine_applied(c->machine)) && !c->is_out_of_space &&
-        !core_is_commit_blocked(c) && c->now_ms >= c->save_again_ms && !core_is_log_held(c)) {
-        ensure(!machine_is_frozen(c->machine));
+    if (replica_should_save(c->replica, state_machine_applied(c->machine)) &&
+        !c->is_disk_exhausted && !core_is_commit_blocked(c) && c->now_ms >= c->save_retry_ms &&
+        !core_is_log_held(c)) {
+        ensure(!state_machine_is_frozen(c->machine));
         struct buf json = BUF_INIT;
-        v2store_encode(&json, core_members(c), apply_cluster_version(machine_state(c->machine)));
-        replica_save_begin(c->replica, machine_applied(c->machine),
-                           machine_applied_term(c->machine), &json);
+        v2store_encode(&json, core_members(c),
+                       apply_cluster_version(state_machine_applier(c->machine)));
+        replica_save_begin(c->replica, state_machine_applied(c->machine),
+                           state_machine_applied_term(c->machine), &json);
     }
-    replica_save_step(c->replica, backend_committed_index(machine_backend(c->machine)));
+    replica_save_step(c->replica, backend_committed_index(state_machine_backend(c->machine)));
 }

@@ -21,29 +21,29 @@
  */
 #include "core/internal.h"
 
-enum { STAY_TICKS = 2 };
+enum { LINGER_TICKS = 2 };
 
-void core_leave(struct core *c)
+void core_prepare_stop(struct core *c)
 {
     uint64_t timeout_ms = core_request_timeout_ms(c);
-    if (c->stop.end_ms != 0) {
+    if (c->stop.deadline_ms != 0) {
         return;
     }
-    c->stop.end_ms = c->now_ms + timeout_ms;
-    replica_leave_begin(c->replica, timeout_ms);
+    c->stop.deadline_ms = c->now_ms + timeout_ms;
+    replica_step_down_begin(c->replica, timeout_ms);
 }
 
 void core_stop(struct core *c)
 {
-    core_leave(c);
-    c->stop.is_asked = true;
-    core_answer_all(c, &c->stop.parked, ERR_RPC_STOPPED);
+    core_prepare_stop(c);
+    c->stop.is_requested = true;
+    core_abort_all(c, &c->stop.parked, ERR_RPC_STOPPED);
 }
 
-bool core_finishes(const struct core *c)
+bool core_is_draining(const struct core *c)
 {
-    ensure(c->stop.end_ms != 0 || !c->stop.is_asked);
-    return c->stop.is_asked && !c->is_stopping;
+    ensure(c->stop.deadline_ms != 0 || !c->stop.is_requested);
+    return c->stop.is_requested && !c->is_stopping;
 }
 
 /* What is left is answered; nothing new begins. */
@@ -51,20 +51,20 @@ static void stop_now(struct core *c)
 {
     ensure(!c->is_stopping); /* once */
     c->is_stopping = true;
-    replica_end(c->replica);
-    machine_end(c->machine);
+    replica_stop(c->replica);
+    state_machine_shutdown(c->machine);
     core_quota_stop(c);
     core_proposals_stop(c);
     core_transfers_stop(c);
     core_leases_stop(c);
     core_reads_stop(c);
-    core_tasks_stop(c);
+    core_maintenance_stop(c);
 }
 
 void core_parked_expire(struct core *c)
 {
     struct core_request *r;
-    while ((r = core_expired(c, &c->stop.parked)) != NULL) {
+    while ((r = core_first_expired(c, &c->stop.parked)) != NULL) {
         core_reply(c, r, ERR_RPC_TIMEOUT);
     }
 }
@@ -82,14 +82,15 @@ void core_stop_init(struct core *c)
 void core_fence(struct core *c)
 {
     c->is_fenced = true;
-    if (!c->stop.is_asked && c->fatal == 0) {
+    if (!c->stop.is_requested && c->fatal == 0) {
         core_proposals_park(c, &c->stop.parked);
     }
     if (!c->is_stopping) {
-        replica_leave_stop(c->replica);
+        replica_step_down_cancel(c->replica);
         stop_now(c);
     }
-    if (machine_is_frozen(c->machine)) { /* the leader has a newer copy, so ours is not the last */
+    if (state_machine_is_frozen(
+            c->machine)) { /* the leader has a newer copy, so ours is not the last */
         core_fail(c, ERR_NOT_FOUND,
                   "the data files were lost while a snapshot was being installed");
     }
@@ -97,24 +98,24 @@ void core_fence(struct core *c)
 
 int core_stop_admit(const struct core *c, const struct core_request *r)
 {
-    if (!c->is_fenced || c->stop.is_asked || c->fatal != 0) {
+    if (!c->is_fenced || c->stop.is_requested || c->fatal != 0) {
         return ERR_RPC_STOPPED;
     }
     if (r->kind != CORE_VIEW) {
         return ERR_RPC_DATA_FILES_LOST;
     }
-    return core_is_crowded(c) ? ERR_RPC_TOO_MANY_REQUESTS : 0;
+    return core_is_overloaded(c) ? ERR_RPC_TOO_MANY_REQUESTS : 0;
 }
 
 void core_stop_failed(struct core *c)
 {
     ensure(c->fatal != 0);
-    if (core_finishes(c)) {
-        replica_leave_stop(c->replica);
+    if (core_is_draining(c)) {
+        replica_step_down_cancel(c->replica);
         stop_now(c);
     } else if (c->is_fenced) {
-        core_answer_all(c, &c->stop.parked, ERR_RPC_STOPPED);
-        core_tasks_stop(c);
+        core_abort_all(c, &c->stop.parked, ERR_RPC_STOPPED);
+        core_maintenance_stop(c);
     }
 }
 
@@ -126,17 +127,18 @@ static bool has_quorum(const struct core *c)
 
 void core_stop_step(struct core *c)
 {
-    if (replica_is_leaving(c->replica)) {
-        if (replica_leave_step(c->replica)) {
+    if (replica_is_stepping_down(c->replica)) {
+        if (replica_step_down_poll(c->replica)) {
             return;
         }
-        if (replica_leader(c->replica) != 0 && !replica_leads(c->replica)) {
-            c->stop.stay_ms = c->now_ms + STAY_TICKS * (uint64_t)c->config.log.heartbeat_ms;
+        if (replica_leader(c->replica) != 0 && !replica_is_leader(c->replica)) {
+            c->stop.linger_until_ms =
+                c->now_ms + LINGER_TICKS * (uint64_t)c->config.replica.heartbeat_ms;
         }
     }
-    bool has_time = c->now_ms < c->stop.end_ms;
+    bool has_time = c->now_ms < c->stop.deadline_ms;
     bool has_work = (core_has_proposals(c) || core_has_reads(c)) && has_quorum(c);
-    if (core_finishes(c) && !(has_time && (c->now_ms < c->stop.stay_ms || has_work))) {
+    if (core_is_draining(c) && !(has_time && (c->now_ms < c->stop.linger_until_ms || has_work))) {
         stop_now(c);
     }
 }

@@ -20,15 +20,15 @@ void core_transfer(struct core *c, struct core_request *r)
     uint64_t to = core_transfer_of(r)->member_id;
     const struct member *m = membership_find(core_members(c), to);
     r->deadline_ms = UINT64_MAX;
-    r->header_rev = machine_rev(c->machine);
-    if (!replica_leads(c->replica)) {
+    r->header_rev = state_machine_rev(c->machine);
+    if (!replica_is_leader(c->replica)) {
         core_reply(c, r, ERR_RPC_NOT_LEADER);
     } else if (m == NULL || m->is_learner) {
         core_reply(c, r, ERR_RPC_BAD_TRANSFEREE);
     } else if (to == c->member_id) {
         core_reply(c, r, 0);
     } else {
-        replica_hand_over(c->replica, to);
+        replica_transfer_leadership(c->replica, to);
         r->stage = CORE_STAGE_TRANSFER;
         list_push_back(&c->transfers.waiting, &r->node);
     }
@@ -41,9 +41,10 @@ void core_transfers_check(struct core *c, bool is_tick)
         ensure(r->stage == CORE_STAGE_TRANSFER);
         uint64_t to = core_transfer_of(r)->member_id;
         if (replica_leader(c->replica) == to) {
-            replica_log_handed_over(c->replica);
+            replica_log_transfer_finished(c->replica);
             core_reply(c, r, 0);
-        } else if (is_tick && replica_leads(c->replica) && replica_transferee(c->replica) != to) {
+        } else if (is_tick && replica_is_leader(c->replica) &&
+                   replica_transferee(c->replica) != to) {
             core_reply(c, r, ERR_RPC_TIMEOUT_LEADER_TRANSFER); /* raft has given it up */
         }
     }
@@ -52,6 +53,6 @@ void core_transfers_check(struct core *c, bool is_tick)
 void core_transfers_stop(struct core *c)
 {
     ensure(c->is_stopping);
-    core_answer_all(c, &c->transfers.waiting, ERR_RPC_STOPPED);
+    core_abort_all(c, &c->transfers.waiting, ERR_RPC_STOPPED);
     ensure(list_is_empty(&c->transfers.waiting));
 }

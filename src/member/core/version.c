@@ -8,8 +8,8 @@
  *             its term has begun, and proposes what they all can (peer-protocol 6.4). A member is
  *             what its level says:
  *
- *     started (again)        the cluster's; one above with rises_by_itself
- *     core_raise_level       one above
+ *     started (again)        the cluster's; one above with auto_upgrade
+ *     core_raise_compat_version       one above
  *     the cluster rises      with it
  *     the cluster is told    nothing happens to who runs: whoever is started again is what the
  *     to go back (6.5)       cluster is then, as an etcd whose program was replaced; when all are,
@@ -20,7 +20,7 @@
  */
 #include <stdio.h>
 
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
 #include "core/internal.h"
 
@@ -63,7 +63,7 @@ static void propose_version(struct core *c, struct semver v)
     ensure(!semver_is_none(v));
     struct buf body = BUF_INIT;
     char text[SEMVER_TEXT_MAX];
-    bool is_first = semver_is_none(apply_cluster_version(machine_state(c->machine)));
+    bool is_first = semver_is_none(apply_cluster_version(state_machine_applier(c->machine)));
     v.patch = 0;
     semver_format(v, text);
     wire_append_bytes(&body, 1, slice_cstr(text));
@@ -73,12 +73,12 @@ static void propose_version(struct core *c, struct semver v)
                  LOG_STR("cluster-version", text));
     } else {
         char from[SEMVER_TEXT_MAX];
-        version_short(apply_cluster_version(machine_state(c->machine)), from);
+        version_short(apply_cluster_version(state_machine_applier(c->machine)), from);
         log_info("updating cluster version using v3 API", LOG_STR("from", from),
                  LOG_STR("to", text));
     }
     c->versions.is_proposed = true;
-    core_propose_own(c, WIRE_INTERNAL_CLUSTER_VERSION_SET, buf_slice(&body), version_done);
+    core_propose_internal(c, WIRE_INTERNAL_CLUSTER_VERSION_SET, buf_slice(&body), version_done);
     buf_deinit(&body);
 }
 
@@ -86,7 +86,7 @@ static void propose_version(struct core *c, struct semver v)
 
 /* Of a member, or none. */
 static struct semver version_of(const struct core *c, uint64_t id,
-                                const struct core_version *versions, size_t count)
+                                const struct core_member_version *versions, size_t count)
 {
     if (id == c->member_id) {
         return own_version(c);
@@ -100,19 +100,20 @@ static struct semver version_of(const struct core *c, uint64_t id,
 }
 
 /* The lowest and the highest of all members; none when one could not be asked. */
-struct span {
+struct version_range {
     struct semver low;
     struct semver high;
 };
 
-static struct span span_of(const struct core *c, const struct core_version *versions, size_t count)
+static struct version_range
+version_range_of(const struct core *c, const struct core_member_version *versions, size_t count)
 {
-    struct span all = {.low = {0}};
-    for (size_t i = 0; i < machine_members(c->machine)->count; i++) {
+    struct version_range all = {.low = {0}};
+    for (size_t i = 0; i < state_machine_members(c->machine)->count; i++) {
         struct semver v =
-            version_of(c, machine_members(c->machine)->members[i].id, versions, count);
+            version_of(c, state_machine_members(c->machine)->members[i].id, versions, count);
         if (semver_is_none(v)) {
-            return (struct span){.low = {0}};
+            return (struct version_range){.low = {0}};
         }
         if (semver_is_none(all.low) || semver_compare(v, all.low) < 0) {
             all.low = v;
@@ -125,7 +126,7 @@ static struct span span_of(const struct core *c, const struct core_version *vers
     return all;
 }
 
-static bool is_minor(struct semver a, struct semver b)
+static bool is_same_minor(struct semver a, struct semver b)
 {
     return a.major == b.major && a.minor == b.minor;
 }
@@ -135,12 +136,13 @@ static bool is_one_below(struct semver low, struct semver high)
     return low.major == high.major && low.minor + 1 == high.minor;
 }
 
-static bool all_are(const struct core *c, struct semver want, const struct core_version *versions,
-                    size_t count)
+static bool all_members_at(const struct core *c, struct semver want,
+                           const struct core_member_version *versions, size_t count)
 {
-    for (size_t i = 0; i < machine_members(c->machine)->count; i++) {
-        if (!is_minor(version_of(c, machine_members(c->machine)->members[i].id, versions, count),
-                      want)) {
+    for (size_t i = 0; i < state_machine_members(c->machine)->count; i++) {
+        if (!is_same_minor(
+                version_of(c, state_machine_members(c->machine)->members[i].id, versions, count),
+                want)) {
             return false;
         }
     }
@@ -153,7 +155,7 @@ static struct semver decide_downgrade(struct semver cluster, struct semver low,
 {
     ensure(d->enabled);
     struct semver none = {0}, target = {0};
-    if (semver_parse(slice_cstr(d->target), &target) != 0 || is_minor(target, cluster)) {
+    if (semver_parse(slice_cstr(d->target), &target) != 0 || is_same_minor(target, cluster)) {
         return none;
     }
     if (!is_one_below(target, cluster) || !is_one_below(target, low)) {
@@ -166,15 +168,15 @@ static struct semver decide_downgrade(struct semver cluster, struct semver low,
 /* A directory of 3.4: that etcd may still take it back. */
 static bool is_held_at_3_4(const struct core *c, struct semver cluster, struct semver low)
 {
-    struct semver oldest = level_rules(LEVEL_3_5)->version;
+    struct semver oldest = compat_rules(COMPAT_3_5)->version;
     return !semver_is_undecided(cluster) && semver_compare(cluster, oldest) < 0 &&
-           is_minor(low, oldest) && !c->config.rises_by_itself && !c->versions.leaves_3_4;
+           is_same_minor(low, oldest) && !c->config.auto_upgrade && !c->versions.may_leave_3_4;
 }
 
-static struct semver decide(const struct core *c, const struct span *all)
+static struct semver decide(const struct core *c, const struct version_range *all)
 {
-    struct semver cluster = apply_cluster_version(machine_state(c->machine));
-    struct schema_downgrade d = apply_downgrade(machine_state(c->machine));
+    struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
+    struct schema_downgrade d = apply_downgrade(state_machine_applier(c->machine));
     struct semver none = {0}, low = all->low;
     if (semver_is_none(cluster)) {
         return semver_is_none(low) ? CLUSTER_VERSION_MIN : low;
@@ -185,7 +187,7 @@ static struct semver decide(const struct core *c, const struct span *all)
     if (d.enabled) {
         return decide_downgrade(cluster, low, &d);
     }
-    if (semver_is_misled(cluster, low, all->high) || is_held_at_3_4(c, cluster, low)) {
+    if (semver_is_misdetected(cluster, low, all->high) || is_held_at_3_4(c, cluster, low)) {
         return none;
     }
     low.patch = 0;
@@ -193,79 +195,80 @@ static struct semver decide(const struct core *c, const struct span *all)
 }
 
 /* Everybody is what the cluster was told to go back to. */
-static void downgrade_end_maybe(struct core *c, const struct core_version *versions, size_t count)
+static void maybe_finish_downgrade(struct core *c, const struct core_member_version *versions,
+                                   size_t count)
 {
-    struct schema_downgrade d = apply_downgrade(machine_state(c->machine));
+    struct schema_downgrade d = apply_downgrade(state_machine_applier(c->machine));
     struct semver target;
     if (!d.enabled || c->versions.is_downgrade_proposed ||
         semver_parse(slice_cstr(d.target), &target) != 0 ||
-        !is_minor(target, apply_cluster_version(machine_state(c->machine))) ||
-        !all_are(c, target, versions, count)) {
+        !is_same_minor(target, apply_cluster_version(state_machine_applier(c->machine))) ||
+        !all_members_at(c, target, versions, count)) {
         return;
     }
     log_info("the cluster has been downgraded", LOG_STR("cluster-version", d.target));
     struct buf body = BUF_INIT; /* enabled: false, without a version */
     c->versions.is_downgrade_proposed = true;
-    core_propose_own(c, WIRE_INTERNAL_DOWNGRADE_INFO_SET, buf_slice(&body), downgrade_done);
+    core_propose_internal(c, WIRE_INTERNAL_DOWNGRADE_INFO_SET, buf_slice(&body), downgrade_done);
     buf_deinit(&body);
 }
 
-void core_versions(struct core *c, const struct core_version *versions, size_t count)
+void core_versions(struct core *c, const struct core_member_version *versions, size_t count)
 {
     ensure(count == 0 || versions != NULL);
-    if (!replica_leads(c->replica) || c->is_stopping) {
+    if (!replica_is_leader(c->replica) || c->is_stopping) {
         return;
     }
-    const struct span all = span_of(c, versions, count);
+    const struct version_range all = version_range_of(c, versions, count);
     struct semver v = decide(c, &all);
     if (!semver_is_none(v) && !c->versions.is_proposed) {
         propose_version(c, v);
     }
-    downgrade_end_maybe(c, versions, count);
+    maybe_finish_downgrade(c, versions, count);
 }
 
-static void storage_version(struct core *c)
+static void update_storage_version(struct core *c)
 {
-    ensure(!machine_is_frozen(c->machine));
-    struct semver before = apply_storage_version(machine_state(c->machine));
-    apply_storage_version_step(machine_state(c->machine));
-    if (semver_compare(before, apply_storage_version(machine_state(c->machine))) != 0) {
-        machine_seal(c->machine);
+    ensure(!state_machine_is_frozen(c->machine));
+    struct semver before = apply_storage_version(state_machine_applier(c->machine));
+    apply_storage_version_step(state_machine_applier(c->machine));
+    if (semver_compare(before, apply_storage_version(state_machine_applier(c->machine))) != 0) {
+        state_machine_seal(c->machine);
     }
 }
 
 void core_version_tick(struct core *c)
 {
-    if (c->now_ms < c->versions.look_ms || machine_is_frozen(c->machine)) {
+    if (c->now_ms < c->versions.next_check_ms || state_machine_is_frozen(c->machine)) {
         return;
     }
-    c->versions.look_ms = c->now_ms + CORE_VERSIONS_MS;
-    if (machine_applied(c->machine) > 0) {
-        storage_version(c);
+    c->versions.next_check_ms = c->now_ms + CORE_VERSIONS_MS;
+    if (state_machine_applied(c->machine) > 0) {
+        update_storage_version(c);
     }
-    if (!replica_leads(c->replica) || machine_members(c->machine)->count == 0) {
+    if (!replica_is_leader(c->replica) || state_machine_members(c->machine)->count == 0) {
         return;
     }
-    if (machine_members(c->machine)->count == 1) {
+    if (state_machine_members(c->machine)->count == 1) {
         core_versions(c, NULL, 0);
     } else {
         c->versions.is_wanted = true;
     }
 }
 
-void core_versions_look(struct core *c)
+void core_versions_check_soon(struct core *c)
 {
-    c->versions.look_ms = c->now_ms;
+    c->versions.next_check_ms = c->now_ms;
 }
 
 void core_versions_published(struct core *c)
 {
     ensure(!c->versions.is_published); /* once a start */
     c->versions.is_published = true;
-    c->versions.goes_back = apply_downgrade(machine_state(c->machine)).enabled;
+    c->versions.follows_downgrade = apply_downgrade(state_machine_applier(c->machine)).enabled;
 }
 
-bool core_versions_take(struct core *c)
+bool core_consume_wants_versions(struct core *c)
 {
     bool is_wanted = c->versions.is_wanted;
     c->versions.is_wanted = false;
@@ -274,56 +277,56 @@ bool core_versions_take(struct core *c)
 
 /* ---- level ---- */
 
-static void level_set(struct core *c, enum level level)
+static void set_compat_version(struct core *c, enum compat_version level)
 {
-    ensure_lane(LANE_LOOP); /* everybody else looks */
-    const struct level_rules *from = c->config.level->rules, *to = level_rules(level);
+    assert_thread(THREAD_MAIN); /* everybody else looks */
+    const struct compat_rules *from = c->config.level->rules, *to = compat_rules(level);
     if (to == from) {
         return;
     }
-    bool is_up = level > from->level;
+    bool is_up = level > from->compat_version;
     log_info(is_up ? "the level of this member rises" : "the level of this member falls",
              LOG_STR("from", from->server_version), LOG_STR("to", to->server_version));
     c->config.level->rules = to;
-    if (is_up && !to->peers_take_v2_entries) {
-        replica_save_soon(c->replica, true); /* nothing that such a member dies of stays */
+    if (is_up && !to->accepts_v2_entries) {
+        replica_force_save(c->replica, true); /* nothing that such a member dies of stays */
     }
 }
 
-void core_level_follow(struct core *c, bool is_new)
+void core_compat_follow_cluster(struct core *c, bool is_new)
 {
-    struct semver cluster = apply_cluster_version(machine_state(c->machine));
+    struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
     if (semver_is_undecided(cluster)) {
         return;
     }
-    enum level lowest = level_lowest(cluster), highest = level_highest(cluster);
-    enum level now = core_level(c);
+    enum compat_version lowest = compat_lowest(cluster), highest = compat_highest(cluster);
+    enum compat_version now = core_compat_version(c);
     /* Until it has published itself it applies what was before its start. */
-    bool is_starting = is_new || !c->versions.is_published || c->versions.goes_back;
-    if (c->config.rises_by_itself) {
-        level_set(c, highest);
+    bool is_starting = is_new || !c->versions.is_published || c->versions.follows_downgrade;
+    if (c->config.auto_upgrade) {
+        set_compat_version(c, highest);
     } else if (is_starting || now < lowest || now > highest) {
-        level_set(c, lowest);
+        set_compat_version(c, lowest);
     }
 }
 
-void core_level_check(const struct core *c)
+void core_compat_check(const struct core *c)
 {
-    struct semver cluster = apply_cluster_version(machine_state(c->machine));
-    enum level now = core_level(c);
+    struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
+    enum compat_version now = core_compat_version(c);
     ensure(semver_is_undecided(cluster) ||
-           (now >= level_lowest(cluster) && now <= level_highest(cluster)));
+           (now >= compat_lowest(cluster) && now <= compat_highest(cluster)));
 }
 
 void core_version_applied(struct core *c, const struct apply_result *res)
 {
-    struct semver v = apply_cluster_version(machine_state(c->machine));
+    struct semver v = apply_cluster_version(state_machine_applier(c->machine));
     if (res->is_v2 && semver_is_undecided(v)) {
-        level_set(c, LEVEL_3_5); /* what the cluster will be, too */
+        set_compat_version(c, COMPAT_3_5); /* what the cluster will be, too */
     }
     if (res->downgrade_changed) {
-        c->versions.goes_back = false;
-        c->versions.look_ms = c->now_ms; /* the leader does not let it wait */
+        c->versions.follows_downgrade = false;
+        c->versions.next_check_ms = c->now_ms; /* the leader does not let it wait */
     }
     if (!res->version_changed) {
         return;
@@ -331,27 +334,27 @@ void core_version_applied(struct core *c, const struct apply_result *res)
     char text[SEMVER_TEXT_MAX];
     version_short(v, text);
     log_info("cluster version is updated", LOG_STR("cluster-version", text));
-    core_level_follow(c, res->version_decided);
+    core_compat_follow_cluster(c, res->version_decided);
     if (res->version_lowered || res->version_from_v2) {
-        replica_save_soon(c->replica, res->version_from_v2);
+        replica_force_save(c->replica, res->version_from_v2);
     }
 }
 
-void core_raise_level(struct core *c, struct core_request *r)
+void core_raise_compat_version(struct core *c, struct core_request *r)
 {
-    ensure(r->kind == CORE_RAISE_LEVEL);
-    struct semver cluster = apply_cluster_version(machine_state(c->machine));
+    ensure(r->kind == CORE_RAISE_COMPAT_VERSION);
+    struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
     int err = 0;
-    if (apply_downgrade(machine_state(c->machine)).enabled) {
+    if (apply_downgrade(state_machine_applier(c->machine)).enabled) {
         err = ERR_RPC_DOWNGRADE_IN_PROGRESS;
     } else if (semver_is_undecided(cluster)) {
         err = ERR_RPC_DOWNGRADE_NO_CLUSTER_VERSION;
-    } else if (semver_compare(cluster, level_rules(LEVEL_3_5)->version) < 0) {
-        c->versions.leaves_3_4 = true;
+    } else if (semver_compare(cluster, compat_rules(COMPAT_3_5)->version) < 0) {
+        c->versions.may_leave_3_4 = true;
     } else {
-        level_set(c, level_highest(cluster));
+        set_compat_version(c, compat_highest(cluster));
     }
-    c->versions.look_ms = c->now_ms;
-    r->header_rev = machine_rev(c->machine);
+    c->versions.next_check_ms = c->now_ms;
+    r->header_rev = state_machine_rev(c->machine);
     core_reply(c, r, err);
 }

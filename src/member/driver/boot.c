@@ -6,14 +6,14 @@
 
 #include "apply/apply.h"
 #include "base/bytes.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "driver/quota_file.h"
-#include "driver/repair.h"
+#include "driver/db_replace.h"
 #include "driver/v2_check.h"
 #include "membership/bootstrap.h"
-#include "membership/initial.h"
+#include "membership/initial_cluster.h"
 #include "membership/v2store.h"
 #include "snap/snap.h"
 
@@ -30,11 +30,11 @@ struct boot {
 
 static const struct schema_boot *schema_of(const struct boot *b)
 {
-    ensure(b->d->epoch->has_schema);
-    return &b->d->epoch->schema;
+    ensure(b->d->db->has_schema);
+    return &b->d->db->schema;
 }
 
-PRINTF_LIKE(3, 4) static int refuse(struct boot *b, int err, const char *fmt, ...)
+PRINTF_LIKE(3, 4) static int boot_fail(struct boot *b, int err, const char *fmt, ...)
 {
     ensure(err != 0);
     va_list ap;
@@ -44,18 +44,18 @@ PRINTF_LIKE(3, 4) static int refuse(struct boot *b, int err, const char *fmt, ..
     return err;
 }
 
-/* Of what opens or reads the file: what another member's would not have is told apart (driver/repair). */
-static int of_database(int err)
+/* Of what opens or reads the file: what another member's would not have is told apart (driver/db_replace). */
+static int map_database_error(int err)
 {
-    bool is_damage = err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_TRUNCATED ||
-                     err == ERR_MALFORMED || err == ERR_IO;
-    return is_damage ? ERR_DATABASE : err;
+    bool is_corruption = err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_TRUNCATED ||
+                         err == ERR_MALFORMED || err == ERR_IO;
+    return is_corruption ? ERR_DATABASE : err;
 }
 
 /* ---- directories ---- */
 
 /* storage-formats 7.2 */
-static int touch(struct boot *b, const char *dir, const char *what)
+static int check_writable(struct boot *b, const char *dir, const char *kind)
 {
     struct env_disk *disk = b->d->env->disk;
     char *path = env_path_join(dir, ".touch");
@@ -67,8 +67,8 @@ static int touch(struct boot *b, const char *dir, const char *what)
     }
     mem_free(path);
     return err == 0 ? 0
-                    : refuse(b, err, "cannot write to %s directory: open %s/.touch: %s", what, dir,
-                             disk->ops->last_text(disk));
+                    : boot_fail(b, err, "cannot write to %s directory: open %s/.touch: %s", kind,
+                                dir, disk->ops->last_error_text(disk));
 }
 
 static int make_dirs(struct boot *b)
@@ -78,18 +78,18 @@ static int make_dirs(struct boot *b)
     struct env_disk *disk = d->env->disk;
     char *member = env_path_join(d->config.data_dir, "member");
     d->snap_dir = env_path_join(member, "snap");
-    d->is_log_apart = d->config.wal_dir != NULL && d->config.wal_dir[0] != 0;
+    d->has_separate_wal_dir = d->config.wal_dir != NULL && d->config.wal_dir[0] != 0;
     d->wal_dir = wal_dir_of(d->config.data_dir, d->config.wal_dir);
     int err = env_mkdir_all(disk, d->snap_dir, DIR_MODE);
     if (err != 0) {
-        err = refuse(b, err, "cannot access data directory: %s: %s", d->snap_dir,
-                     disk->ops->last_text(disk));
+        err = boot_fail(b, err, "cannot access data directory: %s: %s", d->snap_dir,
+                        disk->ops->last_error_text(disk));
     }
     if (err == 0) {
-        err = touch(b, d->config.data_dir, "data");
+        err = check_writable(b, d->config.data_dir, "data");
     }
     if (err == 0) {
-        err = touch(b, member, "member");
+        err = check_writable(b, member, "member");
     }
     if (err == 0) {
         err = env_sync_parent(disk, d->config.data_dir);
@@ -104,36 +104,36 @@ static int make_dirs(struct boot *b)
     return err;
 }
 
-static int refuse_half_restored(struct boot *b)
+static int reject_partial_restore(struct boot *b)
 {
     const struct driver *d = b->d;
     char *path = env_path_join(d->snap_dir, "db");
-    bool is_reserved = snap_is_reserved(d->env->disk, path);
+    bool is_reserved = snap_is_placeholder(d->env->disk, path);
     mem_free(path);
     if (!is_reserved) {
         return 0;
     }
-    return refuse(b, ERR_CORRUPT,
-                  "a `snapshot restore` into %s has not come to its end: if none is running any "
-                  "more, remove what is in this directory and in that of --wal-dir, and restore "
-                  "again",
-                  d->config.data_dir);
+    return boot_fail(b, ERR_CORRUPT,
+                     "a `snapshot restore` into %s has not come to its end: if none is running any "
+                     "more, remove what is in this directory and in that of --wal-dir, and restore "
+                     "again",
+                     d->config.data_dir);
 }
 
 /* ---- raft snapshot and WAL ---- */
 
-static struct wal_options wal_options_of(struct driver *d, struct wal_detail *detail)
+static struct wal_options wal_options_of(struct driver *d, struct wal_error_text *detail)
 {
     ensure(d->wal_dir != NULL);
-    ensure(d->level.rules != NULL);
+    ensure(d->compat.rules != NULL);
     return (struct wal_options){
         .disk = d->env->disk,
         .dir = d->wal_dir,
         .segment_bytes = d->config.wal_segment_bytes,
-        .emission = d->level.rules->emission,
+        .encoding = d->compat.rules->encoding,
         .no_sync = d->config.no_sync,
-        .zero_spares = true,
-        .kept = d->config.max_wals,
+        .zero_segments = true,
+        .max_segments = d->config.max_wals,
         .detail = detail,
     };
 }
@@ -141,10 +141,10 @@ static struct wal_options wal_options_of(struct driver *d, struct wal_detail *de
 static int find_snapshot(struct boot *b)
 {
     ensure(b->snap.index == 0);
-    struct wal_detail detail = {""};
+    struct wal_error_text detail = {""};
     struct wal_options o = wal_options_of(b->d, &detail);
     int err = wal_newest_snapshot(&o, &b->snap);
-    return err == 0 ? 0 : refuse(b, err, "cannot read the WAL: %s", detail.text);
+    return err == 0 ? 0 : boot_fail(b, err, "cannot read the WAL: %s", detail.text);
 }
 
 /* The leader's database was received, and the crash came before it was put in place (F4). */
@@ -155,25 +155,25 @@ static int catch_up_database(struct boot *b)
     }
     struct driver *d = b->d;
     ensure(d->core == NULL); /* nobody uses the file yet */
-    ensure(d->epoch->store == NULL);
+    ensure(d->db->store == NULL);
     log_info("Recovering from snapshot backend", LOG_U64("snapshot-index", b->snap.index));
-    raft_index behind = schema_of(b)->consistent_index;
-    epoch_close(d->epoch);
+    raft_index db_index = schema_of(b)->consistent_index;
+    db_generation_close(d->db);
     int err = snap_db_install(d->env->disk, d->snap_dir, b->snap.index);
     if (err == 0) {
-        err = epoch_open(d->epoch, b->text);
+        err = db_generation_open(d->db, b->text);
     }
     if (err == 0 && schema_of(b)->consistent_index >= b->snap.index) {
         return 0;
     }
     /* etcd's words for a file that is not there are looked for by its users' scripts. */
-    return refuse(b, err == 0 || err == ERR_NOT_FOUND ? ERR_DATABASE : of_database(err),
-                  "database file (%s/db index %llu) does not match with snapshot (index %llu): "
-                  "%s; " EPOCH_BEGIN_ANEW,
-                  d->snap_dir, (unsigned long long)behind, (unsigned long long)b->snap.index,
-                  err == ERR_NOT_FOUND ? "failed to find database snapshot file (snap: snapshot "
-                                         "file doesn't exist)"
-                                       : err_text(err == 0 ? ERR_MISMATCH : err));
+    return boot_fail(b, err == 0 || err == ERR_NOT_FOUND ? ERR_DATABASE : map_database_error(err),
+                     "database file (%s/db index %llu) does not match with snapshot (index %llu): "
+                     "%s; " DB_GENERATION_RECOVERY_HINT,
+                     d->snap_dir, (unsigned long long)db_index, (unsigned long long)b->snap.index,
+                     err == ERR_NOT_FOUND ? "failed to find database snapshot file (snap: snapshot "
+                                            "file doesn't exist)"
+                                          : err_text(err == 0 ? ERR_MISMATCH : err));
 }
 
 static void drop_stale_tail(struct boot *b)
@@ -188,29 +188,30 @@ static int read_wal(struct boot *b)
 {
     struct driver *d = b->d;
     ensure(d->wal == NULL);
-    struct wal_detail detail = {""};
+    struct wal_error_text detail = {""};
     struct wal_options o = wal_options_of(d, &detail);
     struct raft_entry_id at = {b->snap.term, b->snap.index};
     wal_contents_init(&b->contents);
     int err = wal_recover(&o, at, &d->wal, &b->contents);
     if (err == ERR_LOCKED) {
-        return refuse(b, err, "the WAL in %s is in use by another process: %s", d->wal_dir,
-                      detail.text);
+        return boot_fail(b, err, "the WAL in %s is in use by another process: %s", d->wal_dir,
+                         detail.text);
     }
     if (err != 0) {
-        return refuse(b, err, "cannot read the WAL: %s", detail.text);
+        return boot_fail(b, err, "cannot read the WAL: %s", detail.text);
     }
     if (!b->contents.has_metadata) {
-        return refuse(b, ERR_CORRUPT, "the WAL in %s has no metadata record", d->wal_dir);
+        return boot_fail(b, ERR_CORRUPT, "the WAL in %s has no metadata record", d->wal_dir);
     }
     b->metadata = b->contents.metadata;
     raft_index last = b->snap.index + b->contents.count;
     if (schema_of(b)->consistent_index > last) {
-        return refuse(b, ERR_CORRUPT,
-                      "the database holds entry %llu but the WAL in %s ends at %llu: WAL files are "
-                      "missing; " EPOCH_BEGIN_ANEW,
-                      (unsigned long long)schema_of(b)->consistent_index, d->wal_dir,
-                      (unsigned long long)last);
+        return boot_fail(
+            b, ERR_CORRUPT,
+            "the database holds entry %llu but the WAL in %s ends at %llu: WAL files are "
+            "missing; " DB_GENERATION_RECOVERY_HINT,
+            (unsigned long long)schema_of(b)->consistent_index, d->wal_dir,
+            (unsigned long long)last);
     }
     return 0;
 }
@@ -225,10 +226,10 @@ static bool read_v2store(struct boot *b, struct v2store *out)
         return false;
     }
     snap_file_init(&file);
-    bool is_there = snap_load_newest(b->d->env->disk, b->d->snap_dir, &b->snap, 1, &file) == 0 &&
+    bool is_found = snap_load_newest(b->d->env->disk, b->d->snap_dir, &b->snap, 1, &file) == 0 &&
                     v2store_decode(buf_slice(&file.data), out) == 0;
     snap_file_deinit(&file);
-    return is_there;
+    return is_found;
 }
 
 static struct semver version_in_snap(struct boot *b)
@@ -253,7 +254,7 @@ static bool has_v2_entries(const struct boot *b)
     return false;
 }
 
-static int find_level(struct boot *b)
+static int detect_compat_version(struct boot *b)
 {
     struct semver none = {0};
     struct semver storage =
@@ -262,19 +263,19 @@ static int find_level(struct boot *b)
     if (semver_is_none(schema_of(b)->cluster_version)) {
         v2 = version_in_snap(b);
     }
-    enum level level;
-    int err = level_detect(storage, schema_of(b)->cluster_version, v2, &level);
+    enum compat_version level;
+    int err = compat_detect(storage, schema_of(b)->cluster_version, v2, &level);
     if (err == ERR_NOT_FOUND) { /* it stopped before: only what wrote the log tells */
-        level = has_v2_entries(b) ? LEVEL_3_5 : LEVEL_NEW;
+        level = has_v2_entries(b) ? COMPAT_3_5 : COMPAT_LATEST;
         err = 0;
     }
     if (err == 0) {
-        b->d->level.rules = level_rules(level);
+        b->d->compat.rules = compat_rules(level);
         return 0;
     }
     char text[SEMVER_TEXT_MAX];
     semver_format(semver_is_none(storage) ? schema_of(b)->cluster_version : storage, text);
-    return refuse(b, err, "version \"%s\" is not supported", text);
+    return boot_fail(b, err, "version \"%s\" is not supported", text);
 }
 
 /* ---- store ---- */
@@ -282,8 +283,8 @@ static int find_level(struct boot *b)
 static int make_store(struct boot *b)
 {
     struct driver *d = b->d;
-    ensure(d->epoch->store == NULL);
-    return of_database(epoch_load(d->epoch, driver_random(d), b->text));
+    ensure(d->db->store == NULL);
+    return map_database_error(db_generation_load(d->db, driver_random(d), b->text));
 }
 
 /* etcdctl 3.4's restore leaves the members of the lost cluster in the database and writes the new
@@ -292,17 +293,17 @@ static void adopt_members(struct driver *d, struct membership *from_snap)
 {
     ensure(d->core == NULL);
     ensure(from_snap->count > 0);
-    struct membership *ms = &d->epoch->members;
+    struct membership *ms = &d->db->members;
     for (size_t i = 0; i < ms->count; i++) {
-        schema_forget_member(d->epoch->backend, ms->members[i].id);
+        schema_forget_member(d->db->backend, ms->members[i].id);
     }
     for (size_t i = 0; i < ms->removed_count; i++) {
-        schema_forget_member(d->epoch->backend, ms->removed[i]);
+        schema_forget_member(d->db->backend, ms->removed[i]);
     }
     membership_deinit(ms);
     *ms = *from_snap;
     for (size_t i = 0; i < ms->count; i++) {
-        member_put(d->epoch->backend, &ms->members[i]);
+        member_put(d->db->backend, &ms->members[i]);
     }
     log_info("took the members from the raft snapshot: those in the database are another cluster's",
              LOG_U64("members", ms->count));
@@ -311,10 +312,10 @@ static void adopt_members(struct driver *d, struct membership *from_snap)
 static void adopt_members_maybe(struct boot *b)
 {
     struct driver *d = b->d;
-    ensure(d->epoch->store != NULL);
+    ensure(d->db->store != NULL);
     uint64_t self = b->metadata.node_id;
     struct v2store store;
-    if (membership_find(&d->epoch->members, self) != NULL || !read_v2store(b, &store)) {
+    if (membership_find(&d->db->members, self) != NULL || !read_v2store(b, &store)) {
         return;
     }
     if (membership_find(&store.membership, self) != NULL) {
@@ -341,11 +342,11 @@ static struct raft_hard_state hard_state(const struct boot *b)
 static int64_t quota_of(const struct driver *d)
 {
     const struct driver_config *dc = &d->config;
-    int64_t quota = quota_file_take(d->env->disk, dc->data_dir, dc->quota_bytes);
+    int64_t quota = quota_file_load(d->env->disk, dc->data_dir, dc->quota_bytes);
     return quota == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : quota;
 }
 
-static struct replica_config log_config(const struct boot *b)
+static struct replica_config replica_config_of(const struct boot *b)
 {
     const struct driver_config *dc = &b->d->config;
     return (struct replica_config){
@@ -368,18 +369,18 @@ static int make_core(struct boot *b)
     struct driver *d = b->d;
     const struct driver_config *dc = &d->config;
     ensure(d->core == NULL);
-    ensure(d->epoch->store != NULL);
+    ensure(d->db->store != NULL);
     ensure(dc->heartbeat_ms > 0);
-    struct strs client_urls = {0};
+    struct strv client_urls = {0};
     int err = urls_parse_list(dc->advertise_client_urls, &client_urls, NULL);
     struct core_config cc = {
-        .log = log_config(b),
+        .replica = replica_config_of(b),
         .cluster_id = b->metadata.cluster_id,
         .name = dc->name,
         .client_urls = (const char *const *)client_urls.items,
         .client_url_count = client_urls.count,
-        .level = &d->level,
-        .rises_by_itself = dc->rises_by_itself,
+        .level = &d->compat,
+        .auto_upgrade = dc->auto_upgrade,
         .request_bytes_max = dc->request_bytes_max,
         .txn_ops_max = dc->txn_ops_max,
         .quota_bytes = quota_of(d),
@@ -388,13 +389,13 @@ static int make_core(struct boot *b)
         .compaction_batch =
             dc->compaction_batch == 0 ? LIMIT_COMPACTION_BATCH : dc->compaction_batch,
         .compaction_sleep_ms = dc->compaction_sleep_ms,
-        .hashes_compactions = dc->hashes_compactions,
+        .compact_hash_check = dc->compact_hash_check,
         .request_id_seed_ms = (uint64_t)(d->env->clock->ops->wall_ns(d->env->clock) / 1000000),
         .max_learners = dc->max_learners,
-        .ignores_strangers = dc->ignores_strangers,
+        .ignore_unknown_members = dc->ignore_unknown_members,
         .strict_reconfig_check = !dc->no_strict_reconfig_check,
         .fast_keep_alive = !dc->no_fast_keep_alive,
-        .revokes_first = dc->revokes_first,
+        .prioritize_revokes = dc->prioritize_revokes,
         .has_persisted_checkpoints = dc->lease_checkpoints_persist,
         .is_read_only = dc->is_read_only,
         .discards_v2_data = dc->discards_v2_data,
@@ -408,19 +409,19 @@ static int make_core(struct boot *b)
         .snapshot = {.meta = b->snap},
     };
     if (err == 0) {
-        err = membership_conf_state(&d->epoch->members, &rb.conf);
+        err = membership_conf_state(&d->db->members, &rb.conf);
     }
     struct core_boot boot = {
-        .epoch = d->epoch,
+        .epoch = d->db,
         .raft = &rb,
         .snapshot_index = b->snap.index,
     };
     if (err == 0) {
         err = core_create(&cc, &boot, &d->core);
     }
-    strs_deinit(&client_urls);
+    strv_deinit(&client_urls);
     return err == 0 ? 0
-                    : refuse(b, err, "cannot start raft from this directory: %s", err_text(err));
+                    : boot_fail(b, err, "cannot start raft from this directory: %s", err_text(err));
 }
 
 /* ---- the two ways ---- */
@@ -430,7 +431,7 @@ static int initial_members(struct boot *b, struct membership *out)
 {
     const struct driver_config *dc = &b->d->config;
     struct initial_cluster ic = {0};
-    struct strs advertised = {0};
+    struct strv advertised = {0};
     struct buf error = BUF_INIT;
     int err = initial_cluster_parse(dc->initial_cluster, &ic, &error);
     if (err == 0) {
@@ -444,10 +445,10 @@ static int initial_members(struct boot *b, struct membership *out)
         err = initial_cluster_members(&ic, dc->initial_cluster_token, out, &error);
     }
     if (err != 0) {
-        err = refuse(b, err, "%s", buf_cstr(&error));
+        err = boot_fail(b, err, "%s", buf_cstr(&error));
     }
     initial_cluster_deinit(&ic);
-    strs_deinit(&advertised);
+    strv_deinit(&advertised);
     buf_deinit(&error);
     return err;
 }
@@ -460,7 +461,7 @@ static int first_entries(struct boot *b, struct member_bootstrap *mb, struct wal
     membership_init(&ms);
     int err = initial_members(b, &ms);
     if (err == 0) {
-        err = member_bootstrap_build(&ms, b->d->level.rules->emission, false, mb);
+        err = member_bootstrap_build(&ms, b->d->compat.rules->encoding, false, mb);
     }
     if (err == 0) {
         *ids = (struct wal_metadata){
@@ -499,7 +500,7 @@ static int joining_ids(struct boot *b, struct wal_metadata *ids)
     if (err == 0) {
         *ids = (struct wal_metadata){.node_id = self->id, .cluster_id = dc->existing_cluster_id};
     } else {
-        err = refuse(b, err, "%s", buf_cstr(&error));
+        err = boot_fail(b, err, "%s", buf_cstr(&error));
     }
     membership_deinit(&ms);
     initial_cluster_deinit(&ic);
@@ -508,7 +509,7 @@ static int joining_ids(struct boot *b, struct wal_metadata *ids)
 }
 
 /* The first start ended behind the making of the WAL and before its first entry: go on with it. */
-static int bootstrap_again(struct boot *b)
+static int resume_bootstrap(struct boot *b)
 {
     ensure(b->d->core != NULL);
     struct member_bootstrap mb = {0};
@@ -516,11 +517,11 @@ static int bootstrap_again(struct boot *b)
     int err = first_entries(b, &mb, &ids);
     if (err == 0 &&
         (ids.node_id != b->metadata.node_id || ids.cluster_id != b->metadata.cluster_id)) {
-        err = refuse(b, ERR_MISMATCH,
-                     "the first start of this member was interrupted, and it was another member "
-                     "(%llx) than the flags name now (%llx); use the same flags, or remove %s",
-                     (unsigned long long)b->metadata.node_id, (unsigned long long)ids.node_id,
-                     b->d->config.data_dir);
+        err = boot_fail(b, ERR_MISMATCH,
+                        "the first start of this member was interrupted, and it was another member "
+                        "(%llx) than the flags name now (%llx); use the same flags, or remove %s",
+                        (unsigned long long)b->metadata.node_id, (unsigned long long)ids.node_id,
+                        b->d->config.data_dir);
     }
     if (err == 0) {
         err = core_bootstrap(b->d->core, mb.entries, mb.count);
@@ -553,7 +554,7 @@ static void contents_push(struct wal_contents *c, const struct raft_entry *entri
 static struct raft_conf_state known_members(const struct boot *b)
 {
     struct raft_conf_state conf = b->snap.conf;
-    const struct membership *ms = &b->d->epoch->members;
+    const struct membership *ms = &b->d->db->members;
     for (size_t i = 0; i < ms->count && conf.voters.count < RAFT_MEMBERS_MAX; i++) {
         conf.voters.ids[conf.voters.count++] = ms->members[i].id; /* twice does no harm here */
     }
@@ -579,7 +580,7 @@ static int force_new_cluster(struct boot *b)
     const struct raft_conf_state conf = known_members(b);
     int err = member_bootstrap_force_new(&conf, c->entries, c->count, b->metadata.node_id,
                                          c->hard_state.term, b->snap.index + c->count,
-                                         d->level.rules->emission, &mb);
+                                         d->compat.rules->encoding, &mb);
     if (err == 0) {
         err = wal_append(d->wal, mb.entries, mb.count, NULL);
     }
@@ -594,7 +595,7 @@ static int force_new_cluster(struct boot *b)
                  LOG_U64("commit-index", c->hard_state.commit));
     }
     member_bootstrap_deinit(&mb);
-    return err == 0 ? 0 : refuse(b, err, "cannot force a new cluster: %s", err_text(err));
+    return err == 0 ? 0 : boot_fail(b, err, "cannot force a new cluster: %s", err_text(err));
 }
 
 static int open_existing(struct boot *b)
@@ -605,20 +606,20 @@ static int open_existing(struct boot *b)
         err = catch_up_database(b);
     }
     if (err == 0) {
-        d->level.rules = level_rules(LEVEL_NEW); /* for reading; found below */
+        d->compat.rules = compat_rules(COMPAT_LATEST); /* for reading; found below */
         err = read_wal(b);
     }
     if (err == 0) {
         drop_stale_tail(b);
-        err = find_level(b);
+        err = detect_compat_version(b);
     }
     if (err == 0) {
-        wal_emission_set(d->wal, d->level.rules->emission);
-        backend_committed_index_init(d->epoch->backend, schema_of(b)->consistent_index,
+        wal_set_encoding(d->wal, d->compat.rules->encoding);
+        backend_committed_index_init(d->db->backend, schema_of(b)->consistent_index,
                                      schema_of(b)->term);
         err = boot_defrag(d);
         if (err != 0) {
-            err = refuse(b, err, "cannot defragment %s/db: %s", d->snap_dir, err_text(err));
+            err = boot_fail(b, err, "cannot defragment %s/db: %s", d->snap_dir, err_text(err));
         }
     }
     if (err == 0) {
@@ -634,7 +635,7 @@ static int open_existing(struct boot *b)
         err = make_core(b);
     }
     if (err == 0 && is_untouched(b) && !d->config.is_join) {
-        err = bootstrap_again(b);
+        err = resume_bootstrap(b);
     }
     if (err == 0) {
         log_info("restarting local member", LOG_HEX("local-member-id", b->metadata.node_id),
@@ -650,7 +651,7 @@ static int start_new(struct boot *b, const struct member_bootstrap *mb)
 {
     struct driver *d = b->d;
     ensure(d->wal == NULL);
-    struct wal_detail detail = {""};
+    struct wal_error_text detail = {""};
     struct wal_options o = wal_options_of(d, &detail);
     int err = boot_defrag(d);
     if (err == 0) {
@@ -659,7 +660,7 @@ static int start_new(struct boot *b, const struct member_bootstrap *mb)
     if (err == 0) {
         err = wal_create(&o, &b->metadata, &d->wal);
         if (err != 0) {
-            err = refuse(b, err, "cannot create the WAL: %s", detail.text);
+            err = boot_fail(b, err, "cannot create the WAL: %s", detail.text);
         }
     }
     if (err == 0) {
@@ -680,23 +681,25 @@ static int open_new(struct boot *b)
     struct driver *d = b->d;
     ensure(d->core == NULL);
     if (schema_of(b)->consistent_index > 0) {
-        return refuse(b, ERR_CORRUPT,
-                      "%s/db holds entries up to %llu, but there is no WAL in %s: give the right "
-                      "--wal-dir, or restore the member from a snapshot",
-                      d->snap_dir, (unsigned long long)schema_of(b)->consistent_index, d->wal_dir);
+        return boot_fail(
+            b, ERR_CORRUPT,
+            "%s/db holds entries up to %llu, but there is no WAL in %s: give the right "
+            "--wal-dir, or restore the member from a snapshot",
+            d->snap_dir, (unsigned long long)schema_of(b)->consistent_index, d->wal_dir);
     }
     if (d->config.is_join && d->config.existing == NULL) {
-        return refuse(b, ERR_INVALID, "joining needs the members of the existing cluster");
+        return boot_fail(b, ERR_INVALID, "joining needs the members of the existing cluster");
     }
     /* The database is empty, so a repair note is about an earlier member in this directory. */
-    if (repair_note_get(d->env->disk, d->config.data_dir) != REPAIR_NOTE_NONE) {
-        int err = repair_note_set(d->env->disk, d->config.data_dir, REPAIR_NOTE_NONE);
+    if (resync_marker_get(d->env->disk, d->config.data_dir) != RESYNC_MARKER_NONE) {
+        int err = resync_marker_set(d->env->disk, d->config.data_dir, RESYNC_MARKER_NONE);
         if (err != 0) {
-            return refuse(b, err, "cannot remove %s/member/cairn/repair-wanted: %s",
-                          d->config.data_dir, err_text(err));
+            return boot_fail(b, err, "cannot remove %s/member/cairn/repair-wanted: %s",
+                             d->config.data_dir, err_text(err));
         }
     }
-    d->level.rules = level_rules(d->config.new_level == 0 ? LEVEL_NEW : d->config.new_level);
+    d->compat.rules = compat_rules(
+        d->config.new_compat_version == 0 ? COMPAT_LATEST : d->config.new_compat_version);
     struct member_bootstrap mb = {0};
     int err =
         d->config.is_join ? joining_ids(b, &b->metadata) : first_entries(b, &mb, &b->metadata);
@@ -708,7 +711,7 @@ static int open_new(struct boot *b)
 }
 
 /* A log that still has its first entry makes it again, but somebody has to know that it went. */
-static void tell_if_database_is_gone(const struct driver *d)
+static void warn_if_database_missing(const struct driver *d)
 {
     char *path = env_path_join(d->snap_dir, "db");
     if (!env_exists(d->env->disk, path) && wal_exists(d->env->disk, d->wal_dir)) {
@@ -721,34 +724,34 @@ static void tell_if_database_is_gone(const struct driver *d)
 
 int boot_open(struct driver *d, char *text)
 {
-    ensure_lane(LANE_LOOP);
-    ensure(d->epoch == NULL);
+    assert_thread(THREAD_MAIN);
+    ensure(d->db == NULL);
     struct boot b = {.d = d, .text = text};
     wal_contents_init(&b.contents);
-    d->epoch = mem_alloc(sizeof(*d->epoch));
-    epoch_init(d->epoch, &d->database);
-    d->level.rules = level_rules(LEVEL_NEW); /* until it is known */
+    d->db = mem_alloc(sizeof(*d->db));
+    db_generation_init(d->db, &d->db_options);
+    d->compat.rules = compat_rules(COMPAT_LATEST); /* until it is known */
     int err = v2_check_directory(&d->config, text);
     if (err == 0) {
         err = make_dirs(&b);
-        driver_database_options(d);
+        driver_db_options_init(d);
     }
     if (err == 0) {
-        err = refuse_half_restored(&b);
+        err = reject_partial_restore(&b);
     }
     if (err == 0) {
         err = snap_clean(d->env->disk, d->snap_dir);
     }
     if (err == 0) {
-        tell_if_database_is_gone(d);
-        err = of_database(epoch_open(d->epoch, text));
+        warn_if_database_missing(d);
+        err = map_database_error(db_generation_open(d->db, text));
     }
     if (err == 0) {
         bool is_new = !wal_exists(d->env->disk, d->wal_dir);
         err = is_new ? open_new(&b) : open_existing(&b);
     }
     wal_contents_deinit(&b.contents);
-    epoch_schema_drop(d->epoch);
+    db_generation_schema_drop(d->db);
     if (err != 0) {
         boot_close(d);
     }
@@ -760,14 +763,14 @@ void boot_close(struct driver *d)
     if (d->core != NULL) {
         core_destroy(d->core);
     }
-    LIST_FOREACH (&d->old_epochs, n) {
-        struct epoch *e = LIST_ENTRY(n, struct epoch, node);
+    LIST_FOREACH (&d->old_dbs, n) {
+        struct db_generation *e = LIST_ENTRY(n, struct db_generation, node);
         list_remove(n);
-        epoch_close(e);
+        db_generation_close(e);
         mem_free(e);
     }
-    epoch_close(d->epoch);
-    mem_free(d->epoch);
+    db_generation_close(d->db);
+    mem_free(d->db);
     if (d->wal != NULL) {
         (void)wal_close(d->wal); /* everything acknowledged is synced already */
     }

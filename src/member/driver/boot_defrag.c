@@ -3,16 +3,16 @@
  * driver/boot_defrag: the database is made smaller before the member starts when enough of it is free
  * (--bootstrap-defrag-threshold-megabytes).
  */
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "driver/boot.h"
 
 static void log_skipped(uint64_t size, uint64_t in_use, uint64_t threshold)
 {
     struct buf s = BUF_INIT, u = BUF_INIT, t = BUF_INIT;
-    gotext_size(&s, size);
-    gotext_size(&u, in_use);
-    gotext_size(&t, threshold);
+    gocompat_size(&s, size);
+    gocompat_size(&u, in_use);
+    gocompat_size(&t, threshold);
     log_info("Skipping defragmentation", LOG_U64("current-db-size-bytes", size),
              LOG_STR("current-db-size", buf_cstr(&s)),
              LOG_U64("current-db-size-in-use-bytes", in_use),
@@ -27,8 +27,8 @@ static void log_skipped(uint64_t size, uint64_t in_use, uint64_t threshold)
 int boot_defrag(struct driver *d)
 {
     ensure(d->core == NULL); /* nobody reads it yet */
-    ensure(d->epoch->store == NULL);
-    struct backend *b = d->epoch->backend;
+    ensure(d->db->store == NULL);
+    struct backend *b = d->db->backend;
     uint64_t threshold = d->config.boot_defrag_bytes;
     uint64_t size = backend_size_bytes(b), in_use = backend_size_in_use_bytes(b);
     if (threshold == 0) {
@@ -40,13 +40,13 @@ int boot_defrag(struct driver *d)
     }
     log_info("defragmenting the database before the start", LOG_U64("size-bytes", size),
              LOG_U64("size-in-use-bytes", in_use));
-    uint64_t squeeze = backend_squeeze(b, true);
+    uint64_t ticket = backend_defrag_request(b, true);
     int err = ERR_AGAIN;
     while (err == ERR_AGAIN) {
-        struct backend_batch *batch = backend_batch_move(b, env_mono_ms(d->env));
+        struct backend_batch *batch = backend_batch_prepare_maintenance(b, env_mono_ms(d->env));
         ensure(batch != NULL); /* nobody else has one, or waits for the disk */
-        err = backend_batch_done(b, batch, backend_batch_commit(batch));
-        err = err == 0 ? backend_squeezed(b, squeeze) : err;
+        err = backend_batch_finish(b, batch, backend_batch_commit(batch));
+        err = err == 0 ? backend_defrag_result(b, ticket) : err;
     }
     if (err == 0) {
         log_info("finished defragmenting the database",

@@ -5,28 +5,28 @@
 
 #include "base/bytes.h"
 #include "base/failpoint.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
 #include "driver/boot.h"
-#include "driver/repair.h"
+#include "driver/db_replace.h"
 #include "driver/internal.h"
 #include "snap/snap.h"
 
 enum {
-    DRIVER_TAKES_MAX = 64, /* in one turn, then the loop breathes */
-    DRIVER_TAKES_MS = 2,   /* the same; the simulator's clock stands still meanwhile */
-    HUNGER_LOOK_MS = 5000, /* a pause of the loop alone is none */
+    READYS_MAX = 64,             /* in one turn, then the loop breathes */
+    READYS_MS = 2,               /* the same; the simulator's clock stands still meanwhile */
+    STARVATION_WINDOW_MS = 5000, /* a pause of the loop alone is none */
     NS_PER_MS = 1000000
 };
 
-static void turn(void *arg);
+static void run_iteration(void *arg);
 
 void driver_schedule(struct driver *d)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (!d->is_scheduled && !d->is_closed) {
         d->is_scheduled = true;
-        d->env->exec->ops->defer(d->env->exec, turn, d);
+        d->env->exec->ops->defer(d->env->exec, run_iteration, d);
     }
 }
 
@@ -58,7 +58,7 @@ static void fatal(struct driver *d, int err, const char *text)
         return;
     }
     char where[BOLT_ERROR_TEXT_BYTES] = "", all[DRIVER_TEXT_BYTES + sizeof(where)];
-    if (err == ERR_CORRUPT && backend_damage(core_backend(d->core)).lost > 0) {
+    if (err == ERR_CORRUPT && backend_corruption(core_backend(d->core)).missing > 0) {
         backend_error_text(core_backend(d->core), where, sizeof(where));
     }
     (void)snprintf(all, sizeof(all), "%s%s%s", text, where[0] != 0 ? ": " : "", where);
@@ -66,19 +66,19 @@ static void fatal(struct driver *d, int err, const char *text)
     d->config.on_fatal(d->config.arg, err, all);
 }
 
-static void give_replies(struct driver *d, struct core_update *u)
+static void deliver_replies(struct driver *d, struct core_ready *rd)
 {
-    LIST_FOREACH (&u->replies, n) {
+    LIST_FOREACH (&rd->replies, n) {
         list_remove(n);
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(!r->has_job);
-        driver_stages_answer(d, r);
+        driver_stages_reply(d, r);
         r->on_reply(r);
     }
-    driver_stages_answered(d);
+    driver_stages_replied(d);
 }
 
-static void send_snapshot(struct driver *d, struct core_send *s)
+static void send_snapshot(struct driver *d, struct core_snapshot_send *s)
 {
     ensure(s->view != NULL);
     const struct raft_snapshot snapshot = {.meta = s->meta};
@@ -91,25 +91,25 @@ static void send_snapshot(struct driver *d, struct core_send *s)
     };
     if (d->config.on_send_snapshot == NULL) {
         driver_snapshot_status(d, s->to, true);
-        core_send_free(s);
+        core_snapshot_send_free(s);
         return;
     }
     const struct driver_snapshot out = {&m, &s->meta, buf_slice(&s->v2_json), s->view,
-                                        s->is_for_repair};
+                                        s->is_for_resync};
     s->view = NULL; /* the callee's */
     d->config.on_send_snapshot(d->config.arg, &out);
-    core_send_free(s);
+    core_snapshot_send_free(s);
 }
 
 /* To the other members first: nothing of it waits for the own disk. */
-static void give_messages(struct driver *d, struct core_update *u)
+static void send_messages(struct driver *d, struct core_ready *rd)
 {
     const struct driver_config *dc = &d->config;
-    const struct replica_work *log = &u->log;
+    const struct replica_work *log = &rd->log;
     /* etcd passes here with everything that raft has ready, alone too. */
     if (log->message_count + log->synced_count == 0 && list_is_empty(&log->appends)) {
         /* nothing of raft's */
-    } else if (core_leads(d->core)) {
+    } else if (core_is_leader(d->core)) {
         FAILPOINT(raftBeforeLeaderSend);
     } else {
         FAILPOINT(raftBeforeFollowerSend);
@@ -120,54 +120,54 @@ static void give_messages(struct driver *d, struct core_update *u)
     if (dc->on_messages != NULL && log->synced_count > 0) {
         dc->on_messages(dc->arg, log->synced, log->synced_count);
     }
-    LIST_FOREACH (&u->sends, n) {
+    LIST_FOREACH (&rd->snapshots, n) {
         list_remove(n);
-        send_snapshot(d, LIST_ENTRY(n, struct core_send, node));
+        send_snapshot(d, LIST_ENTRY(n, struct core_snapshot_send, node));
     }
 }
 
-static void give_news(struct driver *d, const struct core_update *u)
+static void notify_changes(struct driver *d, const struct core_ready *rd)
 {
     const struct driver_config *dc = &d->config;
-    if (u->epoch_changed) {
-        watch_hub_attach(d->watch.hub, core_store(d->core));
+    if (rd->db_replaced) {
+        watchable_attach(d->watch.hub, core_store(d->core));
     }
-    if (u->epoch_changed && dc->on_epoch_changed != NULL) {
-        dc->on_epoch_changed(dc->arg);
+    if (rd->db_replaced && dc->on_db_replaced != NULL) {
+        dc->on_db_replaced(dc->arg);
     }
-    if (u->members_changed && dc->on_members_changed != NULL) {
+    if (rd->members_changed && dc->on_members_changed != NULL) {
         dc->on_members_changed(dc->arg);
     }
-    if (u->wants_versions && dc->on_want_versions != NULL) {
+    if (rd->wants_versions && dc->on_want_versions != NULL) {
         dc->on_want_versions(dc->arg);
     }
-    if (u->is_removed && dc->on_removed != NULL) {
+    if (rd->is_removed && dc->on_removed != NULL) {
         dc->on_removed(dc->arg);
     }
 }
 
-static void carry_out(struct driver *d, struct core_update *u)
+static void execute_ready(struct driver *d, struct core_ready *rd)
 {
-    give_messages(d, u);
-    give_news(d, u);
-    list_splice_back(&d->appends, &u->log.appends);
-    if (u->log.save != NULL) {
+    send_messages(d, rd);
+    notify_changes(d, rd);
+    list_splice_back(&d->appends, &rd->log.appends);
+    if (rd->log.save != NULL) {
         ensure(d->save == NULL);
-        d->save = u->log.save;
+        d->save = rd->log.save;
     }
-    driver_log_start(d);
-    if (u->batch != NULL) {
-        driver_commit_start(d, u->batch);
+    driver_wal_start(d);
+    if (rd->batch != NULL) {
+        driver_commit_start(d, rd->batch);
     }
-    if (u->install != NULL) {
-        driver_install_start(d, u->install);
+    if (rd->install != NULL) {
+        driver_install_start(d, rd->install);
     }
-    LIST_FOREACH (&u->jobs, n) {
+    LIST_FOREACH (&rd->jobs, n) {
         list_remove(n);
         driver_job_start(d, LIST_ENTRY(n, struct core_job, node));
     }
     FAILPOINT(raftBeforeAdvance);
-    give_replies(d, u);
+    deliver_replies(d, rd);
 }
 
 static void set_wake(struct driver *d, uint64_t wake_ms)
@@ -183,24 +183,24 @@ static void set_wake(struct driver *d, uint64_t wake_ms)
 
 /* What applies for long keeps everybody waiting.  etcd tells it of each request; here requests are
  * applied in one go with their neighbours. */
-static void take(struct driver *d, struct core_update *u)
+static void fetch_ready(struct driver *d, struct core_ready *rd)
 {
     uint64_t limit_ns = d->config.slow_apply_ns;
     bool is_timed = limit_ns > 0 || d->applied != NULL || d->stages != NULL;
     uint64_t t0 = is_timed ? driver_now_ns(d) : 0;
     raft_index before = core_applied_index(d->core);
-    core_take(d->core, env_mono_ms(d->env), u);
+    core_ready(d->core, env_mono_ms(d->env), rd);
     raft_index after = core_applied_index(d->core);
     ensure(after >= before);
-    struct env_lap lap = env_spent(d->env, after == before ? "reads" : "applying entries");
-    marks_add(&d->marks, lap.now_ns, core_reach(d->core));
+    struct env_lap lap = env_record_lap(d->env, after == before ? "reads" : "applying entries");
+    latency_trace_add(&d->trace, lap.now_ns, core_log_positions(d->core));
     if (!is_timed || after == before) {
         return;
     }
     uint64_t took_ns = driver_now_ns(d) - t0;
     driver_stages_applied(d, t0, t0 + took_ns);
     size_t kind_count;
-    const struct core_applied *kinds = core_applied_kinds(d->core, &kind_count);
+    const struct core_apply_count *kinds = core_apply_counts(d->core, &kind_count);
     if (d->applied != NULL && kind_count > 0) {
         d->applied(d->applied_arg, kinds, kind_count, took_ns);
     }
@@ -212,7 +212,7 @@ static void take(struct driver *d, struct core_update *u)
     }
 }
 
-static void turn(void *arg)
+static void run_iteration(void *arg)
 {
     struct driver *d = arg;
     ensure(d->is_scheduled); /* one at a time is deferred */
@@ -220,45 +220,45 @@ static void turn(void *arg)
     if (d->is_closed) {
         return;
     }
-    struct core_update u;
-    int takes = 0;
+    struct core_ready rd;
+    int readys = 0;
     uint64_t begin_ns = driver_now_ns(d);
-    uint64_t end_ns = begin_ns + DRIVER_TAKES_MS * NS_PER_MS;
+    uint64_t end_ns = begin_ns + READYS_MS * NS_PER_MS;
     do {
-        take(d, &u);
-        carry_out(d, &u);
-        env_spent(d->env, "answers to requests");
-        if (u.became_ready && !d->is_leaving && !d->is_fenced) {
+        fetch_ready(d, &rd);
+        execute_ready(d, &rd);
+        env_record_lap(d->env, "answers to requests");
+        if (rd.became_ready && !d->is_leaving && !d->is_fenced) {
             d->config.on_ready(d->config.arg);
         }
-        if (u.fatal != 0) {
-            fatal(d, u.fatal, u.fatal_text);
+        if (rd.fatal != 0) {
+            fatal(d, rd.fatal, rd.fatal_text);
         }
-    } while (u.has_more && ++takes < DRIVER_TAKES_MAX && driver_now_ns(d) < end_ns);
-    int err = driver_watch_turn(d);
-    env_spent(d->env, "events for watchers");
-    if (u.has_more || err == ERR_AGAIN) {
+    } while (rd.has_more && ++readys < READYS_MAX && driver_now_ns(d) < end_ns);
+    int err = driver_watch_flush(d);
+    env_record_lap(d->env, "events for watchers");
+    if (rd.has_more || err == ERR_AGAIN) {
         driver_schedule(d);
     } else if (err != 0) {
         fatal(d, err, "reading old revisions for watchers");
     }
-    driver_epochs_sweep(d);
-    driver_compaction_turn(d, begin_ns);
-    env_spent(d->env, "compaction");
-    pace_turned(&d->pace, driver_now_ns(d) - begin_ns);
-    set_wake(d, u.wake_ms);
-    if (u.is_stopped && d->is_fenced && !d->is_leaving && !d->files.is_flushed &&
+    driver_close_unused_dbs(d);
+    driver_compaction_poll(d, begin_ns);
+    env_record_lap(d->env, "compaction");
+    rate_limiter_on_loop_time(&d->limiter, driver_now_ns(d) - begin_ns);
+    set_wake(d, rd.wake_ms);
+    if (rd.is_stopped && d->is_fenced && !d->is_leaving && !d->files.is_flushed &&
         d->config.on_fenced_flushed != NULL) {
         d->files.is_flushed = true;
         d->config.on_fenced_flushed(d->config.arg);
     }
-    if (u.is_stopped && d->is_stopping && d->files.backend == NULL && !d->log.is_running &&
-        !d->spare.is_running && !d->purge.is_running && d->watch.read == NULL &&
+    if (rd.is_stopped && d->is_stopping && d->files.backend == NULL && !d->log.is_running &&
+        !d->prealloc.is_running && !d->purge.is_running && d->watch.read == NULL &&
         d->scrub.view == NULL) {
         struct env_exec *x = d->env->exec;
         x->ops->timer_stop(x, &d->tick); /* no turn may be pending when it is closed */
         x->ops->timer_stop(x, &d->wake);
-        x->ops->timer_stop(x, &d->late);
+        x->ops->timer_stop(x, &d->lazy_flush);
         driver_watch_end(d);
         driver_scrub_end(d);
         driver_files_end(d);
@@ -268,28 +268,28 @@ static void turn(void *arg)
 }
 
 /* Whoever is seldom let to work looks healthy between two of its pauses. */
-static void hunger_check(struct driver *d, uint64_t took_ms)
+static void starvation_check(struct driver *d, uint64_t took_ms)
 {
     uint64_t due_ms = d->config.heartbeat_ms;
-    d->hunger.span_ms += took_ms;
-    d->hunger.late_ms += took_ms > due_ms ? took_ms - due_ms : 0;
-    if (d->hunger.span_ms < HUNGER_LOOK_MS) {
+    d->starvation.span_ms += took_ms;
+    d->starvation.late_ms += took_ms > due_ms ? took_ms - due_ms : 0;
+    if (d->starvation.span_ms < STARVATION_WINDOW_MS) {
         return;
     }
-    bool is_there = 2 * d->hunger.late_ms > d->hunger.span_ms;
-    if (is_there != d->hunger.is_there) {
-        log_warn(is_there ? "this member starves: it gets to its work less than half of the time"
-                          : "this member gets to its work again",
-                 LOG_NS("of", d->hunger.span_ms * NS_PER_MS),
-                 LOG_NS("lost", d->hunger.late_ms * NS_PER_MS));
+    bool is_starved = 2 * d->starvation.late_ms > d->starvation.span_ms;
+    if (is_starved != d->starvation.is_starved) {
+        log_warn(is_starved ? "this member starves: it gets to its work less than half of the time"
+                            : "this member gets to its work again",
+                 LOG_NS("of", d->starvation.span_ms * NS_PER_MS),
+                 LOG_NS("lost", d->starvation.late_ms * NS_PER_MS));
     }
-    d->hunger.is_there = is_there;
-    d->hunger.span_ms = d->hunger.late_ms = 0;
+    d->starvation.is_starved = is_starved;
+    d->starvation.span_ms = d->starvation.late_ms = 0;
 }
 
-bool driver_starves(const struct driver *d)
+bool driver_is_cpu_starved(const struct driver *d)
 {
-    return d->hunger.is_there;
+    return d->starvation.is_starved;
 }
 
 /* Heartbeats leave with the turn of a tick: when that is late, elections are near. */
@@ -299,8 +299,8 @@ static void heartbeat_check(struct driver *d)
     uint64_t took_ms = d->ticked_ms == 0 ? 0 : now - d->ticked_ms;
     bool is_late = took_ms > due_ms;
     d->ticked_ms = now;
-    hunger_check(d, took_ms);
-    if (is_late && core_leads(d->core) && core_members(d->core)->count > 1) {
+    starvation_check(d, took_ms);
+    if (is_late && core_is_leader(d->core) && core_members(d->core)->count > 1) {
         d->stats.late_heartbeats++;
         log_warn("leader failed to send out heartbeat on time; took too long, leader is overloaded "
                  "likely from slow disk",
@@ -316,9 +316,9 @@ static void on_tick(struct env_timer *t)
     heartbeat_check(d);
     struct core_event ev = {.type = CORE_EV_TICK};
     driver_step(d, &ev);
-    driver_spare_retry(d);
+    driver_prealloc_retry(d);
     driver_commit_retry(d);
-    driver_scrub_look(d);
+    driver_scrub_report(d);
     struct env_exec *x = d->env->exec;
     x->ops->timer_start(x, &d->tick, d->config.heartbeat_ms);
 }
@@ -330,21 +330,22 @@ static void on_wake(struct env_timer *t)
 
 int driver_open(const struct driver_config *config, struct driver **out, char *text)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     struct driver *d = mem_zalloc(sizeof(*d));
     d->config = *config;
     d->env = config->env;
     list_init(&d->appends);
     list_init(&d->log.appends);
     list_init(&d->jobs);
-    list_init(&d->old_epochs);
+    list_init(&d->old_dbs);
     text[0] = 0;
-    pace_init(&d->pace, config->upkeep_bytes != 0 ? config->upkeep_bytes : PACE_MOST_BYTES);
+    rate_limiter_init(&d->limiter, config->background_io_bytes != 0 ? config->background_io_bytes
+                                                                    : RATE_LIMITER_MAX_BYTES);
     driver_watch_init(d);
     driver_scrub_init(d);
     int err = boot_open(d, text);
     if (err != 0) {
-        watch_hub_destroy(d->watch.hub);
+        watchable_destroy(d->watch.hub);
         driver_scrub_deinit(d);
         if (text[0] == 0) {
             (void)snprintf(text, DRIVER_TEXT_BYTES, "%s", err_text(err));
@@ -352,14 +353,14 @@ int driver_open(const struct driver_config *config, struct driver **out, char *t
         mem_free(d);
         return err;
     }
-    watch_hub_attach(d->watch.hub, core_store(d->core));
+    watchable_attach(d->watch.hub, core_store(d->core));
     driver_compaction_opened(d);
-    driver_space_opened(d);
+    driver_defrag_opened(d);
     driver_scrub_opened(d);
-    d->stats.damaged_runs += repair_has_kept(d->env->disk, config->data_dir);
+    d->stats.corrupt_pages += db_replace_has_old_file(d->env->disk, config->data_dir);
     d->tick.fire = on_tick;
     d->wake.fire = on_wake;
-    d->late.fire = driver_log_late;
+    d->lazy_flush.fire = driver_wal_lazy_flush;
     *out = d;
     return 0;
 }
@@ -371,7 +372,7 @@ void driver_start(struct driver *d)
     ensure(d->config.on_stopped != NULL);
     struct env_exec *x = d->env->exec;
     x->ops->timer_start(x, &d->tick, d->config.heartbeat_ms);
-    driver_spare_start(d);
+    driver_prealloc_start(d);
     driver_scrub_start(d);
     driver_files_start(d);
     driver_schedule(d);
@@ -415,9 +416,9 @@ int driver_snapshot_received(struct driver *d, const struct raft_message *m, str
     return driver_step(d, &ev);
 }
 
-int driver_snapshot_wanted(struct driver *d, uint64_t id, raft_index least)
+int driver_serve_resync(struct driver *d, uint64_t id, raft_index min_index)
 {
-    struct core_event ev = {.type = CORE_EV_SNAPSHOT_WANTED, .peer = id, .least = least};
+    struct core_event ev = {.type = CORE_EV_RESYNC_REQUEST, .peer = id, .min_index = min_index};
     return driver_step(d, &ev);
 }
 
@@ -439,13 +440,13 @@ void driver_peer_active(struct driver *d, uint64_t id, bool is_active)
     driver_step(d, &ev);
 }
 
-void driver_peer_gone(struct driver *d, uint64_t id)
+void driver_peer_down(struct driver *d, uint64_t id)
 {
-    struct core_event ev = {.type = CORE_EV_PEER_GONE, .peer = id};
+    struct core_event ev = {.type = CORE_EV_PEER_DOWN, .peer = id};
     driver_step(d, &ev);
 }
 
-void driver_versions(struct driver *d, const struct core_version *versions, size_t count)
+void driver_versions(struct driver *d, const struct core_member_version *versions, size_t count)
 {
     struct core_event ev = {.type = CORE_EV_VERSIONS, .versions = versions, .version_count = count};
     driver_step(d, &ev);
@@ -463,11 +464,11 @@ void driver_diverged(struct driver *d)
     driver_step(d, &ev);
 }
 
-void driver_leave(struct driver *d)
+void driver_prepare_stop(struct driver *d)
 {
     d->is_leaving = true;
     wal_prepare_close(d->wal);
-    struct core_event ev = {.type = CORE_EV_LEAVE};
+    struct core_event ev = {.type = CORE_EV_PREPARE_STOP};
     driver_step(d, &ev);
 }
 
@@ -482,18 +483,18 @@ void driver_stop(struct driver *d)
 
 void driver_close(struct driver *d)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(!d->is_closed);
     struct env_exec *x = d->env->exec;
     d->is_closed = true;
     x->ops->timer_stop(x, &d->tick);
     x->ops->timer_stop(x, &d->wake);
-    x->ops->timer_stop(x, &d->late);
+    x->ops->timer_stop(x, &d->lazy_flush);
     driver_watch_end(d);
     driver_scrub_end(d);
     driver_files_end(d);
     driver_scrub_deinit(d);
-    watch_hub_destroy(d->watch.hub);
+    watchable_destroy(d->watch.hub);
     driver_commit_drop(d);
     boot_close(d);
     driver_stages_end(d);
@@ -511,14 +512,14 @@ struct env *driver_env(struct driver *d)
     return d->env;
 }
 
-const struct level_now *driver_level(const struct driver *d)
+const struct compat_state *driver_compat_version(const struct driver *d)
 {
-    return &d->level;
+    return &d->compat;
 }
 
-struct core_reach driver_reached(const struct driver *d, uint64_t index)
+struct core_log_positions driver_entry_times(const struct driver *d, uint64_t index)
 {
-    return marks_of(&d->marks, index);
+    return latency_trace_lookup(&d->trace, index);
 }
 
 const struct driver_stats *driver_stats(const struct driver *d)
@@ -527,7 +528,7 @@ const struct driver_stats *driver_stats(const struct driver *d)
 }
 
 void driver_applied_hook(struct driver *d,
-                         void (*hook)(void *arg, const struct core_applied *kinds, size_t count,
+                         void (*hook)(void *arg, const struct core_apply_count *kinds, size_t count,
                                       uint64_t ns),
                          void *arg)
 {
@@ -536,7 +537,7 @@ void driver_applied_hook(struct driver *d,
 }
 
 void driver_timing_hook(struct driver *d,
-                        void (*hook)(void *arg, enum driver_timing what, uint64_t ns), void *arg)
+                        void (*hook)(void *arg, enum driver_timing timing, uint64_t ns), void *arg)
 {
     d->timing = hook;
     d->timing_arg = arg;

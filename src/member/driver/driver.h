@@ -7,7 +7,7 @@
  *             update: appends of the whole turn go to the log lane as one job (one write, one
  *             sync), a batch to the backend lane, reads to the work lane, replies to their owners.
  *
- *                 submit -> core_step      end of turn -> core_take -> jobs -> done -> core_step
+ *                 submit -> core_step      end of turn -> core_ready -> jobs -> done -> core_step
  * ...
  *
  * Invariants  I1 one log job at a time, appends in order. I2 after a failure nothing more is
@@ -16,7 +16,7 @@
  *             the env's lanes are dead.
  * Thread      main loop.
  * Failure     driver_open: ERR_* and a text that says what to do; ERR_DATABASE where another member's may
- *             help (driver/repair.h). Later: on_fatal once.
+ *             help (driver/db_replace.h). Later: on_fatal once.
  * See         architecture.md; storage-formats 4.5, 7; test/unit/core, test/crash.
  */
 #ifndef DRIVER_DRIVER_H
@@ -29,7 +29,7 @@
 enum { DRIVER_TEXT_BYTES = 512 };
 
 struct driver;
-struct watch_hub;
+struct watchable_store;
 
 /* A MsgSnap for a peer, with the database that belongs to it. */
 struct driver_snapshot {
@@ -39,7 +39,7 @@ struct driver_snapshot {
     /* A reference for the callee: the file is bolt_copy_read(backend_view_tx(view), ...), on a work
      * thread; then backend_view_unpin, on the main loop. */
     struct backend_view *view;
-    bool is_for_repair; /* by driver_snapshot_wanted: no raft may get it */
+    bool is_for_resync; /* by driver_serve_resync: no raft may get it */
 };
 
 struct driver_config {
@@ -56,11 +56,11 @@ struct driver_config {
      * id of its header (peer-protocol 6.2).  For driver_open only. */
     const struct membership *existing;
     uint64_t existing_cluster_id;
-    struct auth_tokens *tokens;          /* outlives the driver; NULL: nobody can log in */
-    const struct url_resolver *resolver; /* NULL: URLs are compared as text */
-    bool is_join;                        /* --initial-cluster-state existing */
-    enum level new_level;                /* of a new directory; 0 = the newest */
-    bool rises_by_itself;                /* core_config */
+    struct auth_tokens *tokens;             /* outlives the driver; NULL: nobody can log in */
+    const struct url_resolver *resolver;    /* NULL: URLs are compared as text */
+    bool is_join;                           /* --initial-cluster-state existing */
+    enum compat_version new_compat_version; /* of a new directory; 0 = the newest */
+    bool auto_upgrade;                      /* core_config */
     bool force_new_cluster;
     bool discards_v2_data; /* core_config */
     uint32_t heartbeat_ms;
@@ -78,14 +78,14 @@ struct driver_config {
     uint32_t batch_ops;
     uint64_t space_memory_ms; /* as backend_options; tests take small ones */
     uint64_t space_spare_bytes;
-    uint64_t index_bytes_min; /* epoch_options */
-    uint64_t scrub_ms;        /* all of the database file is read in that time; 0: never */
-    uint64_t find_step_bytes; /* read at once for its free pages behind a start; 0 = default */
+    uint64_t index_bytes_min;     /* db_generation_options */
+    uint64_t scrub_ms;            /* all of the database file is read in that time; 0: never */
+    uint64_t freelist_scan_bytes; /* read at once for its free pages behind a start; 0 = default */
     uint32_t compaction_batch;
     uint64_t compaction_sleep_ms;
     uint64_t
-        upkeep_bytes; /* a second, at most, for all upkeep of the file (base/pace.h); 0 = default */
-    bool hashes_compactions; /* core_config */
+        background_io_bytes; /* a second, at most, for all upkeep of the file (base/rate_limiter.h); 0 = default */
+    bool compact_hash_check; /* core_config */
     size_t page_cache_bytes;
     uint32_t range_refill_items; /* of an answer, looked ahead; 0 = default, also here */
     uint32_t write_keys;         /* that are deleted in one step */
@@ -94,13 +94,13 @@ struct driver_config {
     uint64_t message_bytes_max;  /* of entries in a raft message; 0 = default */
     uint64_t boot_defrag_bytes;  /* so much free: defragment before the start; 0: never */
     uint32_t max_learners;       /* 0: none */
-    bool ignores_strangers;      /* apply_options */
+    bool ignore_unknown_members; /* apply_options */
     bool no_strict_reconfig_check;
     bool no_initial_tick_advance;
     bool no_sync;
     bool pre_vote;
     bool no_fast_keep_alive; /* gate FastLeaseKeepAlive off */
-    bool revokes_first;      /* gate PriorityRequest */
+    bool prioritize_revokes; /* gate PriorityRequest */
     bool lease_checkpoints;  /* gates LeaseCheckpoint, LeaseCheckpointPersist */
     bool lease_checkpoints_persist;
     uint32_t lease_checkpoint_ms; /* 0: LEASE_CHECKPOINT_MS */
@@ -124,7 +124,7 @@ struct driver_config {
     void (*on_want_versions)(void *arg);
     /* A snapshot was installed: core_store, core_backend, core_lessor and core_apply are others.
      * Plans and views of before go on with what they have. */
-    void (*on_epoch_changed)(void *arg);
+    void (*on_db_replaced)(void *arg);
     /* The cluster has removed this member: say so and stop. */
     void (*on_removed)(void *arg);
     /* The data files are lost (driver_lost_files): only CORE_VIEW is served from now on. At most once. */
@@ -158,24 +158,24 @@ int driver_snapshot_received(struct driver *d, const struct raft_message *m, str
 MUST_USE int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index index);
 /* That member's database is damaged: it is sent this one, by on_send_snapshot, whoever leads.  least: an index that it
  * must have.  ERR_RPC_MEMBER_NOT_FOUND, ERR_RPC_DAMAGED; ERR_GAP: it has not yet; ERR_BUSY. */
-MUST_USE int driver_snapshot_wanted(struct driver *d, uint64_t id, raft_index least);
+MUST_USE int driver_serve_resync(struct driver *d, uint64_t id, raft_index min_index);
 void driver_unreachable(struct driver *d, uint64_t id);
 void driver_snapshot_status(struct driver *d, uint64_t id, bool has_failed);
 /* On each change.  Peers begin as not active. */
 void driver_peer_active(struct driver *d, uint64_t id, bool is_active);
 /* The answers to on_want_versions. */
-void driver_versions(struct driver *d, const struct core_version *versions, size_t count);
+void driver_versions(struct driver *d, const struct core_member_version *versions, size_t count);
 /* <data dir>/member/snap, for received databases. */
 const char *driver_snap_dir(const struct driver *d);
 
 /* Its process has ended, as far as can be seen from here. */
-void driver_peer_gone(struct driver *d, uint64_t id);
+void driver_peer_down(struct driver *d, uint64_t id);
 
 /* Reports that a majority holds other data than this member (core_is_diverged). */
 void driver_diverged(struct driver *d);
 
 /* Hands over leadership, and serves on; driver_stop follows. */
-void driver_leave(struct driver *d);
+void driver_prepare_stop(struct driver *d);
 /* Nobody new comes: hands over leadership, finishes what was accepted, commits everything, then
  * on_stopped. */
 void driver_stop(struct driver *d);
@@ -184,15 +184,15 @@ void driver_close(struct driver *d);
 
 struct core *driver_core(struct driver *d);
 /* Watchers of the store: driver_watch_kick after adding one or unblocking a stream. */
-struct watch_hub *driver_watch_hub(struct driver *d);
+struct watchable_store *driver_watch_hub(struct driver *d);
 void driver_watch_kick(struct driver *d);
 struct env *driver_env(struct driver *d);
 /* Of the whole member, for all that go by it; valid until driver_close. */
-const struct level_now *driver_level(const struct driver *d);
+const struct compat_state *driver_compat_version(const struct driver *d);
 
 /* When the entry with this index was there, durable here, committed, applied, on the scale of
  * mono_ns; 0: too long ago.  For who was just answered. */
-struct core_reach driver_reached(const struct driver *d, uint64_t index);
+struct core_log_positions driver_entry_times(const struct driver *d, uint64_t index);
 
 /* What metrics count. */
 struct driver_stats {
@@ -201,10 +201,10 @@ struct driver_stats {
     uint64_t commits;
     uint64_t commit_ns;
     uint64_t wal_bytes;
-    uint64_t moved_bytes;  /* of the database, to make its file smaller */
-    uint64_t damaged_runs; /* of pages, that the disk did not return as they were written */
-    uint64_t lost_runs;    /* of them, now, whose contents are not known */
-    uint64_t scrubbed_ms;  /* env_mono_ms when all of the database file had been read; 0: not yet */
+    uint64_t moved_bytes;      /* of the database, to make its file smaller */
+    uint64_t corrupt_pages;    /* of pages, that the disk did not return as they were written */
+    uint64_t unrepaired_pages; /* of them, now, whose contents are not known */
+    uint64_t scrubbed_ms; /* env_mono_ms when all of the database file had been read; 0: not yet */
     uint64_t slow_applies;
     uint64_t late_heartbeats;  /* a leader's turn came later than two heartbeats after the last */
     bool has_lost_wal_segment; /* wal_has_lost_segment */
@@ -215,12 +215,12 @@ const struct driver_stats *driver_stats(const struct driver *d);
  * driver_close. */
 const char *driver_lost_files(const struct driver *d);
 /* In the last seconds it came to its work less than half of the time. */
-bool driver_starves(const struct driver *d);
+bool driver_is_cpu_starved(const struct driver *d);
 /* Pages of the database are lost, and none has come back for half a minute: it needs a person. */
-bool driver_is_damaged(const struct driver *d);
-enum { DRIVER_LOST_PAUSE_MS = 200 };
+bool driver_has_unrepaired_pages(const struct driver *d);
+enum { DRIVER_REPAIR_WAIT_MS = 200 };
 /* A job has met a page that the disk has lost, and that another member may have: is it to be run again,
- * after DRIVER_LOST_PAUSE_MS? */
+ * after DRIVER_REPAIR_WAIT_MS? */
 bool driver_waits_for_page(const struct driver *d, int err, unsigned tries);
 /* Called with each duration: metrics histograms.  May be NULL. */
 enum driver_timing {
@@ -235,15 +235,15 @@ enum driver_timing {
 };
 bool driver_is_defragmenting(const struct driver *d);
 void driver_timing_hook(struct driver *d,
-                        void (*hook)(void *arg, enum driver_timing what, uint64_t ns), void *arg);
+                        void (*hook)(void *arg, enum driver_timing timing, uint64_t ns), void *arg);
 /* Where the time of a write went, on the member that was asked for it. */
 enum driver_stage {
-    DRIVER_STAGE_QUEUE,  /* until it is on its way into this member's log (not the leader: there and
+    DRIVER_STAGE_QUEUE, /* until it is on its way into this member's log (not the leader: there and
                           * back) */
-    DRIVER_STAGE_LOG,    /* until it is durable there */
-    DRIVER_STAGE_PEERS,  /* until enough others have it, and its turn comes */
-    DRIVER_STAGE_APPLY,  /* with its neighbours */
-    DRIVER_STAGE_ANSWER, /* until all answers of the turn are given to their connections */
+    DRIVER_STAGE_WAL,   /* until it is durable there */
+    DRIVER_STAGE_PEERS, /* until enough others have it, and its turn comes */
+    DRIVER_STAGE_APPLY, /* with its neighbours */
+    DRIVER_STAGE_RESPONSE, /* until all answers of the turn are given to their connections */
     DRIVER_STAGE_COUNT
 };
 /* count requests took about so long. */
@@ -252,7 +252,7 @@ typedef void (*driver_stage_fn)(void *arg, enum driver_stage stage, uint64_t ns,
 void driver_stages_hook(struct driver *d, driver_stage_fn hook, void *arg);
 /* Called with what a turn has applied, and how long that took. */
 void driver_applied_hook(struct driver *d,
-                         void (*hook)(void *arg, const struct core_applied *kinds, size_t count,
+                         void (*hook)(void *arg, const struct core_apply_count *kinds, size_t count,
                                       uint64_t ns),
                          void *arg);
 

@@ -5,21 +5,21 @@
 #ifndef DRIVER_INTERNAL_H
 #define DRIVER_INTERNAL_H
 
-#include "base/pace.h"
+#include "base/rate_limiter.h"
 #include "driver/driver.h"
-#include "driver/marks.h"
+#include "driver/latency_trace.h"
 #include "mvcc/watch.h"
 #include "wal/wal.h"
 
 enum { DRIVER_CURSORS_MAX = 2 * RAFT_MEMBERS_MAX };
 
 /* The one job of the log lane: appends in order, one sync, then a raft snapshot if there is one. */
-struct log_job {
+struct wal_job {
     struct env_job job;
     struct list appends;
     struct replica_save *save;
-    enum raftpb_emission emission; /* in: of what is written */
-    bool has_spare;                /* the spare job ended: give it back first */
+    enum raftpb_encoding emission; /* in: of what is written */
+    bool has_prealloc;             /* the spare job ended: give it back first */
     bool is_fenced;                /* in: write nothing */
     bool checks_all;               /* in: verify the older segments too */
     uint64_t keep_free_bytes;      /* in: wal_keep_free_set */
@@ -30,21 +30,21 @@ struct log_job {
     uint64_t write_ns;
     uint64_t sync_ns;
     uint64_t save_ns;
-    bool may_spare; /* in: a new spare may be begun */
-    int spare_err;
+    bool may_prealloc; /* in: a new spare may be begun */
+    int prealloc_err;
     bool did_sync;
-    bool wants_spare; /* out: spare.job was begun */
-    bool is_short;    /* out, as is_out: of space */
-    bool is_out;
+    bool wants_prealloc;  /* out: spare.job was begun */
+    bool is_low_on_space; /* out, as is_out: of space */
+    bool is_exhausted;
     bool is_running;
     bool has_failed; /* a write did: what comes behind it must not be told to be durable */
 };
 
-struct spare_job {
+struct prealloc_job {
     struct env_job job;
-    struct wal_spare_job spare;
+    struct wal_prealloc_job segment;
     bool is_running; /* from begin to end */
-    bool is_made;    /* run is over, end is not */
+    bool is_done;    /* run is over, end is not */
 };
 
 struct commit_job {
@@ -52,13 +52,13 @@ struct commit_job {
     struct backend_batch *batch;
     uint64_t ns;
     int err;
-    bool is_short;       /* the disk has no room for the file; told once */
-    unsigned failures;   /* with ENOSPC, of this batch */
-    uint64_t free_bytes; /* of the disk, after the commit */
-    uint64_t retry_ms;   /* not 0: the batch waits until then, and no job has it */
+    bool is_low_on_space; /* the disk has no room for the file; told once */
+    unsigned failures;    /* with ENOSPC, of this batch */
+    uint64_t free_bytes;  /* of the disk, after the commit */
+    uint64_t retry_ms;    /* not 0: the batch waits until then, and no job has it */
 };
 
-/* files.c */
+/* file_check.c */
 struct files_job {
     struct env_job job;
     struct env_timer timer;
@@ -67,7 +67,7 @@ struct files_job {
     uint64_t free_bytes;
     bool wants_wal_check;
     bool is_flushed; /* on_fenced_flushed was called */
-    char lost[DRIVER_TEXT_BYTES];
+    char lost_text[DRIVER_TEXT_BYTES];
 };
 
 struct purge_job {
@@ -81,7 +81,7 @@ struct purge_job {
 struct install_job {
     struct env_job job;
     struct replica_install *install; /* NULL: none is under way */
-    struct epoch *epoch;
+    struct db_generation *db;
     uint64_t seed;
     int err;
     char text[DRIVER_TEXT_BYTES];
@@ -91,22 +91,22 @@ struct install_job {
 struct scrub_job {
     struct env_job job;
     struct env_timer pause;
-    struct bolt_scrub at;
+    struct bolt_scrub position;
     struct backend_view *view; /* NULL: no step is under way */
-    bool is_old;               /* of a way that was given up meanwhile */
-    bool is_alarmed;           /* damage was found: all of the file is read now */
+    bool is_abandoned;         /* of a way that was given up meanwhile */
+    bool is_accelerated;       /* damage was found: all of the file is read now */
     uint64_t step_bytes;
     uint64_t began_ms;
     uint64_t took_ms;
     int err;
-    uint64_t told;     /* of bolt_damage.found */
-    uint64_t hope_ms;  /* when nothing was lost, or something came back */
-    bool is_past_hope; /* and that is long ago */
-    bool has_told_free;
+    uint64_t reported;    /* of bolt_corruption.found */
+    uint64_t progress_ms; /* when nothing was lost, or something came back */
+    bool is_repair_stuck; /* and that is long ago */
+    bool has_reported_freelist;
 };
 
 /* What is seen of the compaction under way. */
-struct compaction_view {
+struct compaction_stats {
     uint64_t begin_ns; /* 0: there is none */
     uint64_t removed;  /* records, of all before it */
     int64_t done_rev;  /* of the last one that ended */
@@ -115,19 +115,19 @@ struct compaction_view {
 /* Old history for watchers. */
 struct watch_work {
     struct env_job job;
-    struct watch_hub *hub;
+    struct watchable_store *hub;
     struct watch_job *read; /* NULL: none is under way */
     struct env_timer pause; /* before the next one */
-    struct env_timer again; /* a lost page was met */
+    struct env_timer retry; /* a lost page was met */
     unsigned tries;
     bool is_pausing;
-    bool is_rested;      /* the pause is over, the read not begun */
+    bool has_paused;     /* the pause is over, the read not begun */
     int64_t rev;         /* of the store, at the last turn */
     uint64_t changed_ms; /* when it was another */
 };
 
 /* Where the last read of old entries for a member ended. */
-struct log_cursor {
+struct wal_read_cursor {
     uint64_t to; /* 0: free */
     struct wal_cursor at;
     bool has_failed;
@@ -139,19 +139,19 @@ struct driver {
     struct core *core;
     struct wal *wal; /* log lane */
     char *wal_dir;
-    bool is_log_apart; /* --wal-dir: its syncs say nothing of the database's disk */
+    bool has_separate_wal_dir; /* --wal-dir: its syncs say nothing of the database's disk */
     char *snap_dir;
-    struct epoch_options database; /* of every epoch */
-    struct epoch *epoch;
-    struct list old_epochs; /* that are still read */
-    struct level_now level; /* main loop */
-    struct log_cursor cursors[DRIVER_CURSORS_MAX];
+    struct db_generation_options db_options; /* of every epoch */
+    struct db_generation *db;
+    struct list old_dbs;        /* that are still read */
+    struct compat_state compat; /* main loop */
+    struct wal_read_cursor cursors[DRIVER_CURSORS_MAX];
     struct buf conf_written; /* the JSON that was put into meta/confState last */
 
     struct list appends; /* wait for the log lane */
     struct replica_save *save;
-    struct log_job log;
-    struct spare_job spare;
+    struct wal_job log;
+    struct prealloc_job prealloc;
     struct commit_job commit;
     struct purge_job purge;
     struct files_job files;
@@ -162,35 +162,35 @@ struct driver {
 
     struct env_timer tick;
     struct env_timer wake;
-    struct env_timer late; /* what the log lane is to write, and nobody waits for */
+    struct env_timer lazy_flush; /* what the log lane is to write, and nobody waits for */
     bool is_scheduled;
     bool is_failed;
     bool is_fenced;
     bool is_leaving; /* it may come to no more clients */
     bool is_stopping;
     bool is_closed;
-    bool is_log_short; /* of space, as its last job said */
-    bool is_log_out;
-    bool was_short; /* as the core was told */
-    bool was_out;
-    bool wants_log_job;      /* an empty one, to begin a spare */
-    uint64_t spare_retry_ms; /* no new spare before */
-    uint64_t ticked_ms;      /* the last tick; 0: none yet */
+    bool is_wal_low; /* of space, as its last job said */
+    bool is_wal_exhausted;
+    bool reported_low; /* as the core was told */
+    bool reported_exhausted;
+    bool wants_wal_job;         /* an empty one, to begin a spare */
+    uint64_t prealloc_retry_ms; /* no new spare before */
+    uint64_t ticked_ms;         /* the last tick; 0: none yet */
     struct {
         uint64_t span_ms; /* since this look began */
         uint64_t late_ms; /* of it, between a tick's due time and the tick */
-        bool is_there;    /* as the last look found */
-    } hunger;
-    struct pace pace; /* of the database's upkeep, whichever it is */
-    struct compaction_view compaction;
-    struct backend_sweeps sweeps; /* of the database in use, as they were told */
+        bool is_starved;  /* as the last look found */
+    } starvation;
+    struct rate_limiter limiter; /* of the database's upkeep, whichever it is */
+    struct compaction_stats compaction;
+    struct backend_defrag_stats defrag; /* of the database in use, as they were told */
     struct driver_stats stats;
-    struct marks marks;
+    struct latency_trace trace;
     void (*timing)(void *arg, enum driver_timing what, uint64_t ns);
     void *timing_arg;
-    void (*applied)(void *arg, const struct core_applied *kinds, size_t count, uint64_t ns);
+    void (*applied)(void *arg, const struct core_apply_count *kinds, size_t count, uint64_t ns);
     void *applied_arg;
-    struct driver_stages *stages; /* stages.c; NULL: nobody wants to know */
+    struct driver_stages *stages; /* latency_stages.c; NULL: nobody wants to know */
 };
 
 static inline uint64_t driver_now_ns(const struct driver *d)
@@ -198,10 +198,10 @@ static inline uint64_t driver_now_ns(const struct driver *d)
     return d->env->clock->ops->mono_ns(d->env->clock);
 }
 
-static inline void driver_timed(struct driver *d, enum driver_timing what, uint64_t ns)
+static inline void driver_observe(struct driver *d, enum driver_timing timing, uint64_t ns)
 {
     if (d->timing != NULL) {
-        d->timing(d->timing_arg, what, ns);
+        d->timing(d->timing_arg, timing, ns);
     }
 }
 
@@ -210,41 +210,41 @@ int driver_step(struct driver *d, struct core_event *ev);
 uint64_t driver_random(struct driver *d);
 
 /* jobs.c */
-void driver_log_start(struct driver *d);
-void driver_log_late(struct env_timer *t);
-void driver_spare_start(struct driver *d);
-void driver_spare_retry(struct driver *d);
+void driver_wal_start(struct driver *d);
+void driver_wal_lazy_flush(struct env_timer *t);
+void driver_prealloc_start(struct driver *d);
+void driver_prealloc_retry(struct driver *d);
 void driver_commit_start(struct driver *d, struct backend_batch *batch);
 /* With each tick: a batch that waits for room on the disk is tried again. */
 void driver_commit_retry(struct driver *d);
 /* At the end: nobody tries it any more. */
 void driver_commit_drop(struct driver *d);
 void driver_job_start(struct driver *d, struct core_job *job);
-/* stages.c, each free when nobody wants to know: appends wait for the lane; it begins with these;
+/* latency_stages.c, each free when nobody wants to know: appends wait for the lane; it begins with these;
  * they are durable. */
 void driver_stages_waiting(struct driver *d);
 void driver_stages_writing(struct driver *d, const struct list *appends);
 void driver_stages_durable(struct driver *d);
 /* The turn has applied something; it is about to answer r; it has answered all. */
 void driver_stages_applied(struct driver *d, uint64_t begin_ns, uint64_t end_ns);
-void driver_stages_answer(struct driver *d, const struct core_request *r);
-void driver_stages_answered(struct driver *d);
+void driver_stages_reply(struct driver *d, const struct core_request *r);
+void driver_stages_replied(struct driver *d);
 void driver_stages_end(struct driver *d);
-/* files.c */
+/* file_check.c */
 void driver_files_start(struct driver *d);
 void driver_files_end(struct driver *d);
 /* Fences the member, because the file `what` in `dir` has failed its check with `err`. Later calls do nothing. */
-void driver_fence(struct driver *d, const char *what, const char *dir, int err);
+void driver_fence(struct driver *d, const char *file, const char *dir, int err);
 /* Of the database's disk; UINT64_MAX: unknown. Backend lane. */
 uint64_t driver_free_bytes(const struct driver *d);
 void driver_disk_report(struct driver *d, uint64_t free_bytes);
-/* database.c: once the directories are known. */
-void driver_database_options(struct driver *d);
-/* compaction.c: another database is there, no turn of it has been taken. */
+/* db_options.c: once the directories are known. */
+void driver_db_options_init(struct driver *d);
+/* compaction_stats.c: another database is there, no turn of it has been taken. */
 void driver_compaction_opened(struct driver *d);
-/* space.c: another database is there; and behind each commit. */
-void driver_space_opened(struct driver *d);
-void driver_space_told(struct driver *d);
+/* defrag_stats.c: another database is there; and behind each commit. */
+void driver_defrag_opened(struct driver *d);
+void driver_defrag_report(struct driver *d);
 /* scrub.c: begins and ends with the driver, stops when the driver does; another database is there;
  * what was found is told. */
 void driver_scrub_init(struct driver *d);
@@ -252,15 +252,15 @@ void driver_scrub_deinit(struct driver *d);
 void driver_scrub_start(struct driver *d);
 void driver_scrub_end(struct driver *d);
 void driver_scrub_opened(struct driver *d);
-void driver_scrub_look(struct driver *d);
+void driver_scrub_report(struct driver *d);
 /* Each turn. */
-void driver_compaction_turn(struct driver *d, uint64_t turn_ns);
+void driver_compaction_poll(struct driver *d, uint64_t iteration_ns);
 void driver_install_start(struct driver *d, struct replica_install *in);
 /* watch.c: hands out what was changed in this turn, and reads on for who is behind. */
-MUST_USE int driver_watch_turn(struct driver *d);
+MUST_USE int driver_watch_flush(struct driver *d);
 void driver_watch_init(struct driver *d);
 void driver_watch_end(struct driver *d);
 /* Old epochs that nobody reads any more go. */
-void driver_epochs_sweep(struct driver *d);
+void driver_close_unused_dbs(struct driver *d);
 
 #endif

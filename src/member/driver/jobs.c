@@ -10,7 +10,7 @@
  * Thread      *_run on its lane, everything else on the main loop; asserted.
  */
 #include "base/failpoint.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
 #include "core/conditions.h"
 #include "driver/internal.h"
@@ -23,10 +23,10 @@ enum {
     HASH_SLICE_BYTES = 1 << 20, /* of a compaction's hash, per run on the work lane */
     HASH_BUDGET_UNIT_BYTES = 64 << 10,
     HASH_BUDGET_RETRY_MS = 20,
-    SPARE_RETRY_MS = 1000,
+    PREALLOC_RETRY_MS = 1000,
     COMMIT_RETRY_MS = 1000,
     LOG_READ_RETRY_MS = 1000,
-    LATE_MS = 5, /* from an answer until the log says that its entry is committed */
+    LAZY_FLUSH_MS = 5, /* from an answer until the log says that its entry is committed */
 };
 
 /* ---- log lane ---- */
@@ -49,15 +49,15 @@ static int log_install(struct driver *d, const struct replica_install *in)
 
 /* How far the log is committed is no news that anybody waits for: it goes with the next write, or a
  * little later by itself.  A single client would wait for two jobs of the lane in place of one. */
-static bool can_wait(const struct replica_append *a)
+static bool is_deferrable(const struct replica_append *a)
 {
     return !a->must_sync && !a->needs_ack && a->message_count == 0;
 }
 
 /* And the next write takes it along: one call for both. */
-static bool is_passed_on(const struct driver *d, const struct replica_append *a)
+static bool merge_into_next(const struct driver *d, const struct replica_append *a)
 {
-    if (!can_wait(a) || a->entry_count > 0 || a->install != NULL ||
+    if (!is_deferrable(a) || a->entry_count > 0 || a->install != NULL ||
         &a->node == list_last(&d->log.appends)) {
         return false;
     }
@@ -76,7 +76,7 @@ static int log_append_all(struct driver *d, bool *must_sync)
     LIST_FOREACH (&d->log.appends, n) {
         struct replica_append *a = LIST_ENTRY(n, struct replica_append, node);
         ensure(!a->is_probe || a->entry_count == 0);
-        if (is_passed_on(d, a)) {
+        if (merge_into_next(d, a)) {
             continue;
         }
         if (err == 0 && a->install != NULL) {
@@ -127,22 +127,22 @@ static int log_save(struct driver *d, const struct replica_save *s)
 }
 
 /* Without bytes it was the look at the disk that an idle member takes. */
-static void way_tell(const struct driver *d, uint64_t bytes, uint64_t sync_ns)
+static void report_io_latency(const struct driver *d, uint64_t bytes, uint64_t sync_ns)
 {
-    if (bytes == 0 || d->is_log_apart || d->config.no_sync) {
-        env_way_idle(&d->env->disk->way);
+    if (bytes == 0 || d->has_separate_wal_dir || d->config.no_sync) {
+        io_priority_on_wal_idle(&d->env->disk->io_priority);
     } else {
-        env_way_synced(&d->env->disk->way, bytes, sync_ns);
+        io_priority_on_wal_sync(&d->env->disk->io_priority, bytes, sync_ns);
     }
 }
 
 static void log_write_and_save(struct driver *d)
 {
-    struct log_job *l = &d->log;
+    struct wal_job *l = &d->log;
     bool must_sync = false;
-    wal_emission_set(d->wal, l->emission);
+    wal_set_encoding(d->wal, l->emission);
     uint64_t t0 = driver_now_ns(d), bytes_before = wal_bytes_written(d->wal);
-    env_way_take(&d->env->disk->way);
+    io_priority_wal_begin(&d->env->disk->io_priority);
     if (!list_is_empty(&l->appends)) {
         FAILPOINT(raftBeforeSave);
     }
@@ -151,7 +151,7 @@ static void log_write_and_save(struct driver *d)
     if (l->append_err == 0 && must_sync) {
         l->append_err = wal_sync(d->wal);
     }
-    env_way_leave(&d->env->disk->way);
+    io_priority_wal_end(&d->env->disk->io_priority);
     if (!list_is_empty(&l->appends)) {
         FAILPOINT(raftAfterSave);
     }
@@ -163,7 +163,7 @@ static void log_write_and_save(struct driver *d)
     l->did_sync = must_sync;
     l->sync_ns = t2 - t1;
     if (must_sync) {
-        way_tell(d, wal_bytes_written(d->wal) - bytes_before, l->sync_ns);
+        report_io_latency(d, wal_bytes_written(d->wal) - bytes_before, l->sync_ns);
     }
     l->save_err = l->append_err;
     if (l->save != NULL && l->append_err == 0) {
@@ -176,11 +176,11 @@ static void log_write_and_save(struct driver *d)
  * verified again after an error, which a removal during the job would cause. */
 static void log_run(struct env_job *job)
 {
-    ensure_lane(LANE_LOG);
+    assert_thread(THREAD_WAL);
     struct driver *d = container_of(job, struct driver, log.job);
-    struct log_job *l = &d->log;
+    struct wal_job *l = &d->log;
     ensure(l->is_running);
-    l->spare_err = l->has_spare ? wal_spare_end(d->wal, &d->spare.spare) : 0;
+    l->prealloc_err = l->has_prealloc ? wal_prealloc_end(d->wal, &d->prealloc.segment) : 0;
     wal_keep_free_set(d->wal, l->keep_free_bytes);
     l->lost_err = l->is_fenced ? 0 : wal_verify_active(d->wal);
     if (l->is_fenced || l->lost_err != 0) {
@@ -191,10 +191,11 @@ static void log_run(struct env_job *job)
         l->lost_err = l->save_err != 0 ? wal_verify_active(d->wal) : 0;
     }
     l->has_lost_segment = l->checks_all && wal_has_lost_segment(d->wal);
-    l->wants_spare = l->may_spare && l->append_err == 0 && (!d->spare.is_running || l->has_spare) &&
-                     wal_spare_begin(d->wal, &d->spare.spare);
-    l->is_short = wal_is_short_of_space(d->wal);
-    l->is_out = wal_is_out_of_space(d->wal);
+    l->wants_prealloc = l->may_prealloc && l->append_err == 0 &&
+                        (!d->prealloc.is_running || l->has_prealloc) &&
+                        wal_prealloc_begin(d->wal, &d->prealloc.segment);
+    l->is_low_on_space = wal_is_short_of_space(d->wal);
+    l->is_exhausted = wal_is_out_of_space(d->wal);
 }
 
 static void purge_start(struct driver *d);
@@ -203,16 +204,16 @@ static void log_saved(struct driver *d, struct replica_save *save)
 {
     ensure(!d->log.is_running);
     raft_index index = save->meta.index;
-    struct core_event ev = {.type = CORE_EV_SAVED, .save = save, .err = d->log.save_err};
+    struct core_event ev = {.type = CORE_EV_SNAPSHOT_SAVED, .save = save, .err = d->log.save_err};
     if (d->log.save_err == 0) {
         log_info("saved snapshot to disk", LOG_U64("snapshot-index", index));
-        driver_timed(d, DRIVER_SNAP_SAVE, d->log.save_ns);
+        driver_observe(d, DRIVER_SNAP_SAVE, d->log.save_ns);
         purge_start(d);
     }
     driver_step(d, &ev);
 }
 
-static void log_tell_appended(struct driver *d)
+static void log_report_appended(struct driver *d)
 {
     ensure(!d->log.is_running);
     struct list done;
@@ -230,40 +231,42 @@ static void log_tell_appended(struct driver *d)
     }
 }
 
-static void spare_submit(struct driver *d);
+static void prealloc_submit(struct driver *d);
 
 /* Log and database may lie on two disks; either is enough. */
-static void space_look(struct driver *d)
+static void report_space(struct driver *d)
 {
-    bool is_short = d->is_log_short || d->commit.is_short;
-    if (is_short != d->was_short || d->is_log_out != d->was_out) {
-        d->was_short = is_short;
-        d->was_out = d->is_log_out;
-        struct core_event ev = {
-            .type = CORE_EV_NO_SPACE, .is_short = d->was_short, .is_out = d->was_out};
+    bool is_low = d->is_wal_low || d->commit.is_low_on_space;
+    if (is_low != d->reported_low || d->is_wal_exhausted != d->reported_exhausted) {
+        d->reported_low = is_low;
+        d->reported_exhausted = d->is_wal_exhausted;
+        struct core_event ev = {.type = CORE_EV_NO_SPACE,
+                                .is_low_on_space = d->reported_low,
+                                .is_exhausted = d->reported_exhausted};
         driver_step(d, &ev);
     }
 }
 
 static void log_done(struct env_job *job)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     struct driver *d = container_of(job, struct driver, log.job);
-    struct log_job *l = &d->log;
+    struct wal_job *l = &d->log;
     ensure(l->is_running);
     if (l->lost_err != 0) {
         driver_fence(d, "the active WAL segment", d->wal_dir, l->lost_err);
     } else if (l->save != NULL && l->append_err == 0 && l->save_err == ERR_NOT_FOUND) {
-        driver_fence(d, "a data file", d->snap_dir, l->save_err); /* before files.c has noticed */
+        driver_fence(d, "a data file", d->snap_dir,
+                     l->save_err); /* before file_check.c has noticed */
     }
     l->is_running = false;
-    if (l->has_spare) {
-        l->has_spare = false;
-        d->spare.is_running = false;
-        d->spare.is_made = false;
-        d->stats.wal_preallocation_err = l->spare_err;
-        if (l->spare_err != 0) {
-            d->spare_retry_ms = env_mono_ms(d->env) + SPARE_RETRY_MS;
+    if (l->has_prealloc) {
+        l->has_prealloc = false;
+        d->prealloc.is_running = false;
+        d->prealloc.is_done = false;
+        d->stats.wal_preallocation_err = l->prealloc_err;
+        if (l->prealloc_err != 0) {
+            d->prealloc_retry_ms = env_mono_ms(d->env) + PREALLOC_RETRY_MS;
         }
     }
     if (l->checks_all) {
@@ -276,30 +279,30 @@ static void log_done(struct env_job *job)
     }
     if (l->did_sync) {
         d->stats.wal_syncs++;
-        driver_timed(d, DRIVER_WAL_SYNC, l->sync_ns);
-        pace_synced(&d->pace, l->sync_ns);
-        driver_timed(d, DRIVER_WAL_WRITE, l->write_ns);
+        driver_observe(d, DRIVER_WAL_SYNC, l->sync_ns);
+        rate_limiter_on_wal_sync(&d->limiter, l->sync_ns);
+        driver_observe(d, DRIVER_WAL_WRITE, l->write_ns);
     }
     d->stats.wal_bytes = wal_bytes_written(d->wal);
     driver_stages_durable(d);
-    log_tell_appended(d);
+    log_report_appended(d);
     if (l->save != NULL) {
         struct replica_save *save = l->save;
         l->save = NULL;
         log_saved(d, save);
     }
-    d->is_log_short = l->is_short;
-    d->is_log_out = l->is_out;
-    space_look(d);
-    if (l->wants_spare) {
-        spare_submit(d);
+    d->is_wal_low = l->is_low_on_space;
+    d->is_wal_exhausted = l->is_exhausted;
+    report_space(d);
+    if (l->wants_prealloc) {
+        prealloc_submit(d);
     }
-    driver_log_start(d);
+    driver_wal_start(d);
     driver_schedule(d);
 }
 
 /* After a failure nothing is written any more: what waits is answered, not tried. */
-static void log_refuse(struct driver *d)
+static void log_fail_pending(struct driver *d)
 {
     ensure(d->is_failed || d->log.has_failed);
     LIST_FOREACH (&d->appends, n) {
@@ -310,35 +313,35 @@ static void log_refuse(struct driver *d)
         driver_step(d, &ev);
     }
     if (d->save != NULL) {
-        struct core_event ev = {.type = CORE_EV_SAVED, .save = d->save, .err = ERR_CLOSED};
+        struct core_event ev = {.type = CORE_EV_SNAPSHOT_SAVED, .save = d->save, .err = ERR_CLOSED};
         d->save = NULL;
         driver_step(d, &ev);
     }
 }
 
-static bool has_log_work(const struct driver *d)
+static bool has_wal_work(const struct driver *d)
 {
     LIST_FOREACH (&d->appends, n) {
-        if (d->is_leaving || !can_wait(LIST_ENTRY(n, struct replica_append, node))) {
+        if (d->is_leaving || !is_deferrable(LIST_ENTRY(n, struct replica_append, node))) {
             return true;
         }
     }
-    return d->save != NULL || d->spare.is_made || d->wants_log_job || d->files.wants_wal_check;
+    return d->save != NULL || d->prealloc.is_done || d->wants_wal_job || d->files.wants_wal_check;
 }
 
-void driver_log_late(struct env_timer *t)
+void driver_wal_lazy_flush(struct env_timer *t)
 {
-    struct driver *d = container_of(t, struct driver, late);
+    struct driver *d = container_of(t, struct driver, lazy_flush);
     if (!list_is_empty(&d->appends)) {
-        d->wants_log_job = true;
-        driver_log_start(d);
+        d->wants_wal_job = true;
+        driver_wal_start(d);
     }
 }
 
-void driver_log_start(struct driver *d)
+void driver_wal_start(struct driver *d)
 {
-    struct log_job *l = &d->log;
-    if (has_log_work(d)) {
+    struct wal_job *l = &d->log;
+    if (has_wal_work(d)) {
         driver_stages_waiting(d);
     }
     if (l->is_running) {
@@ -347,11 +350,11 @@ void driver_log_start(struct driver *d)
     ensure(list_is_empty(&l->appends));
     ensure(l->save == NULL);
     if (d->is_failed || l->has_failed) {
-        log_refuse(d);
+        log_fail_pending(d);
     }
-    if (!has_log_work(d)) {
-        if (!list_is_empty(&d->appends) && !d->late.is_active) {
-            d->env->exec->ops->timer_start(d->env->exec, &d->late, LATE_MS);
+    if (!has_wal_work(d)) {
+        if (!list_is_empty(&d->appends) && !d->lazy_flush.is_active) {
+            d->env->exec->ops->timer_start(d->env->exec, &d->lazy_flush, LAZY_FLUSH_MS);
         }
         return;
     }
@@ -359,65 +362,65 @@ void driver_log_start(struct driver *d)
         list_remove(n);
         list_push_back(&l->appends, n);
     }
-    d->env->exec->ops->timer_stop(d->env->exec, &d->late); /* all goes with this job */
+    d->env->exec->ops->timer_stop(d->env->exec, &d->lazy_flush); /* all goes with this job */
     driver_stages_writing(d, &l->appends);
     l->save = d->save;
     d->save = NULL;
-    l->has_spare = d->spare.is_made;
-    l->may_spare = !d->is_failed && env_mono_ms(d->env) >= d->spare_retry_ms;
+    l->has_prealloc = d->prealloc.is_done;
+    l->may_prealloc = !d->is_failed && env_mono_ms(d->env) >= d->prealloc_retry_ms;
     l->is_fenced = d->is_fenced;
     l->checks_all = d->files.wants_wal_check;
-    l->keep_free_bytes = d->is_log_apart ? 0 : core_disk_reserve_bytes(d->core);
-    d->wants_log_job = d->files.wants_wal_check = false;
-    l->emission = d->level.rules->emission;
+    l->keep_free_bytes = d->has_separate_wal_dir ? 0 : core_disk_reserve_bytes(d->core);
+    d->wants_wal_job = d->files.wants_wal_check = false;
+    l->emission = d->compat.rules->encoding;
     l->is_running = true;
     l->job.run = log_run;
     l->job.done = log_done;
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_LOG, &l->job);
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WAL, &l->job);
 }
 
 /* ---- the next segment, ahead ---- */
 
-static void spare_run(struct env_job *job)
+static void prealloc_run(struct env_job *job)
 {
-    ensure_lane(LANE_WORK);
-    wal_spare_run(&container_of(job, struct spare_job, job)->spare);
+    assert_thread(THREAD_WORKER);
+    wal_prealloc_run(&container_of(job, struct prealloc_job, job)->segment);
 }
 
-static void spare_done(struct env_job *job)
+static void prealloc_done(struct env_job *job)
 {
-    struct driver *d = container_of(job, struct driver, spare.job);
-    ensure(d->spare.is_running);
-    ensure(!d->spare.is_made);
-    d->spare.is_made = true;
-    driver_log_start(d);
+    struct driver *d = container_of(job, struct driver, prealloc.job);
+    ensure(d->prealloc.is_running);
+    ensure(!d->prealloc.is_done);
+    d->prealloc.is_done = true;
+    driver_wal_start(d);
     driver_schedule(d);
 }
 
-static void spare_submit(struct driver *d)
+static void prealloc_submit(struct driver *d)
 {
-    ensure(!d->spare.is_running);
-    d->spare.is_running = true;
-    d->spare.job.run = spare_run;
-    d->spare.job.done = spare_done;
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &d->spare.job);
+    ensure(!d->prealloc.is_running);
+    d->prealloc.is_running = true;
+    d->prealloc.job.run = prealloc_run;
+    d->prealloc.job.done = prealloc_done;
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &d->prealloc.job);
 }
 
 /* Writes stand still for want of space: only a new try can tell that there is some again. */
-void driver_spare_retry(struct driver *d)
+void driver_prealloc_retry(struct driver *d)
 {
-    bool is_missing = d->is_log_short || d->stats.wal_preallocation_err != 0;
-    if (is_missing && !d->is_fenced && !d->spare.is_running &&
-        env_mono_ms(d->env) >= d->spare_retry_ms) {
-        d->wants_log_job = true;
-        driver_log_start(d);
+    bool is_missing = d->is_wal_low || d->stats.wal_preallocation_err != 0;
+    if (is_missing && !d->is_fenced && !d->prealloc.is_running &&
+        env_mono_ms(d->env) >= d->prealloc_retry_ms) {
+        d->wants_wal_job = true;
+        driver_wal_start(d);
     }
 }
 
-void driver_spare_start(struct driver *d)
+void driver_prealloc_start(struct driver *d)
 {
-    if (wal_spare_begin(d->wal, &d->spare.spare)) {
-        spare_submit(d);
+    if (wal_prealloc_begin(d->wal, &d->prealloc.segment)) {
+        prealloc_submit(d);
     }
 }
 
@@ -426,7 +429,7 @@ void driver_spare_start(struct driver *d)
 static void commit_run(struct env_job *job)
 {
     struct driver *d = container_of(job, struct driver, commit.job);
-    ensure_lane(LANE_BACKEND);
+    assert_thread(THREAD_BACKEND);
     ensure(d->commit.batch != NULL);
     uint64_t t0 = driver_now_ns(d);
     d->commit.err = backend_batch_commit(d->commit.batch);
@@ -437,13 +440,13 @@ static void commit_run(struct env_job *job)
 /* What is in the log is safe there; the batch stays as it is until the disk takes it. */
 static void commit_wait(struct driver *d)
 {
-    if (!d->commit.is_short) {
+    if (!d->commit.is_low_on_space) {
         log_error("the disk has no room for the database file: writes wait until it has",
                   LOG_STR("dir", d->snap_dir));
     }
-    d->commit.is_short = true;
+    d->commit.is_low_on_space = true;
     d->commit.retry_ms = env_mono_ms(d->env) + COMMIT_RETRY_MS;
-    space_look(d);
+    report_space(d);
     if (d->commit.failures++ == 0) {
         purge_start(d);
     }
@@ -452,33 +455,33 @@ static void commit_wait(struct driver *d)
 
 static void commit_done(struct env_job *job)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     struct driver *d = container_of(job, struct driver, commit.job);
     if (d->commit.err == ERR_AGAIN && !d->is_stopping && !d->is_failed) {
         commit_wait(d);
         return;
     }
-    if (d->commit.is_short && d->commit.err == 0) {
+    if (d->commit.is_low_on_space && d->commit.err == 0) {
         log_info("the disk has room for the database file again");
-        d->commit.is_short = false;
-        space_look(d);
+        d->commit.is_low_on_space = false;
+        report_space(d);
     }
     if (d->commit.err != 0) {
         char text[BOLT_ERROR_TEXT_BYTES];
-        backend_error_text(d->epoch->backend, text, sizeof(text));
+        backend_error_text(d->db->backend, text, sizeof(text));
         log_error("failed to commit to the database file", LOG_ERR(d->commit.err),
                   LOG_STR("detail", text));
     }
     d->stats.commits++;
-    driver_timed(d, DRIVER_COMMIT, d->commit.ns);
+    driver_observe(d, DRIVER_COMMIT, d->commit.ns);
     struct core_event ev = {
         .type = CORE_EV_COMMITTED, .batch = d->commit.batch, .err = d->commit.err};
     d->commit.batch = NULL;
     driver_step(d, &ev);
     d->commit.failures = 0;
     driver_disk_report(d, d->commit.free_bytes);
-    pace_filled(&d->pace, core_quota_percent(d->core));
-    driver_space_told(d);
+    rate_limiter_on_quota_usage(&d->limiter, core_quota_percent(d->core));
+    driver_defrag_report(d);
 }
 
 static void commit_submit(struct driver *d)
@@ -487,7 +490,7 @@ static void commit_submit(struct driver *d)
     d->commit.retry_ms = 0;
     d->commit.job.run = commit_run;
     d->commit.job.done = commit_done;
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_BACKEND, &d->commit.job);
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_BACKEND, &d->commit.job);
 }
 
 void driver_commit_start(struct driver *d, struct backend_batch *batch)
@@ -508,7 +511,7 @@ void driver_commit_retry(struct driver *d)
 void driver_commit_drop(struct driver *d)
 {
     if (d->commit.retry_ms != 0) {
-        (void)!backend_batch_done(d->epoch->backend, d->commit.batch, ERR_CLOSED);
+        (void)!backend_batch_finish(d->db->backend, d->commit.batch, ERR_CLOSED);
     }
 }
 
@@ -531,9 +534,9 @@ struct work_job {
     struct hash_progress hash; /* HASH of a compaction */
     uint64_t ns;
     struct env_timer
-        again; /* FETCH: a lost page was met; LOG_READ: it failed again; HASH: no budget */
+        retry; /* FETCH: a lost page was met; LOG_READ: it failed again; HASH: no budget */
     unsigned tries;
-    const struct epoch *epoch; /* that the job reads; its view keeps it open */
+    const struct db_generation *db; /* that the job reads; its view keeps it open */
 };
 
 struct view_records {
@@ -600,7 +603,7 @@ static int run_hash(struct work_job *w)
     bool is_background = is_compaction_hash(job);
     struct view_records records = {.progress = is_background ? &w->hash : NULL};
     bolt_cursor_init(&records.cursor, tx, bucket,
-                     BOLT_READ_SCAN | (is_background ? BOLT_READ_GENTLE : 0));
+                     BOLT_READ_SCAN | (is_background ? BOLT_READ_LOW_PRIORITY : 0));
     struct mvcc_source source = {next_record, &records};
     do {
         err = mvcc_hash_run(job->hash, &source, is_background ? SIZE_MAX : HASH_RUN_RECORDS);
@@ -610,7 +613,7 @@ static int run_hash(struct work_job *w)
 }
 
 /* What belongs to the database that the view shows, out of the view itself. */
-static int send_fill(struct core_send *s)
+static int send_fill(struct core_snapshot_send *s)
 {
     ensure(s->view != NULL);
     struct schema_boot schema;
@@ -643,7 +646,7 @@ static int run_log_read(struct work_job *w)
     const struct raft_log_read *read = &job->read;
     ensure(job->entries == NULL);
     ensure(read->lo < read->hi);
-    struct wal_detail detail = {""};
+    struct wal_error_text detail = {""};
     struct wal_options o = {.disk = d->env->disk, .dir = d->wal_dir, .detail = &detail};
     struct wal_contents c;
     wal_contents_init(&c);
@@ -659,7 +662,7 @@ static int run_log_read(struct work_job *w)
     return err;
 }
 
-static int run_keep_quota(const struct work_job *w)
+static int run_save_quota(const struct work_job *w)
 {
     const struct quota_file q = {.quota_bytes = w->core_job->quota_bytes,
                                  .flag_bytes = w->quota_flag_bytes};
@@ -670,7 +673,7 @@ static void work_run(struct env_job *j)
 {
     struct work_job *w = container_of(j, struct work_job, job);
     struct core_job *job = w->core_job;
-    ensure_lane(LANE_WORK);
+    assert_thread(THREAD_WORKER);
     uint64_t t0 = driver_now_ns(w->driver);
     switch (job->kind) {
     case CORE_JOB_FETCH: job->err = mvcc_fetch_run(job->fetch, job->view); break;
@@ -679,106 +682,107 @@ static void work_run(struct env_job *j)
     case CORE_JOB_HASH_ALL:
         job->err = mvcc_hash_all(backend_view_tx(job->view), &job->hash_all);
         break;
-    case CORE_JOB_SEND: job->err = send_fill(job->send); break;
+    case CORE_JOB_SNAPSHOT_META: job->err = send_fill(job->send); break;
     case CORE_JOB_LOG_READ: job->err = run_log_read(w); break;
-    case CORE_JOB_KEEP_QUOTA: job->err = run_keep_quota(w); break;
-    case CORE_JOB_INDEX: job->err = machine_index_run(job->index); break;
+    case CORE_JOB_SAVE_QUOTA: job->err = run_save_quota(w); break;
+    case CORE_JOB_INDEX_FILE: job->err = state_machine_index_run(job->index); break;
     }
     w->ns = driver_now_ns(w->driver) - t0;
 }
 
 /* Of this member, else a free one, else any. */
-static struct log_cursor *cursor_of(struct driver *d, uint64_t to)
+static struct wal_read_cursor *cursor_of(struct driver *d, uint64_t to)
 {
     ensure(to != 0);
-    struct log_cursor *free = &d->cursors[to % DRIVER_CURSORS_MAX];
+    struct wal_read_cursor *slot = &d->cursors[to % DRIVER_CURSORS_MAX];
     for (size_t i = 0; i < DRIVER_CURSORS_MAX; i++) {
         if (d->cursors[i].to == to) {
             return &d->cursors[i];
         }
-        free = d->cursors[i].to == 0 ? &d->cursors[i] : free;
+        slot = d->cursors[i].to == 0 ? &d->cursors[i] : slot;
     }
-    *free = (struct log_cursor){.to = to};
-    return free;
+    *slot = (struct wal_read_cursor){.to = to};
+    return slot;
 }
 
-static void work_timed(struct driver *d, const struct work_job *w)
+static void work_observe(struct driver *d, const struct work_job *w)
 {
     if (w->core_job->kind == CORE_JOB_HASH_ALL) {
-        driver_timed(d, DRIVER_HASH_ALL, w->ns);
+        driver_observe(d, DRIVER_HASH_ALL, w->ns);
     } else if (w->core_job->kind == CORE_JOB_HASH && w->core_job->request != NULL) {
-        driver_timed(d, DRIVER_HASH_REV, w->ns);
+        driver_observe(d, DRIVER_HASH_REV, w->ns);
     }
 }
 
-static void work_again(struct env_timer *t)
+static void work_retry(struct env_timer *t)
 {
-    struct work_job *w = container_of(t, struct work_job, again);
+    struct work_job *w = container_of(t, struct work_job, retry);
     struct core_job *job = w->core_job;
     w->tries++;
     /* A corrupt page that a commit has replaced is never repaired. The values that a committed entry
      * needs are in the newest view too. */
-    if (job->kind == CORE_JOB_FETCH && job->request == NULL && w->epoch == w->driver->epoch) {
+    if (job->kind == CORE_JOB_FETCH && job->request == NULL && w->db == w->driver->db) {
         backend_view_unpin(job->view);
-        job->view = backend_view_pin(w->epoch->backend);
+        job->view = backend_view_pin(w->db->backend);
     }
-    w->driver->env->exec->ops->submit(w->driver->env->exec, ENV_LANE_WORK, &w->job);
+    w->driver->env->exec->ops->submit(w->driver->env->exec, ENV_THREAD_WORKER, &w->job);
 }
 
 /* Submits the next slice of a compaction's hash as soon as the budget allows. */
 static void hash_continue(struct env_timer *t)
 {
-    struct work_job *w = container_of(t, struct work_job, again);
+    struct work_job *w = container_of(t, struct work_job, retry);
     struct driver *d = w->driver;
     /* A stop cancels the hash, which only its next slice notices. Near the quota, the limit would
      * delay the removal that frees space, and it could make a waiting client time out. */
-    bool is_unlimited = d->is_stopping || d->is_failed || pace_is_urgent(&d->pace) ||
+    bool is_unlimited = d->is_stopping || d->is_failed || rate_limiter_is_urgent(&d->limiter) ||
                         core_is_compaction_awaited(d->core);
-    struct pace *pace = is_unlimited ? NULL : &d->pace;
+    struct rate_limiter *limiter = is_unlimited ? NULL : &d->limiter;
     uint64_t units = (uint64_t)(HASH_SLICE_BYTES - w->hash.budget_bytes) / HASH_BUDGET_UNIT_BYTES;
-    units = pace_take(pace, PACE_COMPACTION, units, HASH_BUDGET_UNIT_BYTES, env_mono_ms(d->env));
+    units = rate_limiter_request(limiter, RATE_LIMITER_COMPACTION, units, HASH_BUDGET_UNIT_BYTES,
+                                 env_mono_ms(d->env));
     w->hash.budget_bytes += (int64_t)(units * HASH_BUDGET_UNIT_BYTES);
     if (w->hash.budget_bytes < HASH_SLICE_BYTES / 2) { /* each slice reads one leaf again */
-        w->again.fire = hash_continue;
-        d->env->exec->ops->timer_start(d->env->exec, &w->again, HASH_BUDGET_RETRY_MS);
+        w->retry.fire = hash_continue;
+        d->env->exec->ops->timer_start(d->env->exec, &w->retry, HASH_BUDGET_RETRY_MS);
         return;
     }
     /* An old view would pin free pages. The newest one has the same records up to the compaction
      * revision, because the compaction removes nothing until its hash ends. */
-    if (w->epoch == d->epoch) {
+    if (w->db == d->db) {
         backend_view_unpin(w->core_job->view);
-        w->core_job->view = backend_view_pin(w->epoch->backend);
+        w->core_job->view = backend_view_pin(w->db->backend);
     }
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &w->job);
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &w->job);
 }
 
 static void work_done(struct env_job *j)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     struct work_job *w = container_of(j, struct work_job, job);
     struct driver *d = w->driver;
     if (is_compaction_hash(w->core_job) && w->core_job->err == ERR_AGAIN) {
-        hash_continue(&w->again);
+        hash_continue(&w->retry);
         return;
     }
     if (w->core_job->kind == CORE_JOB_FETCH &&
         driver_waits_for_page(d, w->core_job->err, w->tries)) {
-        w->again.fire = work_again;
-        d->env->exec->ops->timer_start(d->env->exec, &w->again, DRIVER_LOST_PAUSE_MS);
+        w->retry.fire = work_retry;
+        d->env->exec->ops->timer_start(d->env->exec, &w->retry, DRIVER_REPAIR_WAIT_MS);
         return;
     }
     if (w->core_job->kind == CORE_JOB_LOG_READ) {
-        struct log_cursor *cursor = cursor_of(d, w->core_job->read.to);
+        struct wal_read_cursor *cursor = cursor_of(d, w->core_job->read.to);
         bool has_failed_again = cursor->has_failed && w->core_job->err != 0;
         cursor->at = w->cursor;
         cursor->has_failed = w->core_job->err != 0;
         if (has_failed_again && w->tries == 0 && !d->is_stopping && !d->is_failed) {
-            w->again.fire = work_again; /* Raft would repeat the read with every heartbeat */
-            d->env->exec->ops->timer_start(d->env->exec, &w->again, LOG_READ_RETRY_MS);
+            w->retry.fire = work_retry; /* Raft would repeat the read with every heartbeat */
+            d->env->exec->ops->timer_start(d->env->exec, &w->retry, LOG_READ_RETRY_MS);
             return;
         }
     }
-    work_timed(d, w);
+    work_observe(d, w);
     struct core_event ev = {.type = CORE_EV_JOB_DONE, .job = w->core_job};
     list_remove(&w->node);
     mem_free(w);
@@ -791,7 +795,7 @@ void driver_job_start(struct driver *d, struct core_job *job)
     struct work_job *w = mem_zalloc(sizeof(*w));
     w->driver = d;
     w->core_job = job;
-    w->epoch = d->epoch;
+    w->db = d->db;
     w->hash.budget_bytes = HASH_SLICE_BYTES; /* a small database is hashed without a delay */
     w->quota_flag_bytes = d->config.quota_bytes;
     if (job->kind == CORE_JOB_LOG_READ) {
@@ -800,29 +804,29 @@ void driver_job_start(struct driver *d, struct core_job *job)
     w->job.run = work_run;
     w->job.done = work_done;
     list_push_back(&d->jobs, &w->node);
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &w->job);
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &w->job);
 }
 
 /* ---- a received database (storage-formats 4.4 step 3) ---- */
 
 static void install_run(struct env_job *job)
 {
-    ensure_lane(LANE_BACKEND);
+    assert_thread(THREAD_BACKEND);
     struct driver *d = container_of(job, struct driver, install.job);
     struct install_job *in = &d->install;
     raft_index index = in->install->meta.index;
     FAILPOINT(applyBeforeOpenSnapshot);
     in->err = snap_db_install(d->env->disk, d->snap_dir, index);
     if (in->err == 0) {
-        in->err = epoch_open(in->epoch, in->text);
+        in->err = db_generation_open(in->db, in->text);
         FAILPOINT(applyAfterOpenSnapshot);
     }
-    if (in->err == 0 && in->epoch->schema.consistent_index != index) {
+    if (in->err == 0 && in->db->schema.consistent_index != index) {
         in->err = ERR_MISMATCH;
     }
     if (in->err == 0) {
-        backend_committed_index_init(in->epoch->backend, index, in->epoch->schema.term);
-        in->err = epoch_load(in->epoch, in->seed, in->text);
+        backend_committed_index_init(in->db->backend, index, in->db->schema.term);
+        in->err = db_generation_load(in->db, in->seed, in->text);
     }
     if (in->err == 0) {
         in->err = snap_release_dbs(d->env->disk, d->snap_dir, index);
@@ -831,28 +835,28 @@ static void install_run(struct env_job *job)
 
 static void install_done(struct env_job *job)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     struct driver *d = container_of(job, struct driver, install.job);
     struct install_job *in = &d->install;
-    struct epoch *e = in->epoch;
-    ensure(e != d->epoch);
+    struct db_generation *e = in->db;
+    ensure(e != d->db);
     struct core_event ev = {.type = CORE_EV_INSTALLED, .installed = e, .err = in->err};
     if (in->err != 0) {
         log_error("failed to put the leader's database in place", LOG_ERR(in->err),
                   LOG_STR("detail", in->text));
         driver_step(d, &ev);
-        list_push_back(&d->old_epochs, &e->node);
+        list_push_back(&d->old_dbs, &e->node);
     } else {
         driver_step(d, &ev);
-        list_push_back(&d->old_epochs, &d->epoch->node);
-        d->epoch = e;
+        list_push_back(&d->old_dbs, &d->db->node);
+        d->db = e;
         driver_compaction_opened(d);
-        driver_space_opened(d);
+        driver_defrag_opened(d);
         driver_scrub_opened(d);
         buf_clear(&d->conf_written);
     }
-    epoch_schema_drop(e);
-    in->epoch = NULL;
+    db_generation_schema_drop(e);
+    in->db = NULL;
     in->install = NULL;
     purge_start(d);
 }
@@ -863,23 +867,23 @@ void driver_install_start(struct driver *d, struct replica_install *install)
     ensure(in->install == NULL);
     ensure(d->commit.batch == NULL); /* nobody writes the file */
     in->install = install;
-    in->epoch = mem_alloc(sizeof(*in->epoch));
-    epoch_init(in->epoch, &d->database);
+    in->db = mem_alloc(sizeof(*in->db));
+    db_generation_init(in->db, &d->db_options);
     in->seed = driver_random(d);
     in->text[0] = 0;
     in->job.run = install_run;
     in->job.done = install_done;
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_BACKEND, &in->job);
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_BACKEND, &in->job);
 }
 
-void driver_epochs_sweep(struct driver *d)
+void driver_close_unused_dbs(struct driver *d)
 {
-    LIST_FOREACH (&d->old_epochs, n) {
-        struct epoch *e = LIST_ENTRY(n, struct epoch, node);
-        ensure(e != d->epoch);
-        if (e->store == NULL || e->backend == NULL || !epoch_is_read(e)) {
+    LIST_FOREACH (&d->old_dbs, n) {
+        struct db_generation *e = LIST_ENTRY(n, struct db_generation, node);
+        ensure(e != d->db);
+        if (e->store == NULL || e->backend == NULL || !db_generation_has_readers(e)) {
             list_remove(n);
-            epoch_close(e);
+            db_generation_close(e);
             mem_free(e);
         }
     }
@@ -899,7 +903,7 @@ int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index in
     struct bolt_tx *tx;
     struct schema_boot schema;
     struct membership ms;
-    int err = bolt_look_begin(disk, path, NULL, &tx);
+    int err = bolt_open_readonly(disk, path, NULL, &tx);
     if (err != 0) {
         return err;
     }
@@ -921,7 +925,7 @@ int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index in
     }
     membership_deinit(&ms);
     schema_boot_deinit(&schema);
-    bolt_look_end(tx);
+    bolt_close_readonly(tx);
     return err;
 }
 
@@ -929,7 +933,7 @@ int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index in
 
 static void purge_run(struct env_job *job)
 {
-    ensure_lane(LANE_WORK);
+    assert_thread(THREAD_WORKER);
     struct driver *d = container_of(job, struct driver, purge.job);
     struct env_disk *disk = d->env->disk;
     int err = wal_purge(disk, d->wal_dir, d->purge.wals_kept);
@@ -963,11 +967,11 @@ static void purge_start(struct driver *d)
         return;
     }
     /* On a full disk only the segments that a restart needs stay. --max-wals=0 keeps all of them. */
-    bool is_short = d->is_log_short || (d->commit.is_short && !d->is_log_apart);
-    d->purge.wals_kept = is_short && d->config.max_wals > 0 ? 1 : d->config.max_wals;
+    bool is_low = d->is_wal_low || (d->commit.is_low_on_space && !d->has_separate_wal_dir);
+    d->purge.wals_kept = is_low && d->config.max_wals > 0 ? 1 : d->config.max_wals;
     d->purge.is_wanted = false;
     d->purge.is_running = true;
     d->purge.job.run = purge_run;
     d->purge.job.done = purge_done;
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &d->purge.job);
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &d->purge.job);
 }

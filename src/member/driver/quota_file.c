@@ -13,7 +13,7 @@ static char *path_of(const char *data_dir)
     return env_path_join(data_dir, "member/cairn/quota");
 }
 
-void quota_file_text(const struct quota_file *q, struct buf *out)
+void quota_file_format(const struct quota_file *q, struct buf *out)
 {
     buf_printf(out, "{\"quota\":%" PRId64 ",\"flag\":%" PRId64 "}\n", q->quota_bytes,
                q->flag_bytes);
@@ -49,7 +49,7 @@ int quota_file_write(struct env_disk *disk, const char *data_dir, const struct q
 {
     struct buf text = BUF_INIT;
     char *path = path_of(data_dir), *dir = env_path_dir(path);
-    quota_file_text(q, &text);
+    quota_file_format(q, &text);
     int err = env_mkdir_all(disk, dir, DIR_MODE);
     err = err != 0 ? err : env_write_file(disk, path, buf_slice(&text), FILE_MODE);
     mem_free(dir);
@@ -58,7 +58,7 @@ int quota_file_write(struct env_disk *disk, const char *data_dir, const struct q
     return err;
 }
 
-int64_t quota_file_take(struct env_disk *disk, const char *data_dir, int64_t flag_bytes)
+int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t flag_bytes)
 {
     struct buf text = BUF_INIT;
     struct quota_file q = {.quota_bytes = flag_bytes, .flag_bytes = flag_bytes};

@@ -20,13 +20,13 @@ struct quota_file {
 
 enum { QUOTA_FILE_BYTES_MAX = 4096 };
 
-void quota_file_text(const struct quota_file *q, struct buf *out);
+void quota_file_format(const struct quota_file *q, struct buf *out);
 /* ERR_MALFORMED. */
 MUST_USE int quota_file_parse(struct slice text, struct quota_file *out);
 /* Durable when it returns 0. */
 MUST_USE int quota_file_write(struct env_disk *disk, const char *data_dir,
                               const struct quota_file *q);
 /* The quota to start with; a file beside another flag goes. */
-int64_t quota_file_take(struct env_disk *disk, const char *data_dir, int64_t flag_bytes);
+int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t flag_bytes);
 
 #endif

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "base/strs.h"
+#include "base/strv.h"
 #include "core/v2_data.h"
 #include "membership/v2store.h"
 #include "snap/snap.h"
@@ -18,11 +18,11 @@ static bool is_newer_than_3_5(struct env_disk *disk, const char *snap_dir)
     struct schema_boot schema;
     char *path = env_path_join(snap_dir, "db");
     bool is_newer = false;
-    if (bolt_look_begin(disk, path, NULL, &tx) == 0) {
+    if (bolt_open_readonly(disk, path, NULL, &tx) == 0) {
         is_newer = schema_boot_load(tx, &schema) == 0 &&
                    semver_compare(schema.cluster_version, (struct semver){3, 6, 0}) >= 0;
         schema_boot_deinit(&schema);
-        bolt_look_end(tx);
+        bolt_close_readonly(tx);
     }
     mem_free(path);
     return is_newer;
@@ -33,11 +33,11 @@ static bool is_newer_than_3_5(struct env_disk *disk, const char *snap_dir)
 static bool snapshot_has_data(struct env_disk *disk, const char *snap_dir, raft_index index_max,
                               struct raft_entry_id *out_start)
 {
-    struct strs names = {0};
+    struct strv names = {0};
     bool has_data = false;
     *out_start = (struct raft_entry_id){0};
     (void)env_list_names(disk, snap_dir, &names);
-    strs_sort(&names);
+    strv_sort(&names);
     for (size_t i = names.count; i-- > 0 && !has_data && out_start->index == 0;) {
         const char *suffix = strrchr(names.items[i], '.');
         if (suffix == NULL || strcmp(suffix, ".snap") != 0) {
@@ -55,7 +55,7 @@ static bool snapshot_has_data(struct env_disk *disk, const char *snap_dir, raft_
         snap_file_deinit(&file);
         mem_free(path);
     }
-    strs_deinit(&names);
+    strv_deinit(&names);
     return has_data;
 }
 

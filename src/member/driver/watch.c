@@ -10,7 +10,7 @@
  */
 #include "base/err.h"
 #include "base/failpoint.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "driver/internal.h"
 
 enum {
@@ -18,7 +18,7 @@ enum {
     WATCH_CHANGING_MS = 5, /* since the last change */
 };
 
-struct watch_hub *driver_watch_hub(struct driver *d)
+struct watchable_store *driver_watch_hub(struct driver *d)
 {
     return d->watch.hub;
 }
@@ -30,16 +30,16 @@ void driver_watch_kick(struct driver *d)
 
 static void watch_run(struct env_job *job)
 {
-    ensure_lane(LANE_WORK);
+    assert_thread(THREAD_WORKER);
     FAILPOINT(beforeSyncWatchers);
     watch_job_run(container_of(job, struct watch_work, job)->read);
 }
 
-static void watch_again(struct env_timer *t)
+static void watch_retry(struct env_timer *t)
 {
-    struct driver *d = container_of(t, struct driver, watch.again);
+    struct driver *d = container_of(t, struct driver, watch.retry);
     d->watch.tries++;
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &d->watch.job);
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &d->watch.job);
 }
 
 static void watch_done(struct env_job *job)
@@ -47,12 +47,12 @@ static void watch_done(struct env_job *job)
     struct driver *d = container_of(job, struct driver, watch.job);
     ensure(d->watch.read != NULL);
     if (driver_waits_for_page(d, watch_job_err(d->watch.read), d->watch.tries)) {
-        d->watch.again.fire = watch_again;
-        d->env->exec->ops->timer_start(d->env->exec, &d->watch.again, DRIVER_LOST_PAUSE_MS);
+        d->watch.retry.fire = watch_retry;
+        d->env->exec->ops->timer_start(d->env->exec, &d->watch.retry, DRIVER_REPAIR_WAIT_MS);
         return;
     }
     d->watch.tries = 0;
-    watch_hub_job_done(d->watch.hub, d->watch.read);
+    watchable_job_done(d->watch.hub, d->watch.read);
     d->watch.read = NULL;
     driver_schedule(d);
 }
@@ -70,7 +70,7 @@ static void on_pause_over(struct env_timer *t)
 void driver_watch_init(struct driver *d)
 {
     ensure(d->watch.hub == NULL);
-    d->watch.hub = watch_hub_create();
+    d->watch.hub = watchable_create();
     d->watch.pause.fire = on_pause_over;
 }
 
@@ -81,7 +81,7 @@ void driver_watch_end(struct driver *d)
 
 static void note_change(struct driver *d)
 {
-    int64_t rev = watch_hub_store_rev(d->watch.hub);
+    int64_t rev = watchable_store_rev(d->watch.hub);
     if (rev != d->watch.rev) {
         d->watch.rev = rev;
         d->watch.changed_ms = env_mono_ms(d->env);
@@ -97,26 +97,26 @@ static bool is_changing(const struct driver *d)
 static bool must_pause(struct driver *d)
 {
     ensure(!d->watch.is_pausing);
-    if (d->watch.is_rested || !is_changing(d)) {
+    if (d->watch.has_paused || !is_changing(d)) {
         return false;
     }
     d->watch.is_pausing = true;
-    d->watch.is_rested = true;
+    d->watch.has_paused = true;
     d->env->exec->ops->timer_start(d->env->exec, &d->watch.pause, WATCH_PAUSE_MS);
     return true;
 }
 
 static void read_next(struct driver *d)
 {
-    if (!watch_hub_wants_job(d->watch.hub) || must_pause(d)) {
+    if (!watchable_wants_job(d->watch.hub) || must_pause(d)) {
         return;
     }
     ensure(d->watch.read == NULL); /* one at a time */
-    d->watch.is_rested = false;
-    d->watch.read = watch_hub_job(d->watch.hub);
+    d->watch.has_paused = false;
+    d->watch.read = watchable_start_job(d->watch.hub);
     d->watch.job.run = watch_run;
     d->watch.job.done = watch_done;
-    d->env->exec->ops->submit(d->env->exec, ENV_LANE_WORK, &d->watch.job);
+    d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &d->watch.job);
 }
 
 /* A piece, then the pause: whoever writes has at least every other millisecond. */
@@ -125,9 +125,9 @@ static int catch_up(struct driver *d)
     if (d->watch.is_pausing) {
         return 0;
     }
-    int err = watch_hub_catch_up(d->watch.hub);
+    int err = watchable_catch_up(d->watch.hub);
     if (err == ERR_AGAIN) {
-        d->watch.is_rested = false;
+        d->watch.has_paused = false;
         return must_pause(d) ? 0 : ERR_AGAIN;
     }
     if (err == 0) {
@@ -136,13 +136,13 @@ static int catch_up(struct driver *d)
     return err;
 }
 
-int driver_watch_turn(struct driver *d)
+int driver_watch_flush(struct driver *d)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (d->is_failed) {
         return 0;
     }
-    watch_hub_flush(d->watch.hub); /* always: what was collected must not outlive the turn */
+    watchable_flush(d->watch.hub); /* always: what was collected must not outlive the turn */
     note_change(d);
     return d->is_stopping ? 0 : catch_up(d);
 }

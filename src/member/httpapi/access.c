@@ -3,19 +3,19 @@
  * httpapi/access: what happens to a request before its handler: the Host check of plain HTTP, CORS,
  * OPTIONS, canonical paths (client-api 5.1).
  */
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "base/url.h"
 #include "membership/member.h"
 #include "httpapi/internal.h"
 #include "httpapi/path.h"
 
-static bool is_any(const struct strs *l)
+static bool allows_any(const struct strv *l)
 {
-    return l == NULL || l->count == 0 || strs_contains(l, "*");
+    return l == NULL || l->count == 0 || strv_contains(l, "*");
 }
 
-static bool list_has(const struct strs *l, struct slice s)
+static bool list_has(const struct strv *l, struct slice s)
 {
     for (size_t i = 0; i < l->count; i++) {
         if (slice_equal_cstr(s, l->items[i])) {
@@ -38,11 +38,11 @@ static struct slice host_name(struct slice host)
     if (host.data[0] == '[') {
         return at > 1 && host.data[at - 1] == ']' ? slice_make(host.data + 1, at - 2) : host;
     }
-    bool has_other = memchr(host.data, ':', at) != NULL;
-    return has_other ? host : slice_make(host.data, at);
+    bool has_more_colons = memchr(host.data, ':', at) != NULL;
+    return has_more_colons ? host : slice_make(host.data, at);
 }
 
-static void refuse_host(struct net_http_req *req, struct slice host)
+static void reject_host(struct net_http_req *req, struct slice host)
 {
     struct buf body = BUF_INIT;
     buf_append_cstr(&body, "\netcd received your request, but the Host header was unrecognized.\n\n"
@@ -50,23 +50,23 @@ static void refuse_host(struct net_http_req *req, struct slice host)
                            "- Enable TLS, then any HTTPS request will be allowed.\n"
                            "- Add the hostname you want to use to the whitelist in settings.\n"
                            "  - e.g. etcd --host-whitelist ");
-    gotext_quote(&body, host);
+    gocompat_quote(&body, host);
     buf_append_cstr(&body, "\n\nThis requirement has been added to help prevent \"DNS Rebinding\" "
                            "attacks (CVE-2018-5702).\n\n");
     log_warn("rejecting HTTP request to prevent DNS rebinding attacks", LOG_SLICE("host", host));
-    web_text(req, 421, buf_slice(&body), true);
+    httpapi_respond_text(req, 421, buf_slice(&body), true);
     buf_deinit(&body);
 }
 
-static bool is_host_allowed(const struct web *g, struct net_http_req *req)
+static bool is_host_allowed(const struct httpapi *api, struct net_http_req *req)
 {
-    const struct strs *l = g->o.host_whitelist;
-    return net_http_is_tls(req) || is_any(l) ||
+    const struct strv *l = api->o.host_whitelist;
+    return net_http_is_tls(req) || allows_any(l) ||
            list_has(l, host_name(net_http_header(req, "Host")));
 }
 
 /* What no name server can point elsewhere. */
-static bool is_address(struct slice host)
+static bool is_ip_address(struct slice host)
 {
     bool is_v4 = host.len > 0;
     for (size_t i = 0; i < host.len; i++) {
@@ -81,62 +81,64 @@ static bool is_address(struct slice host)
 
 /* An address, localhost, a name of --host-whitelist or one that a member advertises: whoever makes
  * his own name point here (DNS rebinding) has none of them.  Over TLS the certificate says it. */
-bool web_is_host_own(const struct web *g, struct net_http_req *req)
+bool httpapi_is_trusted_host(const struct httpapi *api, struct net_http_req *req)
 {
     struct slice host = host_name(net_http_header(req, "Host"));
-    bool is_own = net_http_is_tls(req) || is_address(host) || slice_equal_cstr(host, "localhost") ||
-                  (g->o.host_whitelist != NULL && list_has(g->o.host_whitelist, host));
-    const struct membership *ms = core_members(driver_core(g->o.driver));
-    for (size_t i = 0; !is_own && i < ms->count; i++) {
-        const struct strs *urls = &ms->members[i].client_urls;
-        for (size_t k = 0; !is_own && k < urls->count; k++) {
-            is_own = slice_equal(host, host_name(url_address(urls->items[k])));
+    bool is_trusted = net_http_is_tls(req) || is_ip_address(host) ||
+                      slice_equal_cstr(host, "localhost") ||
+                      (api->o.host_whitelist != NULL && list_has(api->o.host_whitelist, host));
+    const struct membership *ms = core_members(driver_core(api->o.driver));
+    for (size_t i = 0; !is_trusted && i < ms->count; i++) {
+        const struct strv *urls = &ms->members[i].client_urls;
+        for (size_t k = 0; !is_trusted && k < urls->count; k++) {
+            is_trusted = slice_equal(host, host_name(url_address(urls->items[k])));
         }
     }
-    return is_own;
+    return is_trusted;
 }
 
 /* ---- certificates ---- */
 
 /* A gateway's call has no certificate: who counts on it is told (client-api 2.6.3). */
-static bool is_name_ignored(const struct web *g, struct net_http_req *req)
+static bool is_common_name_ignored(const struct httpapi *api, struct net_http_req *req)
 {
-    return g->calls != NULL && g->o.has_client_cert_auth &&
+    return api->gateway != NULL && api->o.has_client_cert_auth &&
            net_http_peer_common_name(req)[0] != 0 &&
            slice_has_prefix(net_http_path(req), SLICE_LIT("/v3/")) &&
-           service_auth_enabled(g->o.service);
+           service_auth_enabled(api->o.service);
 }
 
 /* ---- CORS ---- */
 
-void web_cors_init(struct web *g)
+void httpapi_cors_init(struct httpapi *api)
 {
-    const struct strs *l = g->o.cors;
-    g->is_any_origin = is_any(l);
-    g->origin_count = g->is_any_origin ? 1 : l->count;
-    g->origins = mem_alloc_array(g->origin_count, sizeof(*g->origins));
-    for (size_t i = 0; i < g->origin_count; i++) {
-        struct slice origin = g->is_any_origin ? SLICE_LIT("*") : slice_cstr(l->items[i]);
+    const struct strv *l = api->o.cors;
+    api->is_any_origin = allows_any(l);
+    api->origin_count = api->is_any_origin ? 1 : l->count;
+    api->origins = mem_alloc_array(api->origin_count, sizeof(*api->origins));
+    for (size_t i = 0; i < api->origin_count; i++) {
+        struct slice origin = api->is_any_origin ? SLICE_LIT("*") : slice_cstr(l->items[i]);
         const struct net_http_header headers[] = {
             {"Access-Control-Allow-Methods", SLICE_LIT("POST, GET, OPTIONS, PUT, DELETE")},
             {"Access-Control-Allow-Origin", origin},
             {"Access-Control-Allow-Headers", SLICE_LIT("accept, content-type, authorization")},
         };
-        _Static_assert(sizeof(headers) == sizeof(g->origins[i].headers), "one slot a header");
-        memcpy(g->origins[i].headers, headers, sizeof(headers));
+        _Static_assert(sizeof(headers) == sizeof(api->origins[i].headers), "one slot a header");
+        memcpy(api->origins[i].headers, headers, sizeof(headers));
     }
 }
 
-const struct net_http_header *web_cors_headers(void *arg, struct net_http_req *req,
-                                               size_t *out_count)
+const struct net_http_header *httpapi_cors_headers(void *arg, struct net_http_req *req,
+                                                   size_t *out_count)
 {
-    const struct web *g = arg;
+    const struct httpapi *api = arg;
     struct slice origin = net_http_header(req, "Origin");
-    bool is_let_in = is_host_allowed(g, req) && !is_name_ignored(g, req) && !web_is_console(req);
-    size_t count = is_let_in ? g->origin_count : 0;
+    bool is_allowed =
+        is_host_allowed(api, req) && !is_common_name_ignored(api, req) && !httpapi_is_console(req);
+    size_t count = is_allowed ? api->origin_count : 0;
     for (size_t i = 0; i < count; i++) {
-        const struct web_origin *o = &g->origins[i];
-        if (g->is_any_origin || slice_equal(origin, o->headers[1].value)) {
+        const struct httpapi_origin *o = &api->origins[i];
+        if (api->is_any_origin || slice_equal(origin, o->headers[1].value)) {
             *out_count = ARRAY_LEN(o->headers);
             return o->headers;
         }
@@ -147,9 +149,9 @@ const struct net_http_header *web_cors_headers(void *arg, struct net_http_req *r
 
 /* ---- paths ---- */
 
-static bool is_served_at_slash(const struct web *g, struct slice path)
+static bool needs_trailing_slash(const struct httpapi *api, struct slice path)
 {
-    return g->calls != NULL && slice_equal_cstr(path, "/v3");
+    return api->gateway != NULL && slice_equal_cstr(path, "/v3");
 }
 
 /* Percent-encodes what could end the URL or change its host.  Browsers read a backslash as a slash and
@@ -181,60 +183,61 @@ static void append_link(struct buf *out, struct slice url)
 }
 
 /* 307 to the canonical path, as ServeMux; false: it is canonical. */
-static bool redirect(const struct web *g, struct net_http_req *req)
+static bool redirect(const struct httpapi *api, struct net_http_req *req)
 {
     struct slice path = net_http_path(req), query = net_http_query(req);
     struct buf clean = BUF_INIT, url = BUF_INIT, body = BUF_INIT;
     path_clean(path, &clean);
-    if (is_served_at_slash(g, buf_slice(&clean))) {
+    if (needs_trailing_slash(api, buf_slice(&clean))) {
         buf_append_byte(&clean, '/');
     }
-    bool is_other = !slice_equal(path, buf_slice(&clean));
-    if (is_other) {
+    bool needs_redirect = !slice_equal(path, buf_slice(&clean));
+    if (needs_redirect) {
         append_url_part(&url, buf_slice(&clean));
         if (query.len > 0) {
             buf_append_byte(&url, '?');
             append_url_part(&url, query);
         }
-        bool shows = slice_equal_cstr(net_http_method(req), "GET") ||
-                     slice_equal_cstr(net_http_method(req), "HEAD");
+        bool has_body = slice_equal_cstr(net_http_method(req), "GET") ||
+                        slice_equal_cstr(net_http_method(req), "HEAD");
         struct net_http_header headers[] = {
             {"Location", buf_slice(&url)},
             {"Content-Type", SLICE_LIT("text/html; charset=utf-8")},
         };
-        if (shows) {
+        if (has_body) {
             append_link(&body, buf_slice(&url));
         }
-        net_http_respond(req, 307, headers, shows ? 2 : 1, buf_slice(&body));
+        net_http_respond(req, 307, headers, has_body ? 2 : 1, buf_slice(&body));
     }
     buf_deinit(&clean);
     buf_deinit(&url);
     buf_deinit(&body);
-    return is_other;
+    return needs_redirect;
 }
 
-bool web_filter(void *arg, struct net_http_req *req)
+bool httpapi_filter(void *arg, struct net_http_req *req)
 {
-    const struct web *g = arg;
-    if (!is_host_allowed(g, req)) {
-        refuse_host(req, host_name(net_http_header(req, "Host")));
+    const struct httpapi *api = arg;
+    if (!is_host_allowed(api, req)) {
+        reject_host(req, host_name(net_http_header(req, "Host")));
         return true;
     }
-    if (is_name_ignored(g, req)) {
-        web_text(req, 400,
-                 SLICE_LIT("CommonName of client sending a request against gateway will be "
-                           "ignored and not used as expected\n"),
-                 true);
+    if (is_common_name_ignored(api, req)) {
+        httpapi_respond_text(
+            req, 400,
+            SLICE_LIT("CommonName of client sending a request against gateway will be "
+                      "ignored and not used as expected\n"),
+            true);
         return true;
     }
     if (slice_equal_cstr(net_http_method(req), "OPTIONS")) {
         net_http_respond(req, 200, NULL, 0, SLICE_NULL);
         return true;
     }
-    return redirect(g, req);
+    return redirect(api, req);
 }
 
-bool web_metrics_filter(void *arg, struct net_http_req *req)
+bool httpapi_metrics_filter(void *arg, struct net_http_req *req)
 {
     return redirect(arg, req);
 }

@@ -25,7 +25,7 @@ static const struct asset assets[] = {
 };
 
 /* Without its slash; "" is the page. */
-static struct slice name_of(struct slice path)
+static struct slice asset_name(struct slice path)
 {
     struct slice rest = slice_skip(path, strlen("/console"));
     return rest.len > 0 ? slice_skip(rest, 1) : rest;
@@ -44,7 +44,7 @@ static const struct asset *asset_find(struct slice name)
     return NULL;
 }
 
-bool web_is_console(struct net_http_req *req)
+bool httpapi_is_console(struct net_http_req *req)
 {
     struct slice path = net_http_path(req);
     return slice_equal_cstr(path, "/console") || slice_has_prefix(path, SLICE_LIT("/console/"));
@@ -53,7 +53,7 @@ bool web_is_console(struct net_http_req *req)
 /* ---- headers ---- */
 
 /* A source of a Content-Security-Policy: anything else in a URL could end the directive. */
-static bool is_source(const char *url)
+static bool is_valid_csp_source(const char *url)
 {
     if (url_is_unix(url)) {
         return false;
@@ -61,9 +61,9 @@ static bool is_source(const char *url)
     struct slice address = url_address(url);
     for (size_t i = 0; i < address.len; i++) {
         uint8_t c = address.data[i];
-        bool is_good = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-                       c == '.' || c == '-' || c == ':';
-        if (!is_good) {
+        bool is_valid = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+                        (c >= '0' && c <= '9') || c == '.' || c == '-' || c == ':';
+        if (!is_valid) {
             return false;
         }
     }
@@ -71,17 +71,17 @@ static bool is_source(const char *url)
 }
 
 /* The page may talk to the members, each asked for its own state, and to nobody else. */
-static void put_policy(const struct web *g, struct buf *out)
+static void append_csp(const struct httpapi *api, struct buf *out)
 {
     buf_append_cstr(out,
                     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
                     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
                     "require-trusted-types-for 'script'; trusted-types 'none'; connect-src 'self'");
-    const struct membership *ms = core_members(driver_core(g->o.driver));
+    const struct membership *ms = core_members(driver_core(api->o.driver));
     for (size_t i = 0; i < ms->count; i++) {
-        const struct strs *urls = &ms->members[i].client_urls;
+        const struct strv *urls = &ms->members[i].client_urls;
         for (size_t k = 0; k < urls->count && out->len < CSP_SOURCES_MAX; k++) {
-            if (is_source(urls->items[k])) {
+            if (is_valid_csp_source(urls->items[k])) {
                 struct slice address = url_address(urls->items[k]);
                 buf_append_cstr(out, url_is_secure(urls->items[k]) ? " https://" : " http://");
                 buf_append_slice(out, address);
@@ -90,11 +90,11 @@ static void put_policy(const struct web *g, struct buf *out)
     }
 }
 
-static void answer(const struct web *g, struct net_http_req *req, const char *type,
-                   struct slice body)
+static void respond(const struct httpapi *api, struct net_http_req *req, const char *type,
+                    struct slice body)
 {
     struct buf policy = BUF_INIT;
-    put_policy(g, &policy);
+    append_csp(api, &policy);
     const struct net_http_header headers[] = {
         {"Content-Type", slice_cstr(type)},
         {"Content-Security-Policy", buf_slice(&policy)},
@@ -112,7 +112,7 @@ static void answer(const struct web *g, struct net_http_req *req, const char *ty
 /* ---- who may have it ---- */
 
 /* Browsers send Origin when a page asks for this by script: only the page itself may. */
-static bool is_origin_own(struct net_http_req *req)
+static bool is_same_origin(struct net_http_req *req)
 {
     struct slice origin = net_http_header(req, "Origin"), host = net_http_header(req, "Host");
     struct slice scheme = net_http_is_tls(req) ? SLICE_LIT("https://") : SLICE_LIT("http://");
@@ -120,10 +120,10 @@ static bool is_origin_own(struct net_http_req *req)
            (slice_has_prefix(origin, scheme) && slice_equal(slice_skip(origin, scheme.len), host));
 }
 
-static bool refuse(const struct web *g, struct net_http_req *req)
+static bool reject_untrusted(const struct httpapi *api, struct net_http_req *req)
 {
-    if (!web_is_host_own(g, req)) {
-        web_text(
+    if (!httpapi_is_trusted_host(api, req)) {
+        httpapi_respond_text(
             req, 421,
             SLICE_LIT("The console is not served under this name, which anybody could have pointed "
                       "here (DNS rebinding).\nUse an address, localhost, a name that a member "
@@ -131,29 +131,29 @@ static bool refuse(const struct web *g, struct net_http_req *req)
             true);
         return true;
     }
-    if (!is_origin_own(req)) {
-        web_text(req, 403, SLICE_LIT("The console is not for other pages.\n"), true);
+    if (!is_same_origin(req)) {
+        httpapi_respond_text(req, 403, SLICE_LIT("The console is not for other pages.\n"), true);
         return true;
     }
     return false;
 }
 
-void web_console(void *arg, struct net_http_req *req)
+void httpapi_console(void *arg, struct net_http_req *req)
 {
-    const struct web *g = arg;
-    if (web_get_only(req) || refuse(g, req)) {
+    const struct httpapi *api = arg;
+    if (httpapi_reject_non_get(req) || reject_untrusted(api, req)) {
         return;
     }
-    struct slice name = name_of(net_http_path(req));
+    struct slice name = asset_name(net_http_path(req));
     const struct asset *a = asset_find(name);
     if (slice_equal_cstr(name, "about")) {
-        bool writes = g->o.console == WEB_CONSOLE_WRITE;
-        answer(g, req, "application/json",
-               writes ? SLICE_LIT("{\"version\":\"" VERSION_CAIRN "\",\"writes\":true}")
-                      : SLICE_LIT("{\"version\":\"" VERSION_CAIRN "\",\"writes\":false}"));
+        bool writes = api->o.console == HTTPAPI_CONSOLE_WRITE;
+        respond(api, req, "application/json",
+                writes ? SLICE_LIT("{\"version\":\"" VERSION_CAIRN "\",\"writes\":true}")
+                       : SLICE_LIT("{\"version\":\"" VERSION_CAIRN "\",\"writes\":false}"));
     } else if (a != NULL) {
-        answer(g, req, a->type, a->bytes);
+        respond(api, req, a->type, a->bytes);
     } else {
-        web_not_found(req);
+        httpapi_respond_not_found(req);
     }
 }

@@ -12,10 +12,10 @@ enum { PROGRESS_MAX = 64 /* members shown */ };
 
 /* ---- /debug/vars ---- */
 
-static void put_command_line(const struct web *g, struct buf *out)
+static void put_command_line(const struct httpapi *api, struct buf *out)
 {
     struct buf args = BUF_INIT;
-    g->o.process->command_line(&args);
+    api->o.process->command_line(&args);
     buf_append_byte(out, '[');
     for (size_t i = 0; i < args.len;) {
         size_t len = strnlen((const char *)args.data + i, args.len - i);
@@ -30,10 +30,10 @@ static void put_command_line(const struct web *g, struct buf *out)
 }
 
 /* Under the names of Go's MemStats, as far as the kernel knows them. */
-static void put_memory(const struct web *g, struct buf *out)
+static void put_memory(const struct httpapi *api, struct buf *out)
 {
     uint64_t resident = 0, total = 0;
-    g->o.process->memory(&resident, &total);
+    api->o.process->memory(&resident, &total);
     buf_printf(out,
                "{\"Alloc\":%" PRIu64 ",\"Sys\":%" PRIu64 ",\"HeapAlloc\":%" PRIu64
                ",\"HeapSys\":%" PRIu64 ",\"HeapInuse\":%" PRIu64 ",\"NumGC\":0}",
@@ -64,7 +64,7 @@ static const char *progress_text(enum raft_progress_state state)
 static void put_progress(const struct core *core, const struct core_status *st, struct buf *out)
 {
     struct raft_member_status items[PROGRESS_MAX];
-    size_t count = st->raft.role == RAFT_LEADER ? core_progress(core, items, PROGRESS_MAX) : 0;
+    size_t count = st->raft.role == RAFT_LEADER ? core_raft_progress(core, items, PROGRESS_MAX) : 0;
     for (size_t i = 0; i < count; i++) {
         buf_printf(
             out, "%s\"%" PRIx64 "\":{\"match\":%" PRIu64 ",\"next\":%" PRIu64 ",\"state\":\"%s\"}",
@@ -73,9 +73,9 @@ static void put_progress(const struct core *core, const struct core_status *st, 
     }
 }
 
-static void put_raft(struct web *g, struct buf *out)
+static void put_raft(struct httpapi *api, struct buf *out)
 {
-    const struct core *core = driver_core(g->o.driver);
+    const struct core *core = driver_core(api->o.driver);
     struct core_status st;
     core_status(core, &st);
     buf_printf(out,
@@ -88,22 +88,22 @@ static void put_raft(struct web *g, struct buf *out)
     buf_printf(out, "},\"leadtransferee\":\"%" PRIx64 "\"}", st.raft.transferee);
 }
 
-void web_vars(void *arg, struct net_http_req *req)
+void httpapi_debug_vars(void *arg, struct net_http_req *req)
 {
     static const struct net_http_header type = {"Content-Type",
                                                 SLICE_LIT("application/json; charset=utf-8")};
-    struct web *g = arg;
-    if (web_get_only(req)) {
+    struct httpapi *api = arg;
+    if (httpapi_reject_non_get(req)) {
         return;
     }
     struct buf out = BUF_INIT;
     buf_append_cstr(&out, "{\n\"cmdline\": ");
-    put_command_line(g, &out);
+    put_command_line(api, &out);
     buf_printf(&out, ",\n\"file_descriptor_limit\": %" PRIu64 ",\n\"memstats\": ",
-               g->o.process->fd_limit());
-    put_memory(g, &out);
+               api->o.process->fd_limit());
+    put_memory(api, &out);
     buf_append_cstr(&out, ",\n\"raft.status\": ");
-    put_raft(g, &out);
+    put_raft(api, &out);
     buf_append_cstr(&out, "\n}\n");
     net_http_respond(req, 200, &type, 1, buf_slice(&out));
     buf_deinit(&out);
@@ -111,9 +111,9 @@ void web_vars(void *arg, struct net_http_req *req)
 
 /* ---- /debug/pprof/ ---- */
 
-void web_pprof(void *arg, struct net_http_req *req)
+void httpapi_debug_pprof(void *arg, struct net_http_req *req)
 {
-    const struct web *g = arg;
+    const struct httpapi *api = arg;
     if (!slice_equal_cstr(net_http_path(req), "/debug/pprof/cmdline")) {
         static const struct net_http_header headers[] = {
             {"Content-Type", SLICE_LIT("text/plain; charset=utf-8")},
@@ -124,8 +124,8 @@ void web_pprof(void *arg, struct net_http_req *req)
         return;
     }
     struct buf args = BUF_INIT;
-    g->o.process->command_line(&args);
+    api->o.process->command_line(&args);
     args.len -= args.len > 0; /* Go joins them */
-    web_text(req, 200, buf_slice(&args), true);
+    httpapi_respond_text(req, 200, buf_slice(&args), true);
     buf_deinit(&args);
 }

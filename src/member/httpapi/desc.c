@@ -62,7 +62,7 @@ static bool camel_equal(const char *name, struct slice s)
     return at == s.len;
 }
 
-void json_field_camel(const struct json_field *f, struct buf *out)
+void json_field_append_camel_name(const struct json_field *f, struct buf *out)
 {
     for (const char *p = f->name; *p != 0; p++) {
         char c = *p;
@@ -74,7 +74,7 @@ void json_field_camel(const struct json_field *f, struct buf *out)
     }
 }
 
-const struct json_field *json_field_named(const struct json_message *m, struct slice name)
+const struct json_field *json_field_by_name(const struct json_message *m, struct slice name)
 {
     for (size_t i = 0; i < m->count; i++) {
         const struct json_field *f = &m->fields[i];
@@ -85,7 +85,7 @@ const struct json_field *json_field_named(const struct json_message *m, struct s
     return NULL;
 }
 
-const struct json_field *json_field_numbered(const struct json_message *m, uint32_t number)
+const struct json_field *json_field_by_number(const struct json_message *m, uint32_t number)
 {
     for (size_t i = 0; i < m->count; i++) {
         if (m->fields[i].number == number) {

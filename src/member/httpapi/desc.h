@@ -27,7 +27,7 @@ enum json_type {
     JSON_TYPE_MESSAGE,
 };
 
-enum json_card { JSON_SINGLE, JSON_REPEATED, JSON_ONEOF };
+enum json_cardinality { JSON_SINGLE, JSON_REPEATED, JSON_ONEOF };
 
 enum json_message_id {
 #define MESSAGE(id, name, oneof, ...) JSON_MSG_##id,
@@ -48,9 +48,9 @@ enum { JSON_FIELDS_MAX = 16 /* of a message */ };
 struct json_field {
     const char *name; /* of the proto */
     uint16_t number;
-    uint8_t type; /* enum json_type */
-    uint8_t card; /* enum json_card */
-    uint8_t ref;  /* json_message_id or json_enum_id */
+    uint8_t type;        /* enum json_type */
+    uint8_t cardinality; /* enum json_cardinality */
+    uint8_t type_id;     /* json_message_id or json_enum_id */
 };
 
 struct json_message {
@@ -81,10 +81,10 @@ struct json_route {
 const struct json_message *json_message_at(enum json_message_id id);
 const struct json_enum *json_enum_at(enum json_enum_id id);
 /* By the proto's name or its lowerCamel form; NULL: unknown. */
-const struct json_field *json_field_named(const struct json_message *m, struct slice name);
-const struct json_field *json_field_numbered(const struct json_message *m, uint32_t number);
+const struct json_field *json_field_by_name(const struct json_message *m, struct slice name);
+const struct json_field *json_field_by_number(const struct json_message *m, uint32_t number);
 /* The lowerCamel form. */
-void json_field_camel(const struct json_field *f, struct buf *out);
+void json_field_append_camel_name(const struct json_field *f, struct buf *out);
 /* NULL: no such number. */
 const char *json_enum_name(const struct json_enum *e, int32_t number);
 bool json_enum_number(const struct json_enum *e, struct slice name, int32_t *out);

@@ -12,7 +12,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "http/share.h"
+#include "http/client_quota.h"
 #include "httpapi/internal.h"
 
 enum check_kind { CHECK_SERIALIZABLE, CHECK_LINEARIZABLE, CHECK_CONDITIONS };
@@ -30,27 +30,29 @@ static const struct check readyz_checks[] = {
     {"non_learner", CHECK_CONDITIONS},
 };
 
-enum { WAITERS_SHARED = 1024 }; /* above this many, each client gets only its fair share */
+enum {
+    WAITERS_FAIR_SHARE_THRESHOLD = 1024
+}; /* above this many, each client gets only its fair share */
 enum { CHECKS_MAX = ARRAY_LEN(readyz_checks) + CONDITION_COUNT };
 
 struct check_run {
-    struct page *page;
+    struct health_request *request;
     struct check check;
-    bool is_own;           /* etcd has no such check */
-    struct buf text;       /* empty: ok */
-    struct list_node node; /* in web_probe.waiters while on_read is set */
-    struct web_probe *probe;
+    bool is_cairn_only;    /* etcd has no such check */
+    struct buf failure;    /* empty: ok */
+    struct list_node node; /* in httpapi_probe.waiters while on_read is set */
+    struct httpapi_probe *probe;
     void (*on_read)(struct check_run *run, int err);
 };
 
 /* One page under way. */
-struct page {
-    struct web *web;
+struct health_request {
+    struct httpapi *api;
     struct net_http_req *req; /* NULL: the client has gone */
     const char *type;         /* "livez", "readyz" */
     struct check_run runs[CHECKS_MAX];
     size_t count;
-    size_t waiting;
+    size_t pending;
     bool is_verbose;
 };
 
@@ -68,7 +70,7 @@ static void read_finish(struct check_run *run, int err)
 
 static void on_probe_done(void *arg, int err)
 {
-    struct web_probe *probe = arg;
+    struct httpapi_probe *probe = arg;
     struct list done; /* a response can start the next pipelined request, which needs a new read */
     list_init(&done);
     list_splice_back(&done, &probe->waiters);
@@ -82,10 +84,12 @@ static void on_probe_done(void *arg, int err)
 static void read_start(struct check_run *run, bool is_serializable,
                        void (*on_read)(struct check_run *run, int err))
 {
-    struct web *g = run->page->web;
-    struct web_probe *probe = is_serializable ? &g->serializable_probe : &g->linearizable_probe;
-    if (!is_serializable && probe->waiter_count >= WAITERS_SHARED &&
-        http_share_has_most(net_http_share(run->page->req), HTTP_SHARE_STREAMS, WAITERS_SHARED)) {
+    struct httpapi *api = run->request->api;
+    struct httpapi_probe *probe =
+        is_serializable ? &api->serializable_probe : &api->linearizable_probe;
+    if (!is_serializable && probe->waiter_count >= WAITERS_FAIR_SHARE_THRESHOLD &&
+        client_quota_exceeds_fair_share(net_http_quota(run->request->req), CLIENT_QUOTA_STREAMS,
+                                        WAITERS_FAIR_SHARE_THRESHOLD)) {
         on_read(run, ERR_RPC_TOO_MANY_REQUESTS);
         return;
     }
@@ -96,45 +100,46 @@ static void read_start(struct check_run *run, bool is_serializable,
     list_push_back(&probe->waiters, &run->node);
     if (!probe->is_in_flight) {
         probe->is_in_flight = true;
-        service_probe(g->o.service, is_serializable, on_probe_done, probe);
+        service_probe(api->o.service, is_serializable, on_probe_done, probe);
     }
 }
 
 /* ---- /health ---- */
 
-static void health_body(struct net_http_req *req, struct web *g, const char *reason)
+static void health_respond(struct net_http_req *req, struct httpapi *api, const char *reason)
 {
     if (reason == NULL) {
-        metrics_add(g->o.metrics, METRIC_SERVER_HEALTH_SUCCESS, 1);
-        web_text(req, 200, SLICE_LIT("{\"health\":\"true\",\"reason\":\"\"}"), false);
+        metrics_add(api->o.metrics, METRIC_SERVER_HEALTH_SUCCESS, 1);
+        httpapi_respond_text(req, 200, SLICE_LIT("{\"health\":\"true\",\"reason\":\"\"}"), false);
         return;
     }
-    metrics_add(g->o.metrics, METRIC_SERVER_HEALTH_FAILURES, 1);
+    metrics_add(api->o.metrics, METRIC_SERVER_HEALTH_FAILURES, 1);
     struct buf out = BUF_INIT;
     buf_append_cstr(&out, "{\"health\":\"false\",\"reason\":");
     log_json_string(&out, reason, strlen(reason));
     buf_append_cstr(&out, "}\n");
-    web_text(req, 503, buf_slice(&out), true);
+    httpapi_respond_text(req, 503, buf_slice(&out), true);
     buf_deinit(&out);
 }
 
-static void health_probed(struct check_run *run, int err)
+static void on_health_read(struct check_run *run, int err)
 {
-    struct page *p = run->page;
-    if (p->req != NULL && err != 0) {
+    struct health_request *hr = run->request;
+    if (hr->req != NULL && err != 0) {
         char reason[200];
         (void)snprintf(reason, sizeof(reason), "RANGE ERROR:%s", err_text(err));
-        health_body(p->req, p->web, reason);
-    } else if (p->req != NULL) {
-        health_body(p->req, p->web, NULL);
+        health_respond(hr->req, hr->api, reason);
+    } else if (hr->req != NULL) {
+        health_respond(hr->req, hr->api, NULL);
     }
-    mem_free(p);
+    mem_free(hr);
 }
 
 /* kubeadm before 1.31 uses exactly this query as its liveness probe. */
 static bool is_liveness_query(struct net_http_req *req)
 {
-    return web_query_has(req, "serializable", "true") && web_query_has(req, "exclude", "NOSPACE");
+    return httpapi_query_has(req, "serializable", "true") &&
+           httpapi_query_has(req, "exclude", "NOSPACE");
 }
 
 static bool fails_health(struct net_http_req *req, enum condition_id id)
@@ -142,17 +147,18 @@ static bool fails_health(struct net_http_req *req, enum condition_id id)
     const struct condition *c = &conditions[id];
     const char *exclude = c->is_etcd ? c->alarm : c->check;
     unsigned probe = !c->is_etcd && is_liveness_query(req) ? PROBE_LIVEZ : PROBE_HEALTH;
-    if (id == CONDITION_NO_LEADER && web_query_has(req, "serializable", "true")) {
+    if (id == CONDITION_NO_LEADER && httpapi_query_has(req, "serializable", "true")) {
         return false;
     }
-    return (c->probes & probe) != 0 && (exclude == NULL || !web_query_has(req, "exclude", exclude));
+    return (c->probes & probe) != 0 &&
+           (exclude == NULL || !httpapi_query_has(req, "exclude", exclude));
 }
 
 /* NULL: no condition fails this request. */
-static const char *health_reason(struct web *g, struct net_http_req *req)
+static const char *health_reason(struct httpapi *api, struct net_http_req *req)
 {
     struct condition_set set;
-    service_conditions(g->o.service, &set);
+    service_conditions(api->o.service, &set);
     for (enum condition_id id = 0; id < CONDITION_COUNT; id++) {
         if (set.is_active[id] && fails_health(req, id)) {
             return conditions[id].reason;
@@ -161,150 +167,151 @@ static const char *health_reason(struct web *g, struct net_http_req *req)
     return NULL;
 }
 
-void web_health(void *arg, struct net_http_req *req)
+void httpapi_health(void *arg, struct net_http_req *req)
 {
-    struct web *g = arg;
-    if (web_get_only(req)) {
+    struct httpapi *api = arg;
+    if (httpapi_reject_non_get(req)) {
         return;
     }
-    bool is_serializable = web_query_has(req, "serializable", "true");
-    const char *reason = health_reason(g, req);
+    bool is_serializable = httpapi_query_has(req, "serializable", "true");
+    const char *reason = health_reason(api, req);
     if (reason != NULL) {
-        health_body(req, g, reason);
+        health_respond(req, api, reason);
         return;
     }
-    struct page *p = mem_zalloc(sizeof(*p));
-    p->web = g;
-    p->req = req;
-    net_http_set_user(req, p);
-    p->runs[0].page = p;
-    p->count = p->waiting = 1;
-    read_start(&p->runs[0], is_serializable, health_probed);
+    struct health_request *hr = mem_zalloc(sizeof(*hr));
+    hr->api = api;
+    hr->req = req;
+    net_http_set_user(req, hr);
+    hr->runs[0].request = hr;
+    hr->count = hr->pending = 1;
+    read_start(&hr->runs[0], is_serializable, on_health_read);
 }
 
-void web_health_gone(void *arg, struct net_http_req *req)
+void httpapi_health_on_gone(void *arg, struct net_http_req *req)
 {
     (void)arg;
-    struct page *p = net_http_user(req);
-    if (p == NULL) {
+    struct health_request *hr = net_http_user(req);
+    if (hr == NULL) {
         return;
     }
-    p->req = NULL;
+    hr->req = NULL;
     /* The last read frees the page, so the loop must not use it afterward. */
-    for (size_t i = 0, left = p->waiting; left > 0 && i < p->count; i++) {
-        if (p->runs[i].on_read != NULL) {
+    for (size_t i = 0, left = hr->pending; left > 0 && i < hr->count; i++) {
+        if (hr->runs[i].on_read != NULL) {
             left--;
-            read_finish(&p->runs[i], ERR_RPC_CONTEXT_CANCELED);
+            read_finish(&hr->runs[i], ERR_RPC_CONTEXT_CANCELED);
         }
     }
 }
 
 /* ---- /livez, /readyz ---- */
 
-static void count_check(const struct page *p, const struct check_run *run)
+static void record_check_metrics(const struct health_request *hr, const struct check_run *run)
 {
-    if (run->is_own) {
+    if (run->is_cairn_only) {
         return; /* cairn_condition has it */
     }
-    struct metrics *m = p->web->o.metrics;
-    bool is_ok = run->text.len == 0;
-    const char *state[] = {run->check.name, p->type};
-    const char *total[] = {run->check.name, is_ok ? "success" : "error", p->type};
+    struct metrics *m = hr->api->o.metrics;
+    bool is_ok = run->failure.len == 0;
+    const char *state[] = {run->check.name, hr->type};
+    const char *total[] = {run->check.name, is_ok ? "success" : "error", hr->type};
     metric_set(metrics_with(m, METRIC_SERVER_HEALTHCHECK, state), is_ok ? 1 : 0);
     metric_add(metrics_with(m, METRIC_SERVER_HEALTHCHECKS_TOTAL, total), 1);
 }
 
-static void page_write(struct page *p)
+static void checks_respond(struct health_request *hr)
 {
     struct buf out = BUF_INIT;
     bool is_ok = true;
-    for (size_t i = 0; i < p->count; i++) {
-        struct check_run *run = &p->runs[i];
-        count_check(p, run);
-        if (run->text.len == 0) {
+    for (size_t i = 0; i < hr->count; i++) {
+        struct check_run *run = &hr->runs[i];
+        record_check_metrics(hr, run);
+        if (run->failure.len == 0) {
             buf_printf(&out, "[+]%s ok\n", run->check.name);
         } else {
-            buf_printf(&out, "[-]%s failed: %s\n", run->check.name, buf_cstr(&run->text));
+            buf_printf(&out, "[-]%s failed: %s\n", run->check.name, buf_cstr(&run->failure));
             is_ok = false;
         }
-        buf_deinit(&run->text);
+        buf_deinit(&run->failure);
     }
-    if (is_ok && !p->is_verbose) {
+    if (is_ok && !hr->is_verbose) {
         buf_clear(&out);
     }
     buf_append_cstr(&out, is_ok ? "ok\n" : "\n");
-    if (p->req != NULL) {
-        web_text(p->req, is_ok ? 200 : 503, buf_slice(&out), true); /* nosniff always */
+    if (hr->req != NULL) {
+        httpapi_respond_text(hr->req, is_ok ? 200 : 503, buf_slice(&out),
+                             true); /* nosniff always */
     }
     buf_deinit(&out);
-    mem_free(p);
+    mem_free(hr);
 }
 
-static void check_probed(struct check_run *run, int err)
+static void on_check_read(struct check_run *run, int err)
 {
     if (err != 0) {
-        buf_append_cstr(&run->text, err_text(err));
+        buf_append_cstr(&run->failure, err_text(err));
     }
-    if (--run->page->waiting == 0) {
-        page_write(run->page);
+    if (--run->request->pending == 0) {
+        checks_respond(run->request);
     }
 }
 
 /* The check named after the prefix; empty: all of them. */
-static struct slice page_check_name(const struct page *p)
+static struct slice requested_check_name(const struct health_request *hr)
 {
-    struct slice path = net_http_path(p->req);
-    size_t prefix = 1 + strlen(p->type);
+    struct slice path = net_http_path(hr->req);
+    size_t prefix = 1 + strlen(hr->type);
     return path.len > prefix + 1 ? slice_skip(path, prefix + 1) : SLICE_NULL;
 }
 
 /* Returns false if the request names an unknown check. */
-static bool page_select(struct page *p, const struct check *checks, size_t count)
+static bool checks_select(struct health_request *hr, const struct check *checks, size_t count)
 {
-    struct slice name = page_check_name(p);
+    struct slice name = requested_check_name(hr);
     for (size_t i = 0; i < count; i++) {
         bool is_wanted = name.len > 0 ? slice_equal_cstr(name, checks[i].name)
-                                      : !web_query_has(p->req, "exclude", checks[i].name);
+                                      : !httpapi_query_has(hr->req, "exclude", checks[i].name);
         if (is_wanted) {
-            p->runs[p->count++] = (struct check_run){.page = p, .check = checks[i]};
+            hr->runs[hr->count++] = (struct check_run){.request = hr, .check = checks[i]};
         }
     }
-    return name.len == 0 || p->count > 0;
+    return name.len == 0 || hr->count > 0;
 }
 
 /* Finds or adds the line of a condition's check. NULL: the request does not want that check. */
-static struct check_run *page_line(struct page *p, const char *name)
+static struct check_run *check_find_or_add(struct health_request *hr, const char *name)
 {
-    for (size_t i = 0; i < p->count; i++) {
-        if (strcmp(p->runs[i].check.name, name) == 0) {
-            return &p->runs[i];
+    for (size_t i = 0; i < hr->count; i++) {
+        if (strcmp(hr->runs[i].check.name, name) == 0) {
+            return &hr->runs[i];
         }
     }
-    if (page_check_name(p).len > 0 || web_query_has(p->req, "exclude", name)) {
+    if (requested_check_name(hr).len > 0 || httpapi_query_has(hr->req, "exclude", name)) {
         return NULL;
     }
-    ensure(p->count < CHECKS_MAX);
-    p->runs[p->count] =
-        (struct check_run){.page = p, .check = {name, CHECK_CONDITIONS}, .is_own = true};
-    return &p->runs[p->count++];
+    ensure(hr->count < CHECKS_MAX);
+    hr->runs[hr->count] =
+        (struct check_run){.request = hr, .check = {name, CHECK_CONDITIONS}, .is_cairn_only = true};
+    return &hr->runs[hr->count++];
 }
 
-static void page_add_conditions(struct page *p)
+static void checks_add_conditions(struct health_request *hr)
 {
-    unsigned probe = strcmp(p->type, "livez") == 0 ? PROBE_LIVEZ : PROBE_READYZ;
+    unsigned probe = strcmp(hr->type, "livez") == 0 ? PROBE_LIVEZ : PROBE_READYZ;
     struct condition_set set;
-    service_conditions(p->web->o.service, &set);
+    service_conditions(hr->api->o.service, &set);
     for (enum condition_id id = 0; id < CONDITION_COUNT; id++) {
         const struct condition *c = &conditions[id];
         bool fails = set.is_active[id] && (c->probes & probe) != 0;
-        struct check_run *run = fails ? page_line(p, c->check) : NULL;
-        if (run == NULL || run->text.len > 0) {
+        struct check_run *run = fails ? check_find_or_add(hr, c->check) : NULL;
+        if (run == NULL || run->failure.len > 0) {
             continue;
         }
         if (c->check_text != NULL) {
-            buf_append_cstr(&run->text, c->check_text);
+            buf_append_cstr(&run->failure, c->check_text);
         } else {
-            condition_text(&set, id, &run->text);
+            condition_text(&set, id, &run->failure);
         }
     }
 }
@@ -312,44 +319,44 @@ static void page_add_conditions(struct page *p)
 static void check_start(struct check_run *run)
 {
     if (run->check.kind != CHECK_CONDITIONS) {
-        run->page->waiting++;
-        read_start(run, run->check.kind == CHECK_SERIALIZABLE, check_probed);
+        run->request->pending++;
+        read_start(run, run->check.kind == CHECK_SERIALIZABLE, on_check_read);
     }
 }
 
-static void checks_page(struct web *g, struct net_http_req *req, const char *type,
-                        const struct check *checks, size_t count)
+static void checks_handle(struct httpapi *api, struct net_http_req *req, const char *type,
+                          const struct check *checks, size_t count)
 {
-    struct page *p = mem_zalloc(sizeof(*p));
-    p->web = g;
-    p->req = req;
-    p->type = type;
-    p->is_verbose = web_query_has(req, "verbose", NULL);
-    bool is_known = page_select(p, checks, count);
-    if (!is_known || web_get_only(req)) {
-        mem_free(p);
+    struct health_request *hr = mem_zalloc(sizeof(*hr));
+    hr->api = api;
+    hr->req = req;
+    hr->type = type;
+    hr->is_verbose = httpapi_query_has(req, "verbose", NULL);
+    bool is_known = checks_select(hr, checks, count);
+    if (!is_known || httpapi_reject_non_get(req)) {
+        mem_free(hr);
         if (!is_known) {
-            web_not_found(req);
+            httpapi_respond_not_found(req);
         }
         return;
     }
-    net_http_set_user(req, p);
-    page_add_conditions(p);
-    p->waiting = 1; /* this loop */
-    for (size_t i = 0; i < p->count; i++) {
-        check_start(&p->runs[i]);
+    net_http_set_user(req, hr);
+    checks_add_conditions(hr);
+    hr->pending = 1; /* this loop */
+    for (size_t i = 0; i < hr->count; i++) {
+        check_start(&hr->runs[i]);
     }
-    if (--p->waiting == 0) {
-        page_write(p);
+    if (--hr->pending == 0) {
+        checks_respond(hr);
     }
 }
 
-void web_livez(void *arg, struct net_http_req *req)
+void httpapi_livez(void *arg, struct net_http_req *req)
 {
-    checks_page(arg, req, "livez", livez_checks, ARRAY_LEN(livez_checks));
+    checks_handle(arg, req, "livez", livez_checks, ARRAY_LEN(livez_checks));
 }
 
-void web_readyz(void *arg, struct net_http_req *req)
+void httpapi_readyz(void *arg, struct net_http_req *req)
 {
-    checks_page(arg, req, "readyz", readyz_checks, ARRAY_LEN(readyz_checks));
+    checks_handle(arg, req, "readyz", readyz_checks, ARRAY_LEN(readyz_checks));
 }

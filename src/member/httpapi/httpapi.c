@@ -26,7 +26,7 @@ static const struct net_http_header metrics_headers[] = {
     {"Content-Type", SLICE_LIT("text/plain; version=0.0.4; charset=utf-8; escaping=underscores")},
 };
 
-bool web_get_only(struct net_http_req *req)
+bool httpapi_reject_non_get(struct net_http_req *req)
 {
     if (slice_equal_cstr(net_http_method(req), "GET")) {
         return false;
@@ -36,7 +36,7 @@ bool web_get_only(struct net_http_req *req)
     return true;
 }
 
-void web_text(struct net_http_req *req, int status, struct slice body, bool is_error)
+void httpapi_respond_text(struct net_http_req *req, int status, struct slice body, bool is_error)
 {
     if (is_error) {
         net_http_respond(req, status, error_headers, ARRAY_LEN(error_headers), body);
@@ -45,12 +45,12 @@ void web_text(struct net_http_req *req, int status, struct slice body, bool is_e
     }
 }
 
-void web_not_found(struct net_http_req *req)
+void httpapi_respond_not_found(struct net_http_req *req)
 {
-    web_text(req, 404, SLICE_LIT("404 page not found\n"), true);
+    httpapi_respond_text(req, 404, SLICE_LIT("404 page not found\n"), true);
 }
 
-bool web_query_has(struct net_http_req *req, const char *name, const char *value)
+bool httpapi_query_has(struct net_http_req *req, const char *name, const char *value)
 {
     struct buf n = BUF_INIT, v = BUF_INIT;
     bool has = false;
@@ -72,19 +72,20 @@ static void append_version(struct buf *out, const char *key, struct semver v, co
     buf_printf(out, ",\"%s\":\"%s\"", key, semver_is_none(v) ? unknown : text);
 }
 
-static void version_page(void *arg, struct net_http_req *req)
+static void handle_version(void *arg, struct net_http_req *req)
 {
-    struct web *g = arg;
-    if (web_get_only(req)) {
+    struct httpapi *api = arg;
+    if (httpapi_reject_non_get(req)) {
         return;
     }
-    const struct core *core = driver_core(g->o.driver);
+    const struct core *core = driver_core(api->o.driver);
     struct core_status st;
     core_status(core, &st);
     struct buf out = BUF_INIT;
-    buf_printf(&out, "{\"etcdserver\":\"%s\"", driver_level(g->o.driver)->rules->server_version);
+    buf_printf(&out, "{\"etcdserver\":\"%s\"",
+               driver_compat_version(api->o.driver)->rules->server_version);
     append_version(&out, "etcdcluster", core_cluster_version(core), "not_decided");
-    if (level_rules(st.level)->version_has_storage) {
+    if (compat_rules(st.level)->version_has_storage) {
         append_version(&out, "storage", core_storage_version(core), "unknown");
     }
     buf_append_byte(&out, '}');
@@ -92,125 +93,127 @@ static void version_page(void *arg, struct net_http_req *req)
     buf_deinit(&out);
 }
 
-static void metrics_page(void *arg, struct net_http_req *req)
+static void handle_metrics(void *arg, struct net_http_req *req)
 {
-    struct web *g = arg;
-    struct buf *out = net_page_cache_get(&g->metrics_page, driver_env(g->o.driver));
+    struct httpapi *api = arg;
+    struct buf *out = net_page_cache_get(&api->metrics_cache, driver_env(api->o.driver));
     static const char *const ok[] = {"200"};
-    metrics_set(g->o.metrics, METRIC_PROMHTTP_METRIC_HANDLER_REQUESTS_IN_FLIGHT, 1);
+    metrics_set(api->o.metrics, METRIC_PROMHTTP_METRIC_HANDLER_REQUESTS_IN_FLIGHT, 1);
     if (out->len == 0) {
-        metrics_write(g->o.metrics, out);
+        metrics_write(api->o.metrics, out);
     }
-    metric_add(metrics_with(g->o.metrics, METRIC_PROMHTTP_METRIC_HANDLER_REQUESTS_TOTAL, ok), 1);
+    metric_add(metrics_with(api->o.metrics, METRIC_PROMHTTP_METRIC_HANDLER_REQUESTS_TOTAL, ok), 1);
     net_http_respond(req, 200, metrics_headers, ARRAY_LEN(metrics_headers), buf_slice(out));
 }
 
-static void unknown_page(void *arg, struct net_http_req *req)
+static void handle_unknown(void *arg, struct net_http_req *req)
 {
     (void)arg;
-    web_not_found(req);
+    httpapi_respond_not_found(req);
 }
 
 /* ---- tables ---- */
 
-static void add(struct web *g, struct net_http_handler h, bool is_of_metrics)
+static void add_handler(struct httpapi *api, struct net_http_handler h, bool is_on_metrics_port)
 {
-    ensure(g->handler_count < WEB_HANDLERS_MAX);
-    g->handlers[g->handler_count++] = h;
-    if (is_of_metrics) {
-        g->metrics_handlers[g->metrics_handler_count++] = h;
+    ensure(api->handler_count < HTTPAPI_HANDLERS_MAX);
+    api->handlers[api->handler_count++] = h;
+    if (is_on_metrics_port) {
+        api->metrics_handlers[api->metrics_handler_count++] = h;
     }
 }
 
-static void add_page(struct web *g, const char *prefix, bool is_of_metrics,
-                     void (*on_request)(void *arg, struct net_http_req *req))
+static void add_endpoint(struct httpapi *api, const char *prefix, bool is_on_metrics_port,
+                         void (*on_request)(void *arg, struct net_http_req *req))
 {
     struct net_http_handler h = {
-        .prefix = prefix, .is_whole = true, .on_request = on_request, .arg = g};
-    add(g, h, is_of_metrics);
+        .prefix = prefix, .buffers_body = true, .on_request = on_request, .arg = api};
+    add_handler(api, h, is_on_metrics_port);
 }
 
 /* Answers later: the client may go meanwhile. */
-static void add_checks(struct web *g, const char *prefix,
-                       void (*on_request)(void *arg, struct net_http_req *req))
+static void add_health_endpoint(struct httpapi *api, const char *prefix,
+                                void (*on_request)(void *arg, struct net_http_req *req))
 {
     struct net_http_handler h = {.prefix = prefix,
-                                 .is_whole = true,
+                                 .buffers_body = true,
                                  .on_request = on_request,
-                                 .on_gone = web_health_gone,
-                                 .arg = g};
-    add(g, h, true);
+                                 .on_disconnect = httpapi_health_on_gone,
+                                 .arg = api};
+    add_handler(api, h, true);
 }
 
-static enum json_form form_of_level(void *arg)
+static enum json_dialect current_dialect(void *arg)
 {
-    const struct web *g = arg;
-    return driver_level(g->o.driver)->rules->level >= LEVEL_3_6 ? JSON_FORM_NEW : JSON_FORM_OLD;
+    const struct httpapi *api = arg;
+    return driver_compat_version(api->o.driver)->rules->compat_version >= COMPAT_3_6
+               ? JSON_DIALECT_V2
+               : JSON_DIALECT_V1;
 }
 
-static void add_json(struct web *g)
+static void add_gateway(struct httpapi *api)
 {
-    struct web_calls_options o = {
-        .env = g->o.env,
-        .grpc = g->o.grpc,
-        .message_bytes_max = g->o.message_bytes_max,
-        .form = form_of_level,
-        .arg = g,
+    struct httpapi_gateway_options o = {
+        .env = api->o.env,
+        .grpc = api->o.grpc,
+        .message_bytes_max = api->o.message_bytes_max,
+        .dialect = current_dialect,
+        .arg = api,
     };
     if (o.grpc != NULL) {
-        g->calls = web_calls_create(&o);
-        add(g, web_calls_handler(g->calls, "/v3/"), false);
-        add(g, web_calls_handler(g->calls, "/v3beta/"), false);
+        api->gateway = httpapi_gateway_create(&o);
+        add_handler(api, httpapi_gateway_handler(api->gateway, "/v3/"), false);
+        add_handler(api, httpapi_gateway_handler(api->gateway, "/v3beta/"), false);
     }
-    if (o.grpc != NULL && g->o.console != WEB_CONSOLE_OFF) {
-        add_page(g, "/console", false, web_console);
-        add_page(g, "/console/", false, web_console);
+    if (o.grpc != NULL && api->o.console != HTTPAPI_CONSOLE_OFF) {
+        add_endpoint(api, "/console", false, httpapi_console);
+        add_endpoint(api, "/console/", false, httpapi_console);
     }
 }
 
-struct web *web_create(const struct web_options *opts)
+struct httpapi *httpapi_create(const struct httpapi_options *opts)
 {
-    struct web *g = mem_zalloc(sizeof(*g));
-    g->o = *opts;
-    list_init(&g->serializable_probe.waiters);
-    list_init(&g->linearizable_probe.waiters);
-    web_cors_init(g);
-    add_page(g, "/", true, unknown_page);
-    add_page(g, "/metrics", true, metrics_page);
-    add_checks(g, "/health", web_health);
-    add_checks(g, "/livez", web_livez);
-    add_checks(g, "/livez/", web_livez);
-    add_checks(g, "/readyz", web_readyz);
-    add_checks(g, "/readyz/", web_readyz);
-    add_page(g, "/version", false, version_page);
-    if (g->o.process != NULL) {
-        add_page(g, "/debug/vars", false, web_vars);
+    struct httpapi *api = mem_zalloc(sizeof(*api));
+    api->o = *opts;
+    list_init(&api->serializable_probe.waiters);
+    list_init(&api->linearizable_probe.waiters);
+    httpapi_cors_init(api);
+    add_endpoint(api, "/", true, handle_unknown);
+    add_endpoint(api, "/metrics", true, handle_metrics);
+    add_health_endpoint(api, "/health", httpapi_health);
+    add_health_endpoint(api, "/livez", httpapi_livez);
+    add_health_endpoint(api, "/livez/", httpapi_livez);
+    add_health_endpoint(api, "/readyz", httpapi_readyz);
+    add_health_endpoint(api, "/readyz/", httpapi_readyz);
+    add_endpoint(api, "/version", false, handle_version);
+    if (api->o.process != NULL) {
+        add_endpoint(api, "/debug/vars", false, httpapi_debug_vars);
     }
-    if (g->o.process != NULL && g->o.has_pprof) {
-        add_page(g, "/debug/pprof/", false, web_pprof);
+    if (api->o.process != NULL && api->o.has_pprof) {
+        add_endpoint(api, "/debug/pprof/", false, httpapi_debug_pprof);
     }
-    add_json(g);
-    return g;
+    add_gateway(api);
+    return api;
 }
 
-void web_destroy(struct web *g)
+void httpapi_destroy(struct httpapi *api)
 {
-    if (g->calls != NULL) {
-        web_calls_destroy(g->calls);
+    if (api->gateway != NULL) {
+        httpapi_gateway_destroy(api->gateway);
     }
-    net_page_cache_deinit(&g->metrics_page);
-    mem_free(g->origins);
-    mem_free(g);
+    net_page_cache_deinit(&api->metrics_cache);
+    mem_free(api->origins);
+    mem_free(api);
 }
 
-const struct net_http_handler *web_handlers(struct web *g, size_t *out_count)
+const struct net_http_handler *httpapi_handlers(struct httpapi *api, size_t *out_count)
 {
-    *out_count = g->handler_count;
-    return g->handlers;
+    *out_count = api->handler_count;
+    return api->handlers;
 }
 
-const struct net_http_handler *web_metrics_handlers(struct web *g, size_t *out_count)
+const struct net_http_handler *httpapi_metrics_handlers(struct httpapi *api, size_t *out_count)
 {
-    *out_count = g->metrics_handler_count;
-    return g->metrics_handlers;
+    *out_count = api->metrics_handler_count;
+    return api->metrics_handlers;
 }

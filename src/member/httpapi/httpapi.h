@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/httpapi: what a member answers over HTTP: the JSON gateway (call.h), /health, /livez,
+ * httpapi/httpapi: what a member answers over HTTP: the JSON gateway (gateway.h), /health, /livez,
  * /readyz, /version, /metrics, /console, /debug/vars, /debug/pprof/.
  *
  * Ownership   The gateway outlives the net_server that has its handlers. Thread main loop.
@@ -10,28 +10,28 @@
 #ifndef HTTPAPI_HTTPAPI_H
 #define HTTPAPI_HTTPAPI_H
 
-#include "base/strs.h"
+#include "base/strv.h"
 #include "metrics/metrics.h"
 #include "net/http.h"
 #include "service/service.h"
 
-struct web;
+struct httpapi;
 
 /* What /debug/ shows of the process; only the server asks the host. */
-struct web_process {
+struct httpapi_process {
     void (*command_line)(struct buf *out); /* a NUL behind each argument */
     uint64_t (*fd_limit)(void);
     void (*memory)(uint64_t *out_resident, uint64_t *out_virtual);
 };
 
 /* The page for people at /console (console/README.md). */
-enum web_console_mode {
-    WEB_CONSOLE_OFF,
-    WEB_CONSOLE_READ,
-    WEB_CONSOLE_WRITE, /* with buttons that write; rights are the caller's in any case */
+enum httpapi_console_mode {
+    HTTPAPI_CONSOLE_OFF,
+    HTTPAPI_CONSOLE_READ,
+    HTTPAPI_CONSOLE_WRITE, /* with buttons that write; rights are the caller's in any case */
 };
 
-struct web_options {
+struct httpapi_options {
     struct driver *driver;
     struct service *service;
     struct metrics *metrics;
@@ -40,25 +40,25 @@ struct web_options {
     struct grpc_server *grpc;
     size_t message_bytes_max;
     /* They outlive the gateway; no item or "*": everything. */
-    const struct strs *cors;
-    const struct strs *host_whitelist;
-    enum web_console_mode console;     /* needs grpc */
-    const struct web_process *process; /* NULL: nothing under /debug/ */
+    const struct strv *cors;
+    const struct strv *host_whitelist;
+    enum httpapi_console_mode console;     /* needs grpc */
+    const struct httpapi_process *process; /* NULL: nothing under /debug/ */
     bool has_pprof;
     bool has_client_cert_auth;
 };
 
-struct web *web_create(const struct web_options *opts);
-void web_destroy(struct web *g);
+struct httpapi *httpapi_create(const struct httpapi_options *opts);
+void httpapi_destroy(struct httpapi *api);
 /* For --listen-client-urls; and for --listen-metrics-urls, where /version is not. */
-const struct net_http_handler *web_handlers(struct web *g, size_t *out_count);
-const struct net_http_handler *web_metrics_handlers(struct web *g, size_t *out_count);
+const struct net_http_handler *httpapi_handlers(struct httpapi *api, size_t *out_count);
+const struct net_http_handler *httpapi_metrics_handlers(struct httpapi *api, size_t *out_count);
 /* The CORS headers that every answer on a client port carries (client-api 5.1). */
-const struct net_http_header *web_cors_headers(void *arg, struct net_http_req *req,
-                                               size_t *out_count);
+const struct net_http_header *httpapi_cors_headers(void *arg, struct net_http_req *req,
+                                                   size_t *out_count);
 /* Before the handlers: Host check, OPTIONS anywhere, redirects to canonical paths. */
-bool web_filter(void *arg, struct net_http_req *req);
+bool httpapi_filter(void *arg, struct net_http_req *req);
 /* The same for --listen-metrics-urls: redirects. */
-bool web_metrics_filter(void *arg, struct net_http_req *req);
+bool httpapi_metrics_filter(void *arg, struct net_http_req *req);
 
 #endif

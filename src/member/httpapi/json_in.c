@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/json_in: see json_in.h.  Here is protojson's reading; json_in_old.c has the other.
+ * httpapi/json_in: see json_in.h.  Here is protojson's reading; json_in_v1.c has the other.
  */
 #include "httpapi/json_in_internal.h"
 
 #include "base/base64.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "httpapi/json_text.h"
 
 /* ---- what both share ---- */
 
-static bool is_blank(uint8_t c)
+static bool is_whitespace(uint8_t c)
 {
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-struct slice json_skip_blanks(struct slice s)
+struct slice json_skip_whitespace(struct slice s)
 {
-    while (s.len > 0 && is_blank(s.data[0])) {
+    while (s.len > 0 && is_whitespace(s.data[0])) {
         s = slice_skip(s, 1);
     }
     return s;
@@ -35,7 +35,7 @@ static size_t string_length(struct slice s)
 static size_t scalar_length(struct slice s)
 {
     size_t i = 0;
-    while (i < s.len && !is_blank(s.data[i]) && strchr(",]}:", s.data[i]) == NULL) {
+    while (i < s.len && !is_whitespace(s.data[i]) && strchr(",]}:", s.data[i]) == NULL) {
         i++;
     }
     return i;
@@ -69,7 +69,7 @@ void json_put_tag(struct buf *out, const struct json_field *f, unsigned wire)
 
 void json_put_varint(struct buf *out, const struct json_field *f, uint64_t v)
 {
-    if (v != 0 || f->card != JSON_SINGLE) {
+    if (v != 0 || f->cardinality != JSON_SINGLE) {
         json_put_tag(out, f, PB_VARINT);
         buf_append_varint(out, v);
     }
@@ -77,14 +77,14 @@ void json_put_varint(struct buf *out, const struct json_field *f, uint64_t v)
 
 void json_put_bytes(struct buf *out, const struct json_field *f, struct slice s)
 {
-    if (s.len > 0 || f->card != JSON_SINGLE) {
+    if (s.len > 0 || f->cardinality != JSON_SINGLE) {
         json_put_tag(out, f, PB_BYTES);
         buf_append_varint(out, s.len);
         buf_append_slice(out, s);
     }
 }
 
-void json_put_length_at(struct buf *out, size_t mark)
+void json_insert_length(struct buf *out, size_t mark)
 {
     size_t len = out->len - mark;
     buf_append_varint(out, len);
@@ -100,7 +100,7 @@ void json_put_length_at(struct buf *out, size_t mark)
 struct reader {
     const uint8_t *base; /* of the whole value: for positions */
     struct slice rest;
-    struct buf *why;
+    struct buf *error;
     struct buf text; /* of the string read last */
     int depth;
     bool is_failed;
@@ -109,7 +109,7 @@ struct reader {
 static bool fail_begin(struct reader *r)
 {
     r->is_failed = true;
-    buf_append_cstr(r->why, "proto: ");
+    buf_append_cstr(r->error, "proto: ");
     return false;
 }
 
@@ -124,7 +124,7 @@ static void put_position(struct reader *r, const uint8_t *at)
             column++;
         }
     }
-    buf_printf(r->why, "(line %zu:%zu): ", line, column);
+    buf_printf(r->error, "(line %zu:%zu): ", line, column);
 }
 
 /* The token at the front, as it stands in the input. */
@@ -138,10 +138,10 @@ static struct slice raw_token(const struct reader *r)
 static bool fail_unexpected(struct reader *r)
 {
     (void)fail_begin(r);
-    buf_append_cstr(r->why, "syntax error ");
+    buf_append_cstr(r->error, "syntax error ");
     put_position(r, r->rest.data);
-    buf_append_cstr(r->why, "unexpected token ");
-    buf_append_slice(r->why, raw_token(r));
+    buf_append_cstr(r->error, "unexpected token ");
+    buf_append_slice(r->error, raw_token(r));
     return false;
 }
 
@@ -149,8 +149,8 @@ static bool fail_at_name(struct reader *r, struct slice name, const char *text)
 {
     (void)fail_begin(r);
     put_position(r, name.data);
-    buf_append_cstr(r->why, text);
-    buf_append_slice(r->why, name);
+    buf_append_cstr(r->error, text);
+    buf_append_slice(r->error, name);
     return false;
 }
 
@@ -165,16 +165,16 @@ static bool fail_value(struct reader *r, const struct json_field *f, struct slic
     };
     (void)fail_begin(r);
     put_position(r, raw.data);
-    buf_printf(r->why, "invalid value for %s field ", kinds[f->type]);
-    json_field_camel(f, r->why);
-    buf_append_cstr(r->why, ": ");
-    buf_append_slice(r->why, raw);
+    buf_printf(r->error, "invalid value for %s field ", kinds[f->type]);
+    json_field_append_camel_name(f, r->error);
+    buf_append_cstr(r->error, ": ");
+    buf_append_slice(r->error, raw);
     return false;
 }
 
 static void advance(struct reader *r, size_t n)
 {
-    r->rest = json_skip_blanks(slice_skip(r->rest, n));
+    r->rest = json_skip_whitespace(slice_skip(r->rest, n));
 }
 
 static bool next_is(const struct reader *r, char c)
@@ -182,7 +182,7 @@ static bool next_is(const struct reader *r, char c)
     return r->rest.len > 0 && r->rest.data[0] == (uint8_t)c;
 }
 
-static bool take(struct reader *r, char c)
+static bool consume(struct reader *r, char c)
 {
     if (!next_is(r, c)) {
         return false;
@@ -194,22 +194,22 @@ static bool take(struct reader *r, char c)
 /* A string into r->text; *raw as it stood there. */
 static bool read_string(struct reader *r, struct slice *raw)
 {
-    struct buf why = BUF_INIT;
+    struct buf detail = BUF_INIT;
     bool is_eof = false;
     *raw = slice_make(r->rest.data, string_length(r->rest));
     buf_clear(&r->text);
-    bool ok = json_text_strict(*raw, r->rest, &r->text, &why, &is_eof);
+    bool ok = json_unquote_strict(*raw, r->rest, &r->text, &detail, &is_eof);
     if (!ok) {
         (void)fail_begin(r);
         if (!is_eof) {
-            buf_append_cstr(r->why, "syntax error ");
+            buf_append_cstr(r->error, "syntax error ");
             put_position(r, raw->data);
         }
-        buf_append_slice(r->why, buf_slice(&why));
+        buf_append_slice(r->error, buf_slice(&detail));
     } else {
         advance(r, raw->len);
     }
-    buf_deinit(&why);
+    buf_deinit(&detail);
     return ok;
 }
 
@@ -230,20 +230,20 @@ static bool skip_value(struct reader *r)
 
 /* ---- scalars ---- */
 
-static bool has_type(struct slice raw, const char *first)
+static bool starts_with_any(struct slice raw, const char *first)
 {
     return raw.len > 0 && strchr(first, raw.data[0]) != NULL;
 }
 
 /* The digits of a number or of a string with one. */
-static bool number_of(struct reader *r, struct slice raw, struct slice *out)
+static bool number_text(struct reader *r, struct slice raw, struct slice *out)
 {
     if (raw.data[0] != '"') {
         *out = raw;
-        return has_type(raw, "-0123456789");
+        return starts_with_any(raw, "-0123456789");
     }
     struct slice s = buf_slice(&r->text);
-    if (gotext_trim(s).len != s.len) {
+    if (gocompat_trim(s).len != s.len) {
         return false;
     }
     *out = slice_make(s.data, json_number_length(s));
@@ -256,7 +256,7 @@ static bool put_integer(struct reader *r, const struct json_field *f, struct sli
     struct slice number;
     int64_t i = 0;
     uint64_t u = 0;
-    if (!number_of(r, raw, &number)) {
+    if (!number_text(r, raw, &number)) {
         return false;
     }
     switch (f->type) {
@@ -288,9 +288,9 @@ static bool put_binary(struct reader *r, const struct json_field *f, struct buf 
 {
     struct buf bytes = BUF_INIT;
     struct slice text = buf_slice(&r->text);
-    unsigned form = has_byte(text, '-') || has_byte(text, '_') ? BASE64_URL : BASE64_STD;
-    form |= text.len % 4 == 0 ? 0 : (unsigned)BASE64_RAW;
-    bool ok = base64_take(&bytes, text, form, NULL) == 0;
+    unsigned encoding = has_byte(text, '-') || has_byte(text, '_') ? BASE64_URL : BASE64_STD;
+    encoding |= text.len % 4 == 0 ? 0 : (unsigned)BASE64_RAW;
+    bool ok = base64_decode(&bytes, text, encoding, NULL) == 0;
     if (ok) {
         json_put_bytes(out, f, buf_slice(&bytes));
     }
@@ -305,15 +305,15 @@ static bool put_enum(struct reader *r, const struct json_field *f, struct slice 
     int32_t number = 0;
     int64_t i = 0;
     if (raw.data[0] == '"') {
-        if (!json_enum_number(json_enum_at(f->ref), buf_slice(&r->text), &number)) {
+        if (!json_enum_number(json_enum_at(f->type_id), buf_slice(&r->text), &number)) {
             return true;
         }
-    } else if (has_type(raw, "-0123456789") && json_number_int(raw, 32, &i)) {
+    } else if (starts_with_any(raw, "-0123456789") && json_number_int(raw, 32, &i)) {
         number = (int32_t)i;
     } else {
         return false;
     }
-    if (f->card == JSON_REPEATED) {
+    if (f->cardinality == JSON_REPEATED) {
         buf_append_varint(out, (uint64_t)(int64_t)number); /* packed: the caller frames it */
     } else {
         json_put_varint(out, f, (uint64_t)(int64_t)number);
@@ -327,7 +327,7 @@ static bool put_scalar(struct reader *r, const struct json_field *f, struct slic
     bool is_string = raw.data[0] == '"';
     switch (f->type) {
     case JSON_TYPE_BOOL:
-        if (!has_type(raw, "tf")) {
+        if (!starts_with_any(raw, "tf")) {
             return false;
         }
         json_put_varint(out, f, raw.data[0] == 't');
@@ -364,21 +364,21 @@ static bool read_nested(struct reader *r, const struct json_field *f, struct buf
 {
     json_put_tag(out, f, PB_BYTES);
     size_t mark = out->len;
-    if (!read_message(r, json_message_at(f->ref), out)) {
+    if (!read_message(r, json_message_at(f->type_id), out)) {
         return false;
     }
-    json_put_length_at(out, mark);
+    json_insert_length(out, mark);
     return true;
 }
 
 static bool read_items(struct reader *r, const struct json_field *f, struct buf *out)
 {
-    while (!take(r, ']')) {
+    while (!consume(r, ']')) {
         bool ok = f->type == JSON_TYPE_MESSAGE ? read_nested(r, f, out) : read_scalar(r, f, out);
         if (!ok) {
             return false;
         }
-        (void)take(r, ',');
+        (void)consume(r, ',');
     }
     return true;
 }
@@ -401,13 +401,13 @@ static bool read_list(struct reader *r, const struct json_field *f, struct buf *
     if (out->len == mark) {
         out->len = from;
     } else {
-        json_put_length_at(out, mark);
+        json_insert_length(out, mark);
     }
     return true;
 }
 
 /* Fields seen in a message. */
-struct seen {
+struct seen_fields {
     uint32_t fields; /* by index */
     bool oneof;
 };
@@ -415,14 +415,14 @@ struct seen {
 static bool fail_oneof(struct reader *r, const struct json_message *m, struct slice name)
 {
     (void)fail_at_name(r, name, "error parsing ");
-    buf_printf(r->why, ", oneof %s.%s is already set", m->name, m->oneof);
+    buf_printf(r->error, ", oneof %s.%s is already set", m->name, m->oneof);
     return false;
 }
 
 static bool read_field(struct reader *r, const struct json_message *m, struct slice name,
-                       struct seen *seen, struct buf *out)
+                       struct seen_fields *seen, struct buf *out)
 {
-    const struct json_field *f = json_field_named(m, buf_slice(&r->text));
+    const struct json_field *f = json_field_by_name(m, buf_slice(&r->text));
     if (f == NULL) {
         return skip_value(r);
     }
@@ -435,10 +435,10 @@ static bool read_field(struct reader *r, const struct json_message *m, struct sl
         advance(r, 4);
         return true;
     }
-    if (f->card == JSON_REPEATED) {
+    if (f->cardinality == JSON_REPEATED) {
         return read_list(r, f, out);
     }
-    if (f->card == JSON_ONEOF) {
+    if (f->cardinality == JSON_ONEOF) {
         if (seen->oneof) {
             return fail_oneof(r, m, name);
         }
@@ -449,10 +449,10 @@ static bool read_field(struct reader *r, const struct json_message *m, struct sl
 
 static bool read_message(struct reader *r, const struct json_message *m, struct buf *out)
 {
-    struct seen seen = {0, false};
+    struct seen_fields seen = {0, false};
     if (r->depth == JSON_IN_DEPTH_MAX) {
         (void)fail_begin(r);
-        buf_append_cstr(r->why, "exceeded max recursion depth");
+        buf_append_cstr(r->error, "exceeded max recursion depth");
         return false;
     }
     if (!next_is(r, '{')) {
@@ -460,28 +460,28 @@ static bool read_message(struct reader *r, const struct json_message *m, struct 
     }
     advance(r, 1);
     r->depth++;
-    while (!take(r, '}')) {
+    while (!consume(r, '}')) {
         struct slice name;
         if (!read_string(r, &name)) {
             return false;
         }
-        (void)take(r, ':');
+        (void)consume(r, ':');
         if (!read_field(r, m, name, &seen, out)) {
             return false;
         }
-        (void)take(r, ',');
+        (void)consume(r, ',');
     }
     r->depth--;
     return true;
 }
 
-int json_to_proto(enum json_form form, const struct json_message *m, struct slice value,
-                  struct buf *out, struct buf *why)
+int json_to_proto(enum json_dialect dialect, const struct json_message *m, struct slice value,
+                  struct buf *out, struct buf *error)
 {
-    if (form == JSON_FORM_OLD) {
-        return json_old_message(m, value, out, why);
+    if (dialect == JSON_DIALECT_V1) {
+        return json_to_proto_v1(m, value, out, error);
     }
-    struct reader r = {.base = value.data, .rest = value, .why = why, .text = BUF_INIT};
+    struct reader r = {.base = value.data, .rest = value, .error = error, .text = BUF_INIT};
     bool ok = read_message(&r, m, out);
     buf_deinit(&r.text);
     return ok ? 0 : ERR_MALFORMED;

@@ -10,8 +10,8 @@ enum { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32 = 5 };
 
 struct json_out_frame {
     const struct json_message *message;
-    uint64_t left;                  /* bytes of it to come */
-    const struct json_field *array; /* whose '[' is open */
+    uint64_t remaining;                  /* bytes of it to come */
+    const struct json_field *open_array; /* whose '[' is open */
     bool has_field;
 };
 
@@ -50,19 +50,19 @@ static struct json_out_frame *top(struct json_out *o)
 
 static void frame_push(struct json_out *o, const struct json_message *m, uint64_t len)
 {
-    ARRAY_ROOM(o->frames, o->depth, o->cap, 8);
-    o->frames[o->depth++] = (struct json_out_frame){.message = m, .left = len};
+    ARRAY_RESERVE(o->frames, o->depth, o->cap, 8);
+    o->frames[o->depth++] = (struct json_out_frame){.message = m, .remaining = len};
     buf_append_byte(o->out, '{');
     o->state = STATE_TAG;
-    o->number = 0;
+    o->varint = 0;
     o->shift = 0;
 }
 
 /* Messages that are whole end. */
-static void frames_end(struct json_out *o)
+static void close_finished_frames(struct json_out *o)
 {
-    while (o->depth > 0 && top(o)->left == 0) {
-        buf_append_cstr(o->out, top(o)->array != NULL ? "]}" : "}");
+    while (o->depth > 0 && top(o)->remaining == 0) {
+        buf_append_cstr(o->out, top(o)->open_array != NULL ? "]}" : "}");
         o->depth--;
     }
 }
@@ -72,23 +72,23 @@ void json_out_begin(struct json_out *o, const struct json_message *m, uint64_t l
     ensure(o->depth == 0);
     o->out = out;
     frame_push(o, m, len);
-    frames_end(o);
+    close_finished_frames(o);
 }
 
 /* The name, or the comma of an array's next item. */
 static void put_name(struct json_out *o)
 {
     struct json_out_frame *f = top(o);
-    if (f->array == o->field) {
+    if (f->open_array == o->field) {
         buf_append_byte(o->out, ',');
         return;
     }
-    buf_append_cstr(o->out, f->array != NULL ? "]," : (f->has_field ? "," : ""));
+    buf_append_cstr(o->out, f->open_array != NULL ? "]," : (f->has_field ? "," : ""));
     buf_printf(o->out, "\"%s\":", o->field->name);
     f->has_field = true;
-    f->array = NULL;
-    if (o->field->card == JSON_REPEATED) {
-        f->array = o->field;
+    f->open_array = NULL;
+    if (o->field->cardinality == JSON_REPEATED) {
+        f->open_array = o->field;
         buf_append_byte(o->out, '[');
     }
 }
@@ -97,7 +97,7 @@ static void put_name(struct json_out *o)
 
 static void put_enum(struct json_out *o, int32_t number)
 {
-    const char *name = json_enum_name(json_enum_at(o->field->ref), number);
+    const char *name = json_enum_name(json_enum_at(o->field->type_id), number);
     if (name != NULL) {
         buf_printf(o->out, "\"%s\"", name);
     } else {
@@ -108,7 +108,7 @@ static void put_enum(struct json_out *o, int32_t number)
 static void value_varint(struct json_out *o, uint64_t v)
 {
     const struct json_field *f = o->field;
-    if (v == 0 && f->card == JSON_SINGLE) {
+    if (v == 0 && f->cardinality == JSON_SINGLE) {
         return;
     }
     put_name(o);
@@ -137,11 +137,11 @@ static void bytes_feed(struct json_out *o, struct slice s)
         s = slice_skip(s, 1);
     }
     if (o->carry_len == 3) {
-        base64_put(o->out, slice_make(o->carry, 3), BASE64_STD);
+        base64_encode(o->out, slice_make(o->carry, 3), BASE64_STD);
         o->carry_len = 0;
     }
     size_t whole = s.len / 3 * 3;
-    base64_put(o->out, slice_make(s.data, whole), BASE64_STD);
+    base64_encode(o->out, slice_make(s.data, whole), BASE64_STD);
     for (size_t i = whole; i < s.len; i++) {
         o->carry[o->carry_len++] = s.data[i];
     }
@@ -149,7 +149,7 @@ static void bytes_feed(struct json_out *o, struct slice s)
 
 static void bytes_end(struct json_out *o)
 {
-    base64_put(o->out, slice_make(o->carry, o->carry_len), BASE64_STD);
+    base64_encode(o->out, slice_make(o->carry, o->carry_len), BASE64_STD);
     o->carry_len = 0;
     buf_append_byte(o->out, '"');
 }
@@ -168,27 +168,27 @@ static int varint_feed(struct json_out *o, uint8_t c, bool *done)
     if (o->shift > 63) {
         return ERR_MALFORMED;
     }
-    o->number |= (uint64_t)(c & 0x7f) << o->shift;
+    o->varint |= (uint64_t)(c & 0x7f) << o->shift;
     o->shift += 7;
     *done = (c & 0x80) == 0;
     return 0;
 }
 
-static uint64_t varint_take(struct json_out *o)
+static uint64_t varint_finish(struct json_out *o)
 {
-    uint64_t v = o->number;
-    o->number = 0;
+    uint64_t v = o->varint;
+    o->varint = 0;
     o->shift = 0;
     return v;
 }
 
 static void skip_begin(struct json_out *o, uint64_t n)
 {
-    o->left = n;
+    o->remaining = n;
     o->state = n == 0 ? STATE_TAG : STATE_SKIP;
 }
 
-static unsigned wire_of(const struct json_field *f)
+static unsigned wire_type_of(const struct json_field *f)
 {
     bool is_bytes =
         f->type == JSON_TYPE_STRING || f->type == JSON_TYPE_BYTES || f->type == JSON_TYPE_MESSAGE;
@@ -197,12 +197,12 @@ static unsigned wire_of(const struct json_field *f)
 
 static int tag_done(struct json_out *o, uint64_t tag)
 {
-    o->wire = (unsigned)(tag & 7);
-    o->field = json_field_numbered(top(o)->message, (uint32_t)(tag >> 3));
-    if (o->field != NULL && wire_of(o->field) != o->wire) {
+    o->wire_type = (unsigned)(tag & 7);
+    o->field = json_field_by_number(top(o)->message, (uint32_t)(tag >> 3));
+    if (o->field != NULL && wire_type_of(o->field) != o->wire_type) {
         return ERR_MALFORMED;
     }
-    switch (o->wire) {
+    switch (o->wire_type) {
     case WIRE_VARINT: o->state = STATE_VARINT; return 0;
     case WIRE_BYTES: o->state = STATE_LENGTH; return 0;
     case WIRE_FIXED64: skip_begin(o, 8); return 0;
@@ -214,7 +214,7 @@ static int tag_done(struct json_out *o, uint64_t tag)
 static int length_done(struct json_out *o, uint64_t len)
 {
     const struct json_field *f = o->field;
-    if (len > top(o)->left) {
+    if (len > top(o)->remaining) {
         return ERR_MALFORMED;
     }
     if (f == NULL) {
@@ -226,13 +226,13 @@ static int length_done(struct json_out *o, uint64_t len)
             return ERR_LIMIT;
         }
         put_name(o);
-        top(o)->left -= len;
-        frame_push(o, json_message_at(f->ref), len);
+        top(o)->remaining -= len;
+        frame_push(o, json_message_at(f->type_id), len);
         return 0;
     }
-    o->left = len;
+    o->remaining = len;
     o->state = STATE_TAG;
-    if (len == 0 && f->card == JSON_SINGLE) {
+    if (len == 0 && f->cardinality == JSON_SINGLE) {
         return 0;
     }
     if (f->type == JSON_TYPE_STRING) {
@@ -250,15 +250,15 @@ static int length_done(struct json_out *o, uint64_t len)
 static int number_feed(struct json_out *o, uint8_t c)
 {
     bool done = false;
-    if (top(o)->left == 0) {
+    if (top(o)->remaining == 0) {
         return ERR_MALFORMED;
     }
-    top(o)->left--;
+    top(o)->remaining--;
     int err = varint_feed(o, c, &done);
     if (err != 0 || !done) {
-        return err != 0 || top(o)->left > 0 ? err : ERR_MALFORMED;
+        return err != 0 || top(o)->remaining > 0 ? err : ERR_MALFORMED;
     }
-    uint64_t v = varint_take(o);
+    uint64_t v = varint_finish(o);
     switch (o->state) {
     case STATE_TAG: return tag_done(o, v);
     case STATE_LENGTH: return length_done(o, v);
@@ -274,14 +274,14 @@ static int number_feed(struct json_out *o, uint8_t c)
 /* Of bytes, a string or something skipped; as much as s has. */
 static size_t content_feed(struct json_out *o, struct slice s)
 {
-    size_t n = o->left < s.len ? (size_t)o->left : s.len;
+    size_t n = o->remaining < s.len ? (size_t)o->remaining : s.len;
     if (o->state == STATE_BYTES) {
         bytes_feed(o, slice_make(s.data, n));
     } else if (o->state == STATE_TEXT) {
         buf_append(&o->text, s.data, n);
     }
-    o->left -= n;
-    top(o)->left -= n;
+    o->remaining -= n;
+    top(o)->remaining -= n;
     return n;
 }
 
@@ -308,7 +308,7 @@ int json_out_feed(struct json_out *o, struct slice bytes)
         }
         size_t n = 1;
         if (is_content(o)) {
-            if (o->left > top(o)->left) {
+            if (o->remaining > top(o)->remaining) {
                 return ERR_MALFORMED; /* a fixed number cut short */
             }
             n = content_feed(o, bytes);
@@ -319,11 +319,11 @@ int json_out_feed(struct json_out *o, struct slice bytes)
             }
         }
         bytes = slice_skip(bytes, n);
-        if (is_content(o) && o->left == 0) {
+        if (is_content(o) && o->remaining == 0) {
             content_end(o);
         }
         if (o->state == STATE_TAG) {
-            frames_end(o);
+            close_finished_frames(o);
         }
     }
     return 0;

@@ -29,11 +29,11 @@ struct json_out {
     size_t depth, cap;              /* 0: the message is whole */
     const struct json_field *field; /* being read; NULL: unknown */
     int state;
-    unsigned wire;
+    unsigned wire_type;
     unsigned shift;
-    uint64_t number;  /* varint being read */
-    uint64_t left;    /* of bytes, a string or something skipped */
-    uint8_t carry[3]; /* base64: bytes that are not yet three */
+    uint64_t varint;    /* varint being read */
+    uint64_t remaining; /* of bytes, a string or something skipped */
+    uint8_t carry[3];   /* base64: bytes that are not yet three */
     size_t carry_len;
     struct buf text;
     bool is_html_escaped; /* < > & in strings as \u003c ...: encoding/json's form */

@@ -29,12 +29,12 @@ enum state {
 /* Literals one behind the other; a state is LITERAL + index of the byte that is wanted. */
 static const char literal_text[] = "true\0false\0null";
 static const char *const literal_name[] = {"true", "false", "null"};
-static const int literal_at[] = {0, 5, 11};
+static const int literal_offset[] = {0, 5, 11};
 
 /* What an open container waits for. */
 enum { WANT_KEY, WANT_OBJECT_VALUE, WANT_ARRAY_VALUE };
 
-enum step { STEP_GO, STEP_END, STEP_END_BEFORE, STEP_ERROR };
+enum step { STEP_CONTINUE, STEP_END, STEP_END_BEFORE, STEP_ERROR };
 
 void json_scan_init(struct json_scan *s)
 {
@@ -49,12 +49,12 @@ void json_scan_deinit(struct json_scan *s)
 
 void json_scan_reset(struct json_scan *s)
 {
-    s->at = s->start = 0;
+    s->offset = s->start = 0;
     s->state = BEGIN_VALUE;
     buf_clear(&s->stack);
 }
 
-static bool is_blank(uint8_t c)
+static bool is_whitespace(uint8_t c)
 {
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
@@ -84,7 +84,7 @@ static enum step fail(struct json_scan *s, uint8_t c, const char *context)
 {
     char quoted[16];
     quote_char(c, quoted);
-    (void)snprintf(s->why, sizeof(s->why), "invalid character %s %s", quoted, context);
+    (void)snprintf(s->error, sizeof(s->error), "invalid character %s %s", quoted, context);
     return STEP_ERROR;
 }
 
@@ -95,14 +95,14 @@ static enum step push(struct json_scan *s, uint8_t c, uint8_t want, int state)
     }
     buf_append_byte(&s->stack, want);
     s->state = state;
-    return STEP_GO;
+    return STEP_CONTINUE;
 }
 
 static enum step pop(struct json_scan *s)
 {
     s->stack.len--;
     s->state = END_VALUE;
-    return s->stack.len == 0 ? STEP_END : STEP_GO;
+    return s->stack.len == 0 ? STEP_END : STEP_CONTINUE;
 }
 
 static enum step begin_value(struct json_scan *s, uint8_t c)
@@ -110,17 +110,17 @@ static enum step begin_value(struct json_scan *s, uint8_t c)
     switch (c) {
     case '{': return push(s, c, WANT_KEY, BEGIN_STRING_OR_EMPTY);
     case '[': return push(s, c, WANT_ARRAY_VALUE, BEGIN_VALUE_OR_EMPTY);
-    case '"': s->state = IN_STRING; return STEP_GO;
-    case '-': s->state = NUM_NEG; return STEP_GO;
-    case '0': s->state = NUM_ZERO; return STEP_GO;
-    case 't': s->state = LITERAL + literal_at[0] + 1; return STEP_GO;
-    case 'f': s->state = LITERAL + literal_at[1] + 1; return STEP_GO;
-    case 'n': s->state = LITERAL + literal_at[2] + 1; return STEP_GO;
+    case '"': s->state = IN_STRING; return STEP_CONTINUE;
+    case '-': s->state = NUM_NEG; return STEP_CONTINUE;
+    case '0': s->state = NUM_ZERO; return STEP_CONTINUE;
+    case 't': s->state = LITERAL + literal_offset[0] + 1; return STEP_CONTINUE;
+    case 'f': s->state = LITERAL + literal_offset[1] + 1; return STEP_CONTINUE;
+    case 'n': s->state = LITERAL + literal_offset[2] + 1; return STEP_CONTINUE;
     default: break;
     }
     if (c >= '1' && c <= '9') {
         s->state = NUM_INT;
-        return STEP_GO;
+        return STEP_CONTINUE;
     }
     return fail(s, c, "looking for beginning of value");
 }
@@ -129,7 +129,7 @@ static enum step begin_string(struct json_scan *s, uint8_t c)
 {
     if (c == '"') {
         s->state = IN_STRING;
-        return STEP_GO;
+        return STEP_CONTINUE;
     }
     return fail(s, c, "looking for beginning of object key string");
 }
@@ -141,8 +141,8 @@ static enum step end_value(struct json_scan *s, uint8_t c)
         return STEP_END_BEFORE; /* whatever c is: Go's decoder stops here, too */
     }
     s->state = END_VALUE;
-    if (is_blank(c)) {
-        return STEP_GO;
+    if (is_whitespace(c)) {
+        return STEP_CONTINUE;
     }
     uint8_t *want = &s->stack.data[s->stack.len - 1];
     switch (*want) {
@@ -152,18 +152,18 @@ static enum step end_value(struct json_scan *s, uint8_t c)
         }
         *want = WANT_OBJECT_VALUE;
         s->state = BEGIN_VALUE;
-        return STEP_GO;
+        return STEP_CONTINUE;
     case WANT_OBJECT_VALUE:
         if (c == ',') {
             *want = WANT_KEY;
             s->state = BEGIN_STRING;
-            return STEP_GO;
+            return STEP_CONTINUE;
         }
         return c == '}' ? pop(s) : fail(s, c, "after object key:value pair");
     default:
         if (c == ',') {
             s->state = BEGIN_VALUE;
-            return STEP_GO;
+            return STEP_CONTINUE;
         }
         return c == ']' ? pop(s) : fail(s, c, "after array element");
     }
@@ -178,18 +178,18 @@ static enum step in_string(struct json_scan *s, uint8_t c)
     } else if (c < 0x20) {
         return fail(s, c, "in string literal");
     }
-    return STEP_GO;
+    return STEP_CONTINUE;
 }
 
 static enum step in_escape(struct json_scan *s, uint8_t c)
 {
     if (c == 'u') {
         s->state = IN_U;
-        return STEP_GO;
+        return STEP_CONTINUE;
     }
     if (c != 0 && strchr("bfnrt\\/\"", c) != NULL) {
         s->state = IN_STRING;
-        return STEP_GO;
+        return STEP_CONTINUE;
     }
     return fail(s, c, "in string escape code");
 }
@@ -206,21 +206,21 @@ static enum step in_u(struct json_scan *s, uint8_t c)
         return fail(s, c, "in \\u hexadecimal character escape");
     }
     s->state = s->state == IN_U3 ? IN_STRING : s->state + 1;
-    return STEP_GO;
+    return STEP_CONTINUE;
 }
 
 static enum step digits(struct json_scan *s, uint8_t c, bool may_dot, bool may_e)
 {
     if (is_digit(c) && s->state != NUM_ZERO) {
-        return STEP_GO;
+        return STEP_CONTINUE;
     }
     if (may_dot && c == '.') {
         s->state = NUM_DOT;
-        return STEP_GO;
+        return STEP_CONTINUE;
     }
     if (may_e && (c == 'e' || c == 'E')) {
         s->state = NUM_E;
-        return STEP_GO;
+        return STEP_CONTINUE;
     }
     return end_value(s, c);
 }
@@ -233,24 +233,24 @@ static enum step in_number(struct json_scan *s, uint8_t c)
             return fail(s, c, "in numeric literal");
         }
         s->state = c == '0' ? NUM_ZERO : NUM_INT;
-        return STEP_GO;
+        return STEP_CONTINUE;
     case NUM_DOT:
         if (!is_digit(c)) {
             return fail(s, c, "after decimal point in numeric literal");
         }
         s->state = NUM_FRAC;
-        return STEP_GO;
+        return STEP_CONTINUE;
     case NUM_E:
     case NUM_E_SIGN:
         if (s->state == NUM_E && (c == '+' || c == '-')) {
             s->state = NUM_E_SIGN;
-            return STEP_GO;
+            return STEP_CONTINUE;
         }
         if (!is_digit(c)) {
             return fail(s, c, "in exponent of numeric literal");
         }
         s->state = NUM_EXP;
-        return STEP_GO;
+        return STEP_CONTINUE;
     case NUM_FRAC: return digits(s, c, false, true);
     case NUM_EXP: return digits(s, c, false, false);
     default: return digits(s, c, true, true);
@@ -262,9 +262,9 @@ static enum step in_literal(struct json_scan *s, uint8_t c)
     int at = s->state - LITERAL;
     if (c == (uint8_t)literal_text[at]) {
         s->state = literal_text[at + 1] == 0 ? END_VALUE : s->state + 1;
-        return STEP_GO;
+        return STEP_CONTINUE;
     }
-    int which = at >= literal_at[2] ? 2 : (at >= literal_at[1] ? 1 : 0);
+    int which = at >= literal_offset[2] ? 2 : (at >= literal_offset[1] ? 1 : 0);
     char context[48];
     (void)snprintf(context, sizeof(context), "in literal %s (expecting '%c')", literal_name[which],
                    literal_text[at]);
@@ -274,18 +274,18 @@ static enum step in_literal(struct json_scan *s, uint8_t c)
 static enum step step(struct json_scan *s, uint8_t c)
 {
     switch (s->state) {
-    case BEGIN_VALUE: return is_blank(c) ? STEP_GO : begin_value(s, c);
+    case BEGIN_VALUE: return is_whitespace(c) ? STEP_CONTINUE : begin_value(s, c);
     case BEGIN_VALUE_OR_EMPTY:
-        if (is_blank(c)) {
-            return STEP_GO;
+        if (is_whitespace(c)) {
+            return STEP_CONTINUE;
         }
         return c == ']' ? pop(s) : begin_value(s, c);
     case BEGIN_STRING_OR_EMPTY:
-        if (is_blank(c)) {
-            return STEP_GO;
+        if (is_whitespace(c)) {
+            return STEP_CONTINUE;
         }
         return c == '}' ? pop(s) : begin_string(s, c);
-    case BEGIN_STRING: return is_blank(c) ? STEP_GO : begin_string(s, c);
+    case BEGIN_STRING: return is_whitespace(c) ? STEP_CONTINUE : begin_string(s, c);
     case END_VALUE: return end_value(s, c);
     case IN_STRING: return in_string(s, c);
     case IN_ESCAPE: return in_escape(s, c);
@@ -306,20 +306,20 @@ static enum json_scan_result at_end(struct json_scan *s)
     if (s->stack.len == 0 && step(s, ' ') == STEP_END_BEFORE) {
         return JSON_SCAN_VALUE;
     }
-    (void)snprintf(s->why, sizeof(s->why), "unexpected EOF");
+    (void)snprintf(s->error, sizeof(s->error), "unexpected EOF");
     return JSON_SCAN_ERROR;
 }
 
 enum json_scan_result json_scan_next(struct json_scan *s, struct slice in, bool is_end)
 {
-    while (s->at < in.len) {
-        uint8_t c = in.data[s->at];
+    while (s->offset < in.len) {
+        uint8_t c = in.data[s->offset];
         if (s->state == BEGIN_VALUE && s->stack.len == 0) {
-            s->start = s->at + (is_blank(c) ? 1 : 0);
+            s->start = s->offset + (is_whitespace(c) ? 1 : 0);
         }
         switch (step(s, c)) {
-        case STEP_GO: s->at++; break;
-        case STEP_END: s->at++; return JSON_SCAN_VALUE;
+        case STEP_CONTINUE: s->offset++; break;
+        case STEP_END: s->offset++; return JSON_SCAN_VALUE;
         case STEP_END_BEFORE: return JSON_SCAN_VALUE;
         case STEP_ERROR: return JSON_SCAN_ERROR;
         }
@@ -328,28 +328,28 @@ enum json_scan_result json_scan_next(struct json_scan *s, struct slice in, bool 
 }
 
 /* What follows the value, or why there is none; "" when all is well. */
-static void judge_whole(struct json_scan *s, struct slice in, enum json_scan_result r)
+static void check_single_value(struct json_scan *s, struct slice in, enum json_scan_result r)
 {
     bool is_value = r == JSON_SCAN_VALUE;
     if (r == JSON_SCAN_MORE) {
         is_value = step(s, ' ') == STEP_END_BEFORE;
-        if (!is_value && s->why[0] == 0) {
-            (void)snprintf(s->why, sizeof(s->why), "unexpected end of JSON input");
+        if (!is_value && s->error[0] == 0) {
+            (void)snprintf(s->error, sizeof(s->error), "unexpected end of JSON input");
         }
     }
-    while (is_value && s->at < in.len && is_blank(in.data[s->at])) {
-        s->at++;
+    while (is_value && s->offset < in.len && is_whitespace(in.data[s->offset])) {
+        s->offset++;
     }
-    if (is_value && s->at < in.len) {
-        (void)fail(s, in.data[s->at], "after top-level value");
+    if (is_value && s->offset < in.len) {
+        (void)fail(s, in.data[s->offset], "after top-level value");
     }
 }
 
-void json_scan_whole(struct slice in, char why[JSON_SCAN_WHY_MAX])
+void json_validate(struct slice in, char error[JSON_SCAN_ERROR_BYTES])
 {
     struct json_scan s;
     json_scan_init(&s);
-    judge_whole(&s, in, json_scan_next(&s, in, false));
-    memcpy(why, s.why, sizeof(s.why));
+    check_single_value(&s, in, json_scan_next(&s, in, false));
+    memcpy(error, s.error, sizeof(s.error));
     json_scan_deinit(&s);
 }

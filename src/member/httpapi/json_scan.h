@@ -13,7 +13,7 @@
 
 #include "base/buf.h"
 
-enum { JSON_SCAN_DEPTH_MAX = 10000, JSON_SCAN_WHY_MAX = 96 };
+enum { JSON_SCAN_DEPTH_MAX = 10000, JSON_SCAN_ERROR_BYTES = 96 };
 
 enum json_scan_result {
     JSON_SCAN_MORE,  /* the value goes on */
@@ -23,11 +23,11 @@ enum json_scan_result {
 };
 
 struct json_scan {
-    size_t at;    /* looked at so far */
-    size_t start; /* of the value */
+    size_t offset; /* looked at so far */
+    size_t start;  /* of the value */
     int state;
     struct buf stack; /* a byte for each open object or array */
-    char why[JSON_SCAN_WHY_MAX];
+    char error[JSON_SCAN_ERROR_BYTES];
 };
 
 void json_scan_init(struct json_scan *s);
@@ -38,6 +38,6 @@ void json_scan_reset(struct json_scan *s);
  * it lies between s->start and s->at. */
 enum json_scan_result json_scan_next(struct json_scan *s, struct slice in, bool is_end);
 /* json.Unmarshal's check: one value and nothing else in s; "" when it is good. */
-void json_scan_whole(struct slice in, char why[JSON_SCAN_WHY_MAX]);
+void json_validate(struct slice in, char error[JSON_SCAN_ERROR_BYTES]);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "httpapi/json_text.h"
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/hex.h"
 #include "base/utf8.h"
 
@@ -27,42 +27,42 @@ static uint8_t simple_escape(uint8_t c)
     }
 }
 
-static bool strict_escape_error(struct slice at, struct buf *why)
+static bool strict_escape_error(struct slice at, struct buf *error)
 {
-    buf_append_cstr(why, "invalid escape code ");
-    gotext_quote(why, slice_make(at.data, at.len < 6 ? at.len : 6));
-    buf_append_cstr(why, " in string");
+    buf_append_cstr(error, "invalid escape code ");
+    gocompat_quote(error, slice_make(at.data, at.len < 6 ? at.len : 6));
+    buf_append_cstr(error, " in string");
     return false;
 }
 
 /* at: from the backslash of \uXXXX to the end of the input; *used of it were taken. */
-static bool strict_unicode(struct slice at, struct buf *out, size_t *used, struct buf *why,
+static bool strict_unicode(struct slice at, struct buf *out, size_t *used, struct buf *error,
                            bool *is_eof)
 {
     uint32_t r = hex4(at.data + 2);
     *used = 6;
-    if (!utf16_is_half(r)) {
+    if (!utf16_is_surrogate(r)) {
         buf_append_rune(out, r);
         return true;
     }
     struct slice next = slice_skip(at, 6);
     if (next.len < 6) {
         *is_eof = true;
-        buf_append_cstr(why, "unexpected EOF");
+        buf_append_cstr(error, "unexpected EOF");
         return false;
     }
     uint32_t lo = hex4(next.data + 2);
-    uint32_t rune = utf16_pair(r, lo);
+    uint32_t rune = utf16_decode_pair(r, lo);
     if (next.data[0] != '\\' || next.data[1] != 'u' || rune == UTF8_ERROR_RUNE) {
-        return strict_escape_error(next, why);
+        return strict_escape_error(next, error);
     }
     buf_append_rune(out, rune);
     *used = 12;
     return true;
 }
 
-bool json_text_strict(struct slice raw, struct slice rest, struct buf *out, struct buf *why,
-                      bool *is_eof)
+bool json_unquote_strict(struct slice raw, struct slice rest, struct buf *out, struct buf *error,
+                         bool *is_eof)
 {
     size_t i = 1, end = raw.len - 1;
     *is_eof = false;
@@ -70,7 +70,7 @@ bool json_text_strict(struct slice raw, struct slice rest, struct buf *out, stru
         uint8_t c = raw.data[i];
         size_t used = 1;
         if (c == '\\' && raw.data[i + 1] == 'u') {
-            if (!strict_unicode(slice_skip(rest, i), out, &used, why, is_eof)) {
+            if (!strict_unicode(slice_skip(rest, i), out, &used, error, is_eof)) {
                 return false;
             }
         } else if (c == '\\') {
@@ -82,7 +82,7 @@ bool json_text_strict(struct slice raw, struct slice rest, struct buf *out, stru
             uint32_t rune;
             used = utf8_decode(raw.data + i, end - i, &rune);
             if (used == 0) {
-                buf_append_cstr(why, "invalid UTF-8 in string");
+                buf_append_cstr(error, "invalid UTF-8 in string");
                 return false;
             }
             buf_append(out, raw.data + i, used);
@@ -96,12 +96,12 @@ bool json_text_strict(struct slice raw, struct slice rest, struct buf *out, stru
 static size_t lenient_unicode(struct slice at, struct buf *out)
 {
     uint32_t r = hex4(at.data + 2);
-    if (!utf16_is_half(r)) {
+    if (!utf16_is_surrogate(r)) {
         buf_append_rune(out, r);
         return 6;
     }
     if (at.len >= 12 && at.data[6] == '\\' && at.data[7] == 'u') {
-        uint32_t rune = utf16_pair(r, hex4(at.data + 8));
+        uint32_t rune = utf16_decode_pair(r, hex4(at.data + 8));
         if (rune != UTF8_ERROR_RUNE) {
             buf_append_rune(out, rune);
             return 12;
@@ -111,7 +111,7 @@ static size_t lenient_unicode(struct slice at, struct buf *out)
     return 6;
 }
 
-void json_text_lenient(struct slice raw, struct buf *out)
+void json_unquote_lenient(struct slice raw, struct buf *out)
 {
     size_t i = 1, end = raw.len - 1;
     while (i < end) {
@@ -145,7 +145,7 @@ static size_t skip_digits(struct slice s, size_t i)
     return i;
 }
 
-static bool is_word(uint8_t c)
+static bool continues_token(uint8_t c)
 {
     uint8_t lower = c | 0x20;
     return is_digit(c) || (lower >= 'a' && lower <= 'z') || c == '-' || c == '+' || c == '.' ||
@@ -193,7 +193,7 @@ static bool number_parse(struct slice s, struct number *n)
         n->exponent = slice_make(s.data + from, i - from);
     }
     n->len = i;
-    return i == s.len || !is_word(s.data[i]);
+    return i == s.len || !continues_token(s.data[i]);
 }
 
 size_t json_number_length(struct slice s)
@@ -213,7 +213,7 @@ static bool number_digits(const struct number *n, struct buf *out)
         buf_append_byte(out, '0');
         return true;
     }
-    if (n->exponent.len > 0 && gotext_parse_int(n->exponent, 10, 32, &exp) != 0) {
+    if (n->exponent.len > 0 && gocompat_parse_int(n->exponent, 10, 32, &exp) != 0) {
         return false;
     }
     if (n->is_negative) {
@@ -245,7 +245,7 @@ static bool number_digits(const struct number *n, struct buf *out)
     return true;
 }
 
-static bool number_normal(struct slice s, struct buf *digits)
+static bool number_normalize(struct slice s, struct buf *digits)
 {
     struct number n;
     return number_parse(s, &n) && number_digits(&n, digits);
@@ -254,8 +254,8 @@ static bool number_normal(struct slice s, struct buf *digits)
 bool json_number_int(struct slice number, int bits, int64_t *out)
 {
     struct buf digits = BUF_INIT;
-    bool ok =
-        number_normal(number, &digits) && gotext_parse_int(buf_slice(&digits), 10, bits, out) == 0;
+    bool ok = number_normalize(number, &digits) &&
+              gocompat_parse_int(buf_slice(&digits), 10, bits, out) == 0;
     buf_deinit(&digits);
     return ok;
 }
@@ -263,8 +263,8 @@ bool json_number_int(struct slice number, int bits, int64_t *out)
 bool json_number_uint(struct slice number, int bits, uint64_t *out)
 {
     struct buf digits = BUF_INIT;
-    bool ok =
-        number_normal(number, &digits) && gotext_parse_uint(buf_slice(&digits), 10, bits, out) == 0;
+    bool ok = number_normalize(number, &digits) &&
+              gocompat_parse_uint(buf_slice(&digits), 10, bits, out) == 0;
     buf_deinit(&digits);
     return ok;
 }

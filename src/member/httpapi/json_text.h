@@ -16,9 +16,9 @@
  * to the end of the value, where protojson looks for a surrogate's other half.  Appends the text.
  * Strict refuses bytes that are not UTF-8 and lone surrogates: *why (appended to) says so, without
  * position, and is_eof is set when that is "unexpected EOF".  Else they become U+FFFD. */
-MUST_USE bool json_text_strict(struct slice raw, struct slice rest, struct buf *out,
-                               struct buf *why, bool *is_eof);
-void json_text_lenient(struct slice raw, struct buf *out);
+MUST_USE bool json_unquote_strict(struct slice raw, struct slice rest, struct buf *out,
+                                  struct buf *error, bool *is_eof);
+void json_unquote_lenient(struct slice raw, struct buf *out);
 
 /* Length of the number that s begins with, by protojson's rules; 0: none. */
 size_t json_number_length(struct slice s);

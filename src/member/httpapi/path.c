@@ -14,7 +14,7 @@ void path_decode(struct slice path, struct buf *out)
 }
 
 /* Takes the last element off. */
-static void go_up(struct buf *out)
+static void remove_last_element(struct buf *out)
 {
     while (out->len > 0 && out->data[out->len - 1] != '/') {
         out->len--;
@@ -39,7 +39,7 @@ void path_clean(struct slice path, struct buf *out)
             continue;
         }
         if (slice_equal_cstr(element, "..")) {
-            go_up(out);
+            remove_last_element(out);
             continue;
         }
         buf_append_byte(out, '/');

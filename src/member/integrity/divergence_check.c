@@ -9,17 +9,17 @@
 #include "base/log.h"
 #include "core/conditions.h"
 #include "mvcc/digest.h"
-#include "peer/pages.h"
+#include "peer/endpoints.h"
 
 enum {
     URL_TIMEOUT_MS = 3000,
     RETRY_MAX_MS = 30000,
-    REST_PER_PASS = 4, /* the rest is this many times as long as the pass */
+    PAUSE_FACTOR = 4, /* the rest is this many times as long as the pass */
 };
 
 struct digest_job {
     struct env_job job;
-    struct assembly_compare *owner;
+    struct divergence_check *owner;
     struct peer_request *request; /* NULL: the member's own chunk */
     struct backend_view *view;
     struct digest_request chunk;
@@ -27,58 +27,59 @@ struct digest_job {
     int err;
 };
 
-static struct core *core_of(const struct assembly_compare *c)
+static struct core *core_of(const struct divergence_check *c)
 {
     return driver_core(c->driver);
 }
 
-static struct env_exec *exec_of(const struct assembly_compare *c)
+static struct env_exec *exec_of(const struct divergence_check *c)
 {
     return driver_env(c->driver)->exec;
 }
 
-static uint64_t now_of(const struct assembly_compare *c)
+static uint64_t now_of(const struct divergence_check *c)
 {
     return env_mono_ms(driver_env(c->driver));
 }
 
 /* ---- the pass ---- */
 
-static void set_disputed(struct assembly_compare *c, bool is_disputed)
+static void set_disputed(struct divergence_check *c, bool is_disputed)
 {
     c->is_disputed = is_disputed;
     c->opponent_count = is_disputed ? c->opponent_count : 0;
     core_set_disputed(core_of(c), is_disputed);
 }
 
-static void wait_ms(struct assembly_compare *c, uint64_t ms)
+static void wait_ms(struct divergence_check *c, uint64_t ms)
 {
     exec_of(c)->ops->timer_start(exec_of(c), &c->timer, ms);
 }
 
-static void chunk_retry(struct assembly_compare *c)
+static void chunk_retry(struct divergence_check *c)
 {
-    wait_ms(c, backoff_ms(++c->failures, COMPARE_CHUNK_MS, RETRY_MAX_MS));
+    wait_ms(c, backoff_ms(++c->failures, DIVERGENCE_CHECK_CHUNK_MS, RETRY_MAX_MS));
 }
 
-static void pass_end(struct assembly_compare *c)
+static void pass_end(struct divergence_check *c)
 {
-    uint64_t rest_ms = REST_PER_PASS * (now_of(c) - c->began_ms);
-    rest_ms = u64_min(u64_max(rest_ms, COMPARE_REST_MIN_MS), COMPARE_REST_MAX_MS);
-    rest_ms = c->rest_ms != 0 ? c->rest_ms : rest_ms;
+    uint64_t pause_ms = PAUSE_FACTOR * (now_of(c) - c->began_ms);
+    pause_ms =
+        u64_min(u64_max(pause_ms, DIVERGENCE_CHECK_PAUSE_MIN_MS), DIVERGENCE_CHECK_PAUSE_MAX_MS);
+    pause_ms = c->pause_ms != 0 ? c->pause_ms : pause_ms;
     c->chunk.from_main = 0;
     set_disputed(c, false);
-    wait_ms(c, c->wants_pass ? COMPARE_CHUNK_MS : rest_ms);
+    wait_ms(c, c->wants_pass ? DIVERGENCE_CHECK_CHUNK_MS : pause_ms);
 }
 
-static void chunk_verified(struct assembly_compare *c)
+static void chunk_verified(struct divergence_check *c)
 {
     c->failures = 0;
     set_disputed(c, false);
     if (c->next.main != 0) {
         c->chunk.from_main = c->next.main;
         c->chunk.from_sub = c->next.sub;
-        wait_ms(c, COMPARE_CHUNK_MS);
+        wait_ms(c, DIVERGENCE_CHECK_CHUNK_MS);
         return;
     }
     if (c->passes++ == 0) {
@@ -89,7 +90,7 @@ static void chunk_verified(struct assembly_compare *c)
 
 /* ---- the verdict on a chunk ---- */
 
-static void difference_add(struct assembly_compare *c, uint64_t member_id, uint64_t value)
+static void difference_add(struct divergence_check *c, uint64_t member_id, uint64_t value)
 {
     c->differing[c->differing_count++] = value;
     for (size_t i = 0; i < c->opponent_count; i++) {
@@ -102,7 +103,7 @@ static void difference_add(struct assembly_compare *c, uint64_t member_id, uint6
     }
 }
 
-static bool are_opponents_removed(const struct assembly_compare *c)
+static bool are_opponents_removed(const struct divergence_check *c)
 {
     for (size_t i = 0; i < c->opponent_count; i++) {
         if (membership_find(core_members(core_of(c)), c->opponents[i]) != NULL) {
@@ -112,7 +113,7 @@ static bool are_opponents_removed(const struct assembly_compare *c)
     return c->opponent_count > 0;
 }
 
-static void vote_count(struct assembly_compare *c, const struct digest_response *peer)
+static void vote_count(struct divergence_check *c, const struct digest_response *peer)
 {
     const struct digest_response *own = &c->own;
     bool has_chunk = peer->rev >= c->chunk.last_rev || peer->index >= own->index;
@@ -128,7 +129,7 @@ static void vote_count(struct assembly_compare *c, const struct digest_response 
     }
 }
 
-static bool is_contradicted(const struct assembly_compare *c)
+static bool is_contradicted(const struct divergence_check *c)
 {
     for (size_t i = 0; i < c->differing_count; i++) {
         size_t same = 0;
@@ -142,7 +143,7 @@ static bool is_contradicted(const struct assembly_compare *c)
     return false;
 }
 
-static void log_difference(const struct assembly_compare *c, const char *message)
+static void log_difference(const struct divergence_check *c, const char *message)
 {
     log_error(message, LOG_I64("from-revision", c->chunk.from_main),
               LOG_I64("to-revision", c->next.main != 0 ? c->next.main : c->chunk.last_rev),
@@ -151,7 +152,7 @@ static void log_difference(const struct assembly_compare *c, const char *message
               LOG_U64("differing-voters", c->differing_count));
 }
 
-static void chunk_judge(struct assembly_compare *c)
+static void chunk_decide(struct divergence_check *c)
 {
     if (is_contradicted(c)) {
         log_difference(c, "the stored data of this member differs from the majority");
@@ -178,18 +179,18 @@ static void chunk_judge(struct assembly_compare *c)
 
 /* ---- requests to peers ---- */
 
-static void request_next(struct assembly_compare *c);
+static void request_next(struct divergence_check *c);
 
-static uint64_t voter_at(const struct assembly_compare *c, size_t position)
+static uint64_t voter_at(const struct divergence_check *c, size_t position)
 {
     return c->voters[(c->first + position) % c->voter_count];
 }
 
-static void on_response(void *arg, const struct net_answer *a)
+static void on_response(void *arg, const struct net_response *a)
 {
-    struct assembly_compare *c = arg;
+    struct divergence_check *c = arg;
     struct digest_response peer;
-    c->ask = NULL;
+    c->request = NULL;
     /* The ID keeps a wrong peer URL from counting one member twice. */
     if (a->err == 0 && a->status == 200 && digest_response_decode(a->body, &peer) == 0 &&
         peer.member_id == voter_at(c, c->requested - 1)) {
@@ -198,11 +199,11 @@ static void on_response(void *arg, const struct net_answer *a)
     request_next(c);
 }
 
-static void request_send(struct assembly_compare *c, const struct member *to)
+static void request_send(struct divergence_check *c, const struct member *to)
 {
     struct buf body = BUF_INIT;
     digest_request_encode(&body, &c->chunk);
-    const struct net_question q = {
+    const struct net_request q = {
         .env = driver_env(c->driver),
         .pool = c->pool,
         .tls = c->tls,
@@ -212,15 +213,15 @@ static void request_send(struct assembly_compare *c, const struct member *to)
         .body = buf_slice(&body),
         .cluster_id = core_cluster_id(core_of(c)),
         .url_timeout_ms = URL_TIMEOUT_MS,
-        .takes_any_status = true,
-        .on_answer = on_response,
+        .accepts_any_status = true,
+        .on_response = on_response,
         .arg = c,
     };
-    c->ask = net_ask_start(&q);
+    c->request = net_request_start(&q);
     buf_deinit(&body);
 }
 
-static void request_next(struct assembly_compare *c)
+static void request_next(struct divergence_check *c)
 {
     while (c->agreeing < c->majority && c->requested < c->voter_count) {
         const struct member *to =
@@ -232,10 +233,10 @@ static void request_next(struct assembly_compare *c)
     }
     /* Rotating past a peer that did not help keeps an unreachable one from delaying every chunk. */
     c->first += c->requested >= c->majority;
-    chunk_judge(c);
+    chunk_decide(c);
 }
 
-static void voters_collect(struct assembly_compare *c)
+static void voters_collect(struct divergence_check *c)
 {
     const struct membership *ms = core_members(core_of(c));
     c->voter_count = c->agreeing = c->requested = c->differing_count = 0;
@@ -253,7 +254,7 @@ static void voters_collect(struct assembly_compare *c)
 
 /* ---- reading digests ---- */
 
-static void end_maybe(struct assembly_compare *c)
+static void maybe_finish_stop(struct divergence_check *c)
 {
     if (c->on_ended != NULL && !c->is_reading && c->responses == 0) {
         void (*on_ended)(void *arg) = c->on_ended;
@@ -269,7 +270,7 @@ static void digest_run(struct env_job *job)
     j->err = mvcc_digest_read(backend_view_tx(j->view), from, j->chunk.last_rev, &j->digest);
 }
 
-static void own_done(struct assembly_compare *c, const struct digest_job *j,
+static void own_done(struct divergence_check *c, const struct digest_job *j,
                      const struct digest_response *own)
 {
     if (j->err != 0) {
@@ -291,14 +292,14 @@ static void peer_done(const struct digest_job *j, const struct digest_response *
         return;
     }
     digest_response_encode(&body, own);
-    peer_request_records(j->request, buf_slice(&body));
+    peer_reply_protobuf(j->request, buf_slice(&body));
     buf_deinit(&body);
 }
 
 static void digest_done(struct env_job *job)
 {
     struct digest_job *j = container_of(job, struct digest_job, job);
-    struct assembly_compare *c = j->owner;
+    struct divergence_check *c = j->owner;
     const struct digest_response own = {.member_id = core_member_id(core_of(c)),
                                         .index = backend_view_index(j->view),
                                         .rev = j->digest.rev,
@@ -315,10 +316,10 @@ static void digest_done(struct env_job *job)
         }
     }
     mem_free(j);
-    end_maybe(c);
+    maybe_finish_stop(c);
 }
 
-static void digest_start(struct assembly_compare *c, const struct digest_request *chunk,
+static void digest_start(struct divergence_check *c, const struct digest_request *chunk,
                          struct peer_request *request)
 {
     struct digest_job *j = mem_zalloc(sizeof(*j));
@@ -328,13 +329,13 @@ static void digest_start(struct assembly_compare *c, const struct digest_request
     j->view = backend_view_pin(core_backend(core_of(c)));
     j->job.run = digest_run;
     j->job.done = digest_done;
-    exec_of(c)->ops->submit(exec_of(c), ENV_LANE_WORK, &j->job);
+    exec_of(c)->ops->submit(exec_of(c), ENV_THREAD_WORKER, &j->job);
 }
 
 static void on_timer(struct env_timer *t)
 {
-    struct assembly_compare *c = container_of(t, struct assembly_compare, timer);
-    ensure(!c->is_reading && c->ask == NULL);
+    struct divergence_check *c = container_of(t, struct divergence_check, timer);
+    ensure(!c->is_reading && c->request == NULL);
     if (c->chunk.from_main == 0) {
         c->chunk = (struct digest_request){.from_main = 1, .last_rev = INT64_MAX};
         c->began_ms = now_of(c);
@@ -350,10 +351,10 @@ static void on_timer(struct env_timer *t)
     digest_start(c, &c->chunk, NULL);
 }
 
-void assembly_compare_respond(struct assembly_compare *c, struct slice body, struct peer_request *r)
+void divergence_check_respond(struct divergence_check *c, struct slice body, struct peer_request *r)
 {
     struct digest_request chunk;
-    int err = c->is_stopped || c->responses == COMPARE_RESPONSES_MAX
+    int err = c->is_stopped || c->responses == DIVERGENCE_CHECK_RESPONSES_MAX
                   ? ERR_BUSY
                   : digest_request_decode(body, &chunk);
     /* Data that is known to be wrong must not dispute a correct member. */
@@ -370,28 +371,28 @@ void assembly_compare_respond(struct assembly_compare *c, struct slice body, str
 
 /* ---- lifecycle ---- */
 
-void assembly_compare_start(struct assembly_compare *c)
+void divergence_check_start(struct divergence_check *c)
 {
     c->timer.fire = on_timer;
-    wait_ms(c, c->rest_ms != 0 ? c->rest_ms : COMPARE_FIRST_MS);
+    wait_ms(c, c->pause_ms != 0 ? c->pause_ms : DIVERGENCE_CHECK_FIRST_MS);
 }
 
-void assembly_compare_soon(struct assembly_compare *c)
+void divergence_check_soon(struct divergence_check *c)
 {
     c->wants_pass = true;
     if (c->timer.is_active) {
-        wait_ms(c, COMPARE_CHUNK_MS);
+        wait_ms(c, DIVERGENCE_CHECK_CHUNK_MS);
     }
 }
 
-void assembly_compare_stop(struct assembly_compare *c, void (*on_ended)(void *arg))
+void divergence_check_stop(struct divergence_check *c, void (*on_ended)(void *arg))
 {
     c->is_stopped = true;
     exec_of(c)->ops->timer_stop(exec_of(c), &c->timer);
-    if (c->ask != NULL) {
-        net_ask_cancel(c->ask);
-        c->ask = NULL;
+    if (c->request != NULL) {
+        net_request_cancel(c->request);
+        c->request = NULL;
     }
     c->on_ended = on_ended;
-    end_maybe(c);
+    maybe_finish_stop(c);
 }

@@ -18,7 +18,7 @@
  * Invariants  A member judges only itself. Nothing is proposed and no alarm is raised.
  * Ownership   The caller's struct, zeroed, with the fields marked In.
  * Thread      main loop; digests are read on the work lane.
- * Limits      One own chunk at a time, and COMPARE_RESPONSES_MAX for peers.
+ * Limits      One own chunk at a time, and DIVERGENCE_CHECK_RESPONSES_MAX for peers.
  * See         test/unit/node/integrity_test.c, test/e2e/divergence_test.py
  */
 #ifndef INTEGRITY_DIVERGENCE_CHECK_H
@@ -26,24 +26,24 @@
 
 #include "driver/driver.h"
 #include "membership/record_body.h"
-#include "net/ask.h"
+#include "net/http_request.h"
 
 struct peer_request;
 
 enum {
-    COMPARE_FIRST_MS = 10000, /* from the start to the first pass */
-    COMPARE_CHUNK_MS = 250,   /* between two chunks */
-    COMPARE_REST_MIN_MS = 60000,
-    COMPARE_REST_MAX_MS = 20 * 60000,
-    COMPARE_RESPONSES_MAX = 8,
+    DIVERGENCE_CHECK_FIRST_MS = 10000, /* from the start to the first pass */
+    DIVERGENCE_CHECK_CHUNK_MS = 250,   /* between two chunks */
+    DIVERGENCE_CHECK_PAUSE_MIN_MS = 60000,
+    DIVERGENCE_CHECK_PAUSE_MAX_MS = 20 * 60000,
+    DIVERGENCE_CHECK_RESPONSES_MAX = 8,
 };
 
-struct assembly_compare {
+struct divergence_check {
     /* In. */
     struct driver *driver;
     const struct net_tls_factory *tls; /* of peers; NULL: no URL wants it */
-    struct net_ask_pool *pool;         /* NULL: none is kept */
-    uint64_t rest_ms;                  /* between two passes; 0: by the length of a pass */
+    struct net_conn_pool *pool;        /* NULL: none is kept */
+    uint64_t pause_ms;                 /* between two passes; 0: by the length of a pass */
     void (*on_diverged)(void *arg);    /* at most once */
     void *arg;
     /* Out. */
@@ -69,7 +69,7 @@ struct assembly_compare {
     size_t differing_count;
     uint64_t opponents[RAFT_MEMBERS_MAX]; /* IDs of the voters that differed in any attempt */
     size_t opponent_count;
-    struct net_ask *ask; /* NULL: no request is open */
+    struct net_request_handle *request; /* NULL: no request is open */
     /* Private: lifecycle. */
     bool is_reading;
     unsigned responses; /* being read for peers */
@@ -78,13 +78,13 @@ struct assembly_compare {
 };
 
 /* Schedules the first pass. */
-void assembly_compare_start(struct assembly_compare *c);
+void divergence_check_start(struct divergence_check *c);
 /* Starts a pass now, or directly after the running one. Call it after a repair. */
-void assembly_compare_soon(struct assembly_compare *c);
+void divergence_check_soon(struct divergence_check *c);
 /* Calls on_ended(c->arg) once, possibly from inside, when no worker reads for it any more. */
-void assembly_compare_stop(struct assembly_compare *c, void (*on_ended)(void *arg));
+void divergence_check_stop(struct divergence_check *c, void (*on_ended)(void *arg));
 /* Handles a peer's request and completes `r`, now or later. `body` is borrowed for the call. */
-void assembly_compare_respond(struct assembly_compare *c, struct slice body,
+void divergence_check_respond(struct divergence_check *c, struct slice body,
                               struct peer_request *r);
 
 #endif

@@ -5,246 +5,247 @@
 #include "integrity/page_repair.h"
 
 #include "base/array.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/log.h"
-#include "driver/repair.h"
+#include "driver/db_replace.h"
 #include "membership/record_body.h"
-#include "peer/pages.h"
+#include "peer/endpoints.h"
 #include "schema/schema.h"
 
-enum { MEND_URL_MS = 3000 };
+enum { URL_TIMEOUT_MS = 3000 };
 
-static struct env *env_of(const struct assembly_mend *m)
+static struct env *env_of(const struct page_repair *p)
 {
-    return driver_env(m->driver);
+    return driver_env(p->driver);
 }
 
-static struct core *core_of(const struct assembly_mend *m)
+static struct core *core_of(const struct page_repair *p)
 {
-    return driver_core(m->driver);
+    return driver_core(p->driver);
 }
 
-static void end_maybe(struct assembly_mend *m)
+static void maybe_finish_stop(struct page_repair *p)
 {
-    if (m->on_ended != NULL && m->view == NULL && m->answers == 0 && !m->is_noting) {
-        void (*on_ended)(void *arg) = m->on_ended;
-        m->on_ended = NULL;
-        on_ended(m->ended_arg);
+    if (p->on_ended != NULL && p->view == NULL && p->responses == 0 && !p->is_writing_marker) {
+        void (*on_ended)(void *arg) = p->on_ended;
+        p->on_ended = NULL;
+        on_ended(p->ended_arg);
     }
 }
 
 /* ---- the note for the next start ---- */
 
-static void note_run(struct env_job *job)
+static void marker_run(struct env_job *job)
 {
-    struct assembly_mend *m = container_of(job, struct assembly_mend, note);
-    m->note_err = repair_note_set(env_of(m)->disk, m->data_dir, m->noting);
+    struct page_repair *p = container_of(job, struct page_repair, marker_job);
+    p->marker_err = resync_marker_set(env_of(p)->disk, p->data_dir, p->pending_marker);
 }
 
-static void note_done(struct env_job *job)
+static void marker_done(struct env_job *job)
 {
-    struct assembly_mend *m = container_of(job, struct assembly_mend, note);
-    m->is_noting = false;
-    if (m->note_err == 0) {
-        m->noted = m->noting;
+    struct page_repair *p = container_of(job, struct page_repair, marker_job);
+    p->is_writing_marker = false;
+    if (p->marker_err == 0) {
+        p->marker = p->pending_marker;
     } else {
         log_warn("failed to tell the next start whether the database is damaged",
-                 LOG_ERR(m->note_err));
-        m->note_retry_ms = env_mono_ms(env_of(m)) + MEND_AGAIN_MS;
+                 LOG_ERR(p->marker_err));
+        p->marker_retry_ms = env_mono_ms(env_of(p)) + PAGE_REPAIR_RETRY_MS;
     }
-    assembly_mend_note(m);
-    end_maybe(m);
+    page_repair_update_marker(p);
+    maybe_finish_stop(p);
 }
 
-void assembly_mend_note(struct assembly_mend *m)
+void page_repair_update_marker(struct page_repair *p)
 {
-    if (driver_lost_files(m->driver) != NULL) {
+    if (driver_lost_files(p->driver) != NULL) {
         return; /* the directory may belong to another member by now */
     }
-    bool is_lost = backend_damage(core_backend(core_of(m))).lost > 0;
-    enum repair_note note = core_is_diverged(core_of(m)) ? REPAIR_NOTE_DIVERGED
-                            : is_lost                    ? REPAIR_NOTE_LOST
-                                                         : REPAIR_NOTE_NONE;
-    if (!m->is_noting && note != m->noted && env_mono_ms(env_of(m)) >= m->note_retry_ms) {
-        m->is_noting = true;
-        m->noting = note;
-        m->note.run = note_run;
-        m->note.done = note_done;
-        env_of(m)->exec->ops->submit(env_of(m)->exec, ENV_LANE_WORK, &m->note);
+    bool has_unrepaired = backend_corruption(core_backend(core_of(p))).missing > 0;
+    enum resync_marker marker = core_is_diverged(core_of(p)) ? RESYNC_MARKER_DIVERGED
+                                : has_unrepaired             ? RESYNC_MARKER_CORRUPT
+                                                             : RESYNC_MARKER_NONE;
+    if (!p->is_writing_marker && marker != p->marker &&
+        env_mono_ms(env_of(p)) >= p->marker_retry_ms) {
+        p->is_writing_marker = true;
+        p->pending_marker = marker;
+        p->marker_job.run = marker_run;
+        p->marker_job.done = marker_done;
+        env_of(p)->exec->ops->submit(env_of(p)->exec, ENV_THREAD_WORKER, &p->marker_job);
     }
 }
 
 /* ---- a round ---- */
 
-static void leaf_next(struct assembly_mend *m);
+static void leaf_next(struct page_repair *p);
 
-static void rest(struct assembly_mend *m, uint64_t ms)
+static void schedule(struct page_repair *p, uint64_t ms)
 {
-    if (!m->is_stopped) {
-        env_of(m)->exec->ops->timer_start(env_of(m)->exec, &m->timer, ms);
+    if (!p->is_stopped) {
+        env_of(p)->exec->ops->timer_start(env_of(p)->exec, &p->timer, ms);
     }
 }
 
-static void round_clear(struct assembly_mend *m)
+static void round_clear(struct page_repair *p)
 {
-    for (size_t i = 0; i < m->count; i++) {
-        bolt_lost_deinit(&m->lost[i]);
+    for (size_t i = 0; i < p->count; i++) {
+        bolt_missing_page_deinit(&p->leaves[i]);
     }
-    m->count = 0;
+    p->count = 0;
 }
 
-static void round_end(struct assembly_mend *m)
+static void round_end(struct page_repair *p)
 {
-    uint64_t mended = m->mended;
-    if (m->count > 0) {
+    uint64_t repaired = p->repaired_count;
+    if (p->count > 0) {
         log_warn("asked the other members for records that the disk has lost",
-                 LOG_U64("pages-lost", m->count), LOG_U64("pages-mended", mended),
-                 LOG_U64("responses-failing-checksum", m->rejected));
+                 LOG_U64("pages-lost", p->count), LOG_U64("pages-mended", repaired),
+                 LOG_U64("responses-failing-checksum", p->rejected));
     }
-    round_clear(m);
-    assembly_mend_note(m);
-    rest(m, mended > 0 ? 0 : MEND_AGAIN_MS);
+    round_clear(p);
+    page_repair_update_marker(p);
+    schedule(p, repaired > 0 ? 0 : PAGE_REPAIR_RETRY_MS);
 }
 
-static void leaf_end(struct assembly_mend *m)
+static void leaf_end(struct page_repair *p)
 {
-    m->at++;
-    m->next_member = 0;
-    leaf_next(m);
+    p->current++;
+    p->next_member = 0;
+    leaf_next(p);
 }
 
 /* 0: the leaf has its records. */
-static int mend(struct assembly_mend *m, struct slice body)
+static int repair_leaf(struct page_repair *p, struct slice body)
 {
     struct bolt_item *items = NULL;
     size_t count = 0, cap = 0;
-    struct slice rest = body, key, value;
-    int err = record_body_next(&rest, &key, &value);
-    for (; err == 0; err = record_body_next(&rest, &key, &value)) {
-        ARRAY_ROOM(items, count, cap, 64);
+    struct slice remaining = body, key, value;
+    int err = record_body_next(&remaining, &key, &value);
+    for (; err == 0; err = record_body_next(&remaining, &key, &value)) {
+        ARRAY_RESERVE(items, count, cap, 64);
         items[count++] = (struct bolt_item){.key = key, .value = value};
     }
     if (err == ERR_END) {
-        err = backend_lost_mend(m->backend, &m->lost[m->at], items, count);
+        err = backend_page_repair(p->backend, &p->leaves[p->current], items, count);
     }
     mem_free(items);
     return err;
 }
 
-static void on_answer(void *arg, const struct net_answer *a)
+static void on_response(void *arg, const struct net_response *a)
 {
-    struct assembly_mend *m = arg;
-    m->ask = NULL;
-    if (m->backend != core_backend(core_of(m))) { /* the leader has sent another database */
-        round_end(m);
+    struct page_repair *p = arg;
+    p->request = NULL;
+    if (p->backend != core_backend(core_of(p))) { /* the leader has sent another database */
+        round_end(p);
         return;
     }
     int err = a->err != 0 ? a->err : (a->status == 200 ? 0 : ERR_NOT_FOUND);
     if (err == 0) {
-        err = mend(m, a->body);
-        m->rejected += err != 0;
+        err = repair_leaf(p, a->body);
+        p->rejected += err != 0;
     }
     if (err == 0) {
-        m->mended++;
-        leaf_end(m);
+        p->repaired_count++;
+        leaf_end(p);
     } else {
-        leaf_next(m);
+        leaf_next(p);
     }
 }
 
-static void ask(struct assembly_mend *m, const struct member *to)
+static void request_records(struct page_repair *p, const struct member *to)
 {
-    const struct bolt_lost *l = &m->lost[m->at];
+    const struct bolt_missing_page *l = &p->leaves[p->current];
     struct buf body = BUF_INIT;
     record_range_encode(&body, buf_slice(&l->from), buf_slice(&l->to));
-    const struct net_question q = {
-        .env = env_of(m),
-        .pool = m->pool,
-        .tls = m->tls,
+    const struct net_request q = {
+        .env = env_of(p),
+        .pool = p->pool,
+        .tls = p->tls,
         .urls = &to->peer_urls,
         .method = "GET",
         .path = "/cairn/records",
         .body = buf_slice(&body),
-        .cluster_id = core_cluster_id(core_of(m)),
-        .url_timeout_ms = MEND_URL_MS,
-        .takes_any_status = true,
-        .on_answer = on_answer,
-        .arg = m,
+        .cluster_id = core_cluster_id(core_of(p)),
+        .url_timeout_ms = URL_TIMEOUT_MS,
+        .accepts_any_status = true,
+        .on_response = on_response,
+        .arg = p,
     };
-    m->ask = net_ask_start(&q);
+    p->request = net_request_start(&q);
     buf_deinit(&body);
 }
 
 /* The next member for the leaf that is at hand, or the next leaf. */
-static void leaf_next(struct assembly_mend *m)
+static void leaf_next(struct page_repair *p)
 {
-    const struct membership *ms = core_members(core_of(m));
-    while (m->at < m->count && m->next_member < ms->count) {
-        const struct member *to = &ms->members[m->next_member++];
-        if (to->id != core_member_id(core_of(m)) && to->peer_urls.count > 0) {
-            ask(m, to);
+    const struct membership *ms = core_members(core_of(p));
+    while (p->current < p->count && p->next_member < ms->count) {
+        const struct member *to = &ms->members[p->next_member++];
+        if (to->id != core_member_id(core_of(p)) && to->peer_urls.count > 0) {
+            request_records(p, to);
             return;
         }
     }
-    if (m->at < m->count) {
-        leaf_end(m);
+    if (p->current < p->count) {
+        leaf_end(p);
     } else {
-        round_end(m);
+        round_end(p);
     }
 }
 
 static void find_run(struct env_job *job)
 {
-    struct assembly_mend *m = container_of(job, struct assembly_mend, job);
-    ensure_lane(LANE_WORK);
-    m->count = bolt_lost_find(backend_view_tx(m->view), m->lost, MEND_LOST_MAX);
+    struct page_repair *p = container_of(job, struct page_repair, job);
+    assert_thread(THREAD_WORKER);
+    p->count = bolt_missing_pages_find(backend_view_tx(p->view), p->leaves, PAGE_REPAIR_LEAVES_MAX);
 }
 
 static void find_done(struct env_job *job)
 {
-    struct assembly_mend *m = container_of(job, struct assembly_mend, job);
-    backend_view_unpin(m->view);
-    m->view = NULL;
-    if (m->is_stopped) {
-        round_clear(m);
-        end_maybe(m);
+    struct page_repair *p = container_of(job, struct page_repair, job);
+    backend_view_unpin(p->view);
+    p->view = NULL;
+    if (p->is_stopped) {
+        round_clear(p);
+        maybe_finish_stop(p);
         return;
     }
-    leaf_next(m);
+    leaf_next(p);
 }
 
 static void on_timer(struct env_timer *t)
 {
-    struct assembly_mend *m = container_of(t, struct assembly_mend, timer);
-    m->backend = core_backend(core_of(m));
-    const struct bolt_damage damage = backend_damage(m->backend);
-    assembly_mend_note(m);
-    if (damage.lost == 0) {
-        if (damage.found != m->repaired) {
-            m->repaired = damage.found;
-            m->on_repaired(m->arg);
+    struct page_repair *p = container_of(t, struct page_repair, timer);
+    p->backend = core_backend(core_of(p));
+    const struct bolt_corruption corruption = backend_corruption(p->backend);
+    page_repair_update_marker(p);
+    if (corruption.missing == 0) {
+        if (corruption.detected != p->last_found) {
+            p->last_found = corruption.detected;
+            p->on_repaired(p->arg);
         }
-        rest(m, MEND_TICK_MS);
+        schedule(p, PAGE_REPAIR_TICK_MS);
         return;
     }
-    ensure(m->view == NULL);
-    m->view = backend_view_pin(m->backend);
-    m->at = m->next_member = 0;
-    m->mended = m->rejected = 0;
-    m->job.run = find_run;
-    m->job.done = find_done;
-    env_of(m)->exec->ops->submit(env_of(m)->exec, ENV_LANE_WORK, &m->job);
+    ensure(p->view == NULL);
+    p->view = backend_view_pin(p->backend);
+    p->current = p->next_member = 0;
+    p->repaired_count = p->rejected = 0;
+    p->job.run = find_run;
+    p->job.done = find_done;
+    env_of(p)->exec->ops->submit(env_of(p)->exec, ENV_THREAD_WORKER, &p->job);
 }
 
 /* ---- answers to others ---- */
 
 struct records_job {
     struct env_job job;
-    struct assembly_mend *owner;
+    struct page_repair *owner;
     struct peer_request *request;
     struct backend_view *view;
-    struct buf question;
-    struct buf answer;
+    struct buf request_body;
+    struct buf response_body;
     int err;
 };
 
@@ -253,15 +254,16 @@ static int read_range(struct records_job *r, struct bolt_bucket *bucket)
     struct slice from, to;
     struct bolt_cursor c;
     struct bolt_item item;
-    int err = record_range_decode(buf_slice(&r->question), &from, &to);
+    int err = record_range_decode(buf_slice(&r->request_body), &from, &to);
     if (err != 0) {
         return err;
     }
     bolt_cursor_init(&c, backend_view_tx(r->view), bucket, BOLT_READ_SCAN);
     err = bolt_cursor_seek(&c, from, &item);
     while (err == 0 && (to.len == 0 || slice_compare(item.key, to) < 0)) {
-        record_body_add(&r->answer, item.key, item.value);
-        err = r->answer.len > MEND_BYTES_MAX ? ERR_TOO_LARGE : bolt_cursor_next(&c, &item);
+        record_body_add(&r->response_body, item.key, item.value);
+        err = r->response_body.len > PAGE_REPAIR_BYTES_MAX ? ERR_TOO_LARGE
+                                                           : bolt_cursor_next(&c, &item);
     }
     bolt_cursor_release(&c);
     return err == ERR_END ? 0 : err;
@@ -271,7 +273,7 @@ static void records_run(struct env_job *job)
 {
     struct records_job *r = container_of(job, struct records_job, job);
     struct bolt_bucket *bucket;
-    ensure_lane(LANE_WORK);
+    assert_thread(THREAD_WORKER);
     r->err = bolt_bucket_open(backend_view_tx(r->view), NULL, BOLT_READ_SCAN,
                               slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]), &bucket);
     if (r->err == 0) {
@@ -282,59 +284,59 @@ static void records_run(struct env_job *job)
 static void records_done(struct env_job *job)
 {
     struct records_job *r = container_of(job, struct records_job, job);
-    struct assembly_mend *m = r->owner;
+    struct page_repair *p = r->owner;
     backend_view_unpin(r->view);
-    m->answers--;
+    p->responses--;
     if (r->err != 0) {
         peer_request_fail(r->request, r->err);
     } else {
-        peer_request_records(r->request, buf_slice(&r->answer));
+        peer_reply_protobuf(r->request, buf_slice(&r->response_body));
     }
-    buf_deinit(&r->question);
-    buf_deinit(&r->answer);
+    buf_deinit(&r->request_body);
+    buf_deinit(&r->response_body);
     mem_free(r);
-    end_maybe(m);
+    maybe_finish_stop(p);
 }
 
-void assembly_mend_answer(struct assembly_mend *m, struct slice body, struct peer_request *request)
+void page_repair_respond(struct page_repair *p, struct slice body, struct peer_request *request)
 {
-    if (m->is_stopped || m->answers == MEND_ANSWERS_MAX) {
+    if (p->is_stopped || p->responses == PAGE_REPAIR_RESPONSES_MAX) {
         peer_request_fail(request, ERR_BUSY);
         return;
     }
     struct records_job *r = mem_zalloc(sizeof(*r));
-    r->owner = m;
+    r->owner = p;
     r->request = request;
-    r->view = backend_view_pin(core_backend(core_of(m)));
+    r->view = backend_view_pin(core_backend(core_of(p)));
     r->job.run = records_run;
     r->job.done = records_done;
-    buf_append_slice(&r->question, body);
-    m->answers++;
-    env_of(m)->exec->ops->submit(env_of(m)->exec, ENV_LANE_WORK, &r->job);
+    buf_append_slice(&r->request_body, body);
+    p->responses++;
+    env_of(p)->exec->ops->submit(env_of(p)->exec, ENV_THREAD_WORKER, &r->job);
 }
 
 /* ---- life ---- */
 
-void assembly_mend_start(struct assembly_mend *m)
+void page_repair_start(struct page_repair *p)
 {
-    m->timer.fire = on_timer;
-    rest(m, MEND_TICK_MS);
+    p->timer.fire = on_timer;
+    schedule(p, PAGE_REPAIR_TICK_MS);
 }
 
-void assembly_mend_stop(struct assembly_mend *m, void (*on_ended)(void *arg), void *arg)
+void page_repair_stop(struct page_repair *p, void (*on_ended)(void *arg), void *arg)
 {
-    m->is_stopped = true;
-    m->note_retry_ms = 0;
-    env_of(m)->exec->ops->timer_stop(env_of(m)->exec, &m->timer);
-    if (m->ask != NULL) {
-        net_ask_cancel(m->ask);
-        m->ask = NULL;
+    p->is_stopped = true;
+    p->marker_retry_ms = 0;
+    env_of(p)->exec->ops->timer_stop(env_of(p)->exec, &p->timer);
+    if (p->request != NULL) {
+        net_request_cancel(p->request);
+        p->request = NULL;
     }
-    if (m->view == NULL) {
-        round_clear(m);
+    if (p->view == NULL) {
+        round_clear(p);
     }
-    assembly_mend_note(m);
-    m->on_ended = on_ended;
-    m->ended_arg = arg;
-    end_maybe(m);
+    page_repair_update_marker(p);
+    p->on_ended = on_ended;
+    p->ended_arg = arg;
+    maybe_finish_stop(p);
 }

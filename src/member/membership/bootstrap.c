@@ -5,7 +5,7 @@
 #include "membership/bootstrap.h"
 
 static void push_change(struct member_bootstrap *b, const struct raft_conf_change *cc,
-                        struct raft_entry_id at, enum raftpb_emission em);
+                        struct raft_entry_id at, enum raftpb_encoding emission);
 
 void member_bootstrap_deinit(struct member_bootstrap *b)
 {
@@ -16,8 +16,8 @@ void member_bootstrap_deinit(struct member_bootstrap *b)
     memset(b, 0, sizeof(*b));
 }
 
-int member_bootstrap_build(const struct membership *ms, enum raftpb_emission em, bool is_restore,
-                           struct member_bootstrap *out)
+int member_bootstrap_build(const struct membership *ms, enum raftpb_encoding emission,
+                           bool is_restore, struct member_bootstrap *out)
 {
     struct member_bootstrap b = {.entries = NULL};
     if (ms->count == 0 || ms->count > RAFT_MEMBERS_MAX) {
@@ -29,7 +29,7 @@ int member_bootstrap_build(const struct membership *ms, enum raftpb_emission em,
         member_json(&json, &ms->members[i]);
         const struct raft_conf_change cc = {
             .type = RAFT_CONF_ADD_NODE, .node_id = ms->members[i].id, .context = buf_slice(&json)};
-        push_change(&b, &cc, (struct raft_entry_id){1, i + 1}, em);
+        push_change(&b, &cc, (struct raft_entry_id){1, i + 1}, emission);
         buf_deinit(&json);
         voters->ids[voters->count++] = ms->members[i].id;
     }
@@ -41,10 +41,10 @@ int member_bootstrap_build(const struct membership *ms, enum raftpb_emission em,
 }
 
 static void push_change(struct member_bootstrap *b, const struct raft_conf_change *cc,
-                        struct raft_entry_id at, enum raftpb_emission em)
+                        struct raft_entry_id at, enum raftpb_encoding emission)
 {
     struct buf bytes = BUF_INIT;
-    raftpb_conf_change_encode(&bytes, cc, em);
+    raftpb_conf_change_encode(&bytes, cc, emission);
     struct rcbuf *owner = rcbuf_from(buf_slice(&bytes));
     buf_deinit(&bytes);
     b->entries = mem_realloc(b->entries, (b->count + 1) * sizeof(b->entries[0]));
@@ -99,7 +99,7 @@ static void set_remove(struct id_set *s, uint64_t id)
     }
 }
 
-static int set_follow(struct id_set *s, const struct raft_entry *e)
+static int set_apply_entry(struct id_set *s, const struct raft_entry *e)
 {
     struct raft_conf_change cc;
     if (e->type != RAFT_ENTRY_CONF_CHANGE) {
@@ -120,24 +120,24 @@ static int set_follow(struct id_set *s, const struct raft_entry *e)
 }
 
 static void add_self(struct member_bootstrap *b, uint64_t self, struct raft_entry_id at,
-                     enum raftpb_emission em)
+                     enum raftpb_encoding emission)
 {
     struct member m;
     struct buf json = BUF_INIT;
     member_init(&m);
     m.id = self;
-    strs_add(&m.peer_urls, SLICE_LIT("http://localhost:2380"));
+    strv_add(&m.peer_urls, SLICE_LIT("http://localhost:2380"));
     member_json(&json, &m);
     const struct raft_conf_change cc = {
         .type = RAFT_CONF_ADD_NODE, .node_id = self, .context = buf_slice(&json)};
-    push_change(b, &cc, at, em);
+    push_change(b, &cc, at, emission);
     buf_deinit(&json);
     member_deinit(&m);
 }
 
 int member_bootstrap_force_new(const struct raft_conf_state *conf, const struct raft_entry *entries,
                                size_t count, uint64_t self, raft_term term, raft_index index,
-                               enum raftpb_emission em, struct member_bootstrap *out)
+                               enum raftpb_encoding emission, struct member_bootstrap *out)
 {
     struct id_set set = {NULL, 0};
     struct member_bootstrap b = {.entries = NULL};
@@ -149,16 +149,16 @@ int member_bootstrap_force_new(const struct raft_conf_state *conf, const struct 
         set_add(&set, conf->learners.ids[i]);
     }
     for (size_t i = 0; err == 0 && i < count; i++) {
-        err = set_follow(&set, &entries[i]);
+        err = set_apply_entry(&set, &entries[i]);
     }
     if (err == 0 && !set_has(&set, self)) {
-        add_self(&b, self, (struct raft_entry_id){term, ++index}, em);
+        add_self(&b, self, (struct raft_entry_id){term, ++index}, emission);
     }
     for (size_t i = 0; err == 0 && i < set.count; i++) {
         if (set.ids[i] != self) {
             const struct raft_conf_change cc = {.type = RAFT_CONF_REMOVE_NODE,
                                                 .node_id = set.ids[i]};
-            push_change(&b, &cc, (struct raft_entry_id){term, ++index}, em);
+            push_change(&b, &cc, (struct raft_entry_id){term, ++index}, emission);
         }
     }
     mem_free(set.ids);

@@ -24,7 +24,7 @@ struct member_bootstrap {
 void member_bootstrap_deinit(struct member_bootstrap *b);
 
 /* is_restore: vote for the smallest id, as `snapshot restore` writes it. ERR_LIMIT. */
-MUST_USE int member_bootstrap_build(const struct membership *ms, enum raftpb_emission em,
+MUST_USE int member_bootstrap_build(const struct membership *ms, enum raftpb_encoding emission,
                                     bool is_restore, struct member_bootstrap *out);
 
 /* --force-new-cluster: what follows entry `index` so that only self is left.  conf is the
@@ -34,6 +34,7 @@ MUST_USE int member_bootstrap_build(const struct membership *ms, enum raftpb_emi
 MUST_USE int member_bootstrap_force_new(const struct raft_conf_state *conf,
                                         const struct raft_entry *entries, size_t count,
                                         uint64_t self, raft_term term, raft_index index,
-                                        enum raftpb_emission em, struct member_bootstrap *out);
+                                        enum raftpb_encoding emission,
+                                        struct member_bootstrap *out);
 
 #endif

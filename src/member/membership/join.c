@@ -6,21 +6,21 @@
 
 #include "base/log.h"
 
-enum join_phase { JOIN_MEMBERS, JOIN_VERSIONS, JOIN_OVER };
+enum join_phase { JOIN_MEMBERS, JOIN_VERSIONS, JOIN_DONE };
 
 struct join {
-    struct join_options o; /* texts are not used after join_create, but for name */
+    struct join_options opts; /* texts are not used after join_create, but for name */
     char *name;
     enum join_phase phase;
     size_t member; /* VERSIONS: whom, and which of the URLs */
     size_t url;    /* MEMBERS: which of urls */
-    struct strs urls;
+    struct strv urls;
     struct membership local;
     struct membership remotes;
     uint64_t cluster_id;
-    bool has_cluster;              /* an answer with members came */
-    bool is_empty;                 /* an answer without members came: the end of asking */
-    struct member_answer *answers; /* of local's members, in order */
+    bool has_cluster; /* an answer with members came */
+    bool is_empty;    /* an answer without members came: the end of asking */
+    struct member_version_info *peer_versions; /* of local's members, in order */
     int err;
     struct buf error;
 };
@@ -28,7 +28,7 @@ struct join {
 /* ---- begin ---- */
 
 /* The others' URLs, ascending. */
-static void remote_urls(const struct membership *ms, const char *name, struct strs *out)
+static void remote_urls(const struct membership *ms, const char *name, struct strv *out)
 {
     for (size_t i = 0; i < ms->count; i++) {
         const struct member *m = &ms->members[i];
@@ -36,10 +36,10 @@ static void remote_urls(const struct membership *ms, const char *name, struct st
             continue;
         }
         for (size_t k = 0; k < m->peer_urls.count; k++) {
-            strs_add(out, slice_cstr(m->peer_urls.items[k]));
+            strv_add(out, slice_cstr(m->peer_urls.items[k]));
         }
     }
-    strs_sort(out);
+    strv_sort(out);
 }
 
 static int check_flags(const struct join_options *o, const struct initial_cluster *ic,
@@ -67,7 +67,7 @@ int join_create(const struct join_options *opts, struct join **out, struct buf *
         return err;
     }
     struct join *j = mem_zalloc(sizeof(*j));
-    j->o = *opts;
+    j->opts = *opts;
     j->name = mem_strdup(opts->name);
     j->local = local;
     membership_init(&j->remotes);
@@ -79,8 +79,8 @@ int join_create(const struct join_options *opts, struct join **out, struct buf *
 void join_destroy(struct join *j)
 {
     mem_free(j->name);
-    mem_free(j->answers);
-    strs_deinit(&j->urls);
+    mem_free(j->peer_versions);
+    strv_deinit(&j->urls);
     membership_deinit(&j->local);
     membership_deinit(&j->remotes);
     buf_deinit(&j->error);
@@ -100,21 +100,21 @@ static const struct member *version_target(const struct join *j)
     return j->member < j->local.count ? &j->local.members[j->member] : NULL;
 }
 
-bool join_question(const struct join *j, struct join_question *out)
+bool join_next_request(const struct join *j, struct join_request *out)
 {
     if (j->phase == JOIN_MEMBERS && j->url < j->urls.count) {
-        *out = (struct join_question){
+        *out = (struct join_request){
             .url = j->urls.items[j->url],
             .path = "/members",
-            .timeout_ms = j->o.is_existing ? JOIN_TIMEOUT_EXISTING_MS : JOIN_TIMEOUT_NEW_MS,
+            .timeout_ms = j->opts.is_existing ? JOIN_TIMEOUT_EXISTING_MS : JOIN_TIMEOUT_NEW_MS,
         };
         return true;
     }
     const struct member *m = version_target(j);
     if (j->phase == JOIN_VERSIONS && m != NULL) {
-        *out = (struct join_question){.url = m->peer_urls.items[j->url],
-                                      .path = "/version",
-                                      .timeout_ms = j->o.request_timeout_ms};
+        *out = (struct join_request){.url = m->peer_urls.items[j->url],
+                                     .path = "/version",
+                                     .timeout_ms = j->opts.request_timeout_ms};
         return true;
     }
     return false;
@@ -131,11 +131,11 @@ static void version_next(struct join *j)
     } while (m != NULL && (is_self(j, m) || m->peer_urls.count == 0));
 }
 
-static int fail(struct join *j, int err, const char *what, const char *why)
+static int fail(struct join *j, int err, const char *what, const char *reason)
 {
-    j->phase = JOIN_OVER;
+    j->phase = JOIN_DONE;
     j->err = err;
-    buf_printf(&j->error, "%s%s", what, why);
+    buf_printf(&j->error, "%s%s", what, reason);
     return err;
 }
 
@@ -146,10 +146,10 @@ static void describe(const struct join *j, struct buf *out)
     for (size_t i = 0; i < j->remotes.count; i++) {
         const struct member *m = &j->remotes.members[i];
         buf_printf(out, "%s&{ID:%" PRIx64 " RaftAttributes:{PeerURLs:[", i > 0 ? " " : "", m->id);
-        strs_join(out, &m->peer_urls, " ");
+        strv_join(out, &m->peer_urls, " ");
         buf_printf(out, "] IsLearner:%s} Attributes:{Name:%s ClientURLs:[",
                    m->is_learner ? "true" : "false", m->name);
-        strs_join(out, &m->client_urls, " ");
+        strv_join(out, &m->client_urls, " ");
         buf_append_cstr(out, "]}}");
     }
     buf_append_cstr(out, "] RemovedMemberIDs:[]}");
@@ -161,39 +161,39 @@ static int match(struct join *j)
 {
     j->err = 0;
     buf_clear(&j->error);
-    struct buf why = BUF_INIT;
+    struct buf reason = BUF_INIT;
     struct buf text = BUF_INIT;
-    int err = membership_match_existing(&j->local, &j->remotes, j->o.resolver, &why);
-    bool is_next_asked = err != 0;
+    int err = membership_match_existing(&j->local, &j->remotes, j->opts.resolver, &reason);
+    bool should_retry = err != 0;
     if (err == 0 && membership_find_name(&j->local, j->name) == NULL) {
-        buf_append_cstr(&why, "two existing members have the peer URLs of this one");
+        buf_append_cstr(&reason, "two existing members have the peer URLs of this one");
         err = ERR_INVALID;
     }
     if (err != 0) {
         buf_append_cstr(&text, "error validating peerURLs ");
         describe(j, &text);
-        buf_printf(&text, ": %s", buf_cstr(&why));
+        buf_printf(&text, ": %s", buf_cstr(&reason));
         err = fail(j, err, buf_cstr(&text), "");
-        j->phase = is_next_asked ? JOIN_MEMBERS : JOIN_OVER;
+        j->phase = should_retry ? JOIN_MEMBERS : JOIN_DONE;
         j->url++;
     }
-    buf_deinit(&why);
+    buf_deinit(&reason);
     buf_deinit(&text);
     return err;
 }
 
 static void begin_versions(struct join *j)
 {
-    j->answers = mem_zalloc(j->local.count * sizeof(j->answers[0]));
+    j->peer_versions = mem_zalloc(j->local.count * sizeof(j->peer_versions[0]));
     for (size_t i = 0; i < j->local.count; i++) {
-        j->answers[i].id = j->local.members[i].id;
+        j->peer_versions[i].id = j->local.members[i].id;
     }
     j->phase = JOIN_VERSIONS;
     j->member = SIZE_MAX; /* the next one is the first */
     version_next(j);
 }
 
-static int take_members(struct join *j, const struct join_reply *r)
+static int parse_members(struct join *j, const struct join_response *r)
 {
     struct membership ms;
     int err = r->err == 0 && r->cluster_id == 0 ? ERR_MALFORMED : r->err;
@@ -211,28 +211,28 @@ static int take_members(struct join *j, const struct join_reply *r)
     return 0;
 }
 
-static void answer_members(struct join *j, const struct join_reply *r)
+static void on_members_response(struct join *j, const struct join_response *r)
 {
-    int err = take_members(j, r);
+    int err = parse_members(j, r);
     if (err != 0) {
-        if (j->o.is_existing) {
+        if (j->opts.is_existing) {
             log_warn("failed to get cluster response", LOG_STR("address", j->urls.items[j->url]),
                      LOG_ERR(err));
         }
         j->url++;
         return;
     }
-    if (j->is_empty || !j->o.is_existing) {
-        j->phase = JOIN_OVER;
+    if (j->is_empty || !j->opts.is_existing) {
+        j->phase = JOIN_DONE;
     } else if (match(j) == 0) {
         begin_versions(j);
     }
 }
 
-static void answer_version(struct join *j, const struct join_reply *r)
+static void on_version_response(struct join *j, const struct join_response *r)
 {
     const struct member *m = version_target(j);
-    struct member_answer *a = &j->answers[j->member];
+    struct member_version_info *a = &j->peer_versions[j->member];
     int err = r->err != 0 ? r->err : member_versions_parse(r->body, &a->versions);
     if (err == 0) {
         a->is_known = true;
@@ -247,25 +247,25 @@ static void answer_version(struct join *j, const struct join_reply *r)
     }
 }
 
-void join_answer(struct join *j, const struct join_reply *reply)
+void join_on_response(struct join *j, const struct join_response *response)
 {
-    struct join_question q;
-    ensure(join_question(j, &q));
+    struct join_request q;
+    ensure(join_next_request(j, &q));
     if (j->phase == JOIN_MEMBERS) {
-        answer_members(j, reply);
+        on_members_response(j, response);
     } else {
-        answer_version(j, reply);
+        on_version_response(j, response);
     }
 }
 
 /* ---- end ---- */
 
 /* Who has published himself has had a disk, and has promised votes and entries that were on it. */
-static int refuse_second_life(struct join *j)
+static int reject_if_bootstrapped(struct join *j)
 {
     const struct member *self = membership_find_name(&j->local, j->name);
-    const struct member *there = membership_find(&j->remotes, self->id);
-    if (there == NULL || there->client_urls.count == 0) {
+    const struct member *remote = membership_find(&j->remotes, self->id);
+    if (remote == NULL || remote->client_urls.count == 0) {
         return 0;
     }
     char text[SCHEMA_ID_KEY_MAX + 40];
@@ -273,7 +273,7 @@ static int refuse_second_life(struct join *j)
     return fail(j, ERR_EXISTS, text, " has already been bootstrapped");
 }
 
-static int finish_existing(struct join *j, enum level *out_level)
+static int finish_existing(struct join *j, enum compat_version *out_version)
 {
     static const char what[] = "cannot fetch cluster info from peer urls: ";
     if (!j->has_cluster) {
@@ -281,23 +281,23 @@ static int finish_existing(struct join *j, enum level *out_level)
                     j->is_empty ? "failed to get raft cluster member(s) from the given URLs"
                                 : "could not retrieve cluster information from the given URLs");
     }
-    if (version_join_level(j->answers, j->local.count, out_level) != 0) {
+    if (version_join_level(j->peer_versions, j->local.count, out_version) != 0) {
         return fail(j, ERR_VERSION, "incompatible with current running cluster", "");
     }
-    if (membership_learner_count(&j->remotes) > j->o.max_learners) {
+    if (membership_learner_count(&j->remotes) > j->opts.max_learners) {
         return fail(j, ERR_LIMIT, "membership: too many learner members in cluster", "");
     }
-    return refuse_second_life(j);
+    return reject_if_bootstrapped(j);
 }
 
 int join_finish(struct join *j, struct join_result *out, struct buf *error)
 {
-    struct join_question q;
-    enum level level = LEVEL_NEW;
-    ensure(!join_question(j, &q));
+    struct join_request q;
+    enum compat_version compat_version = COMPAT_LATEST;
+    ensure(!join_next_request(j, &q));
     int err = j->err;
     if (err == 0) {
-        err = j->o.is_existing ? finish_existing(j, &level) : refuse_second_life(j);
+        err = j->opts.is_existing ? finish_existing(j, &compat_version) : reject_if_bootstrapped(j);
     }
     if (err != 0) {
         buf_append_slice(error, buf_slice(&j->error));
@@ -305,13 +305,13 @@ int join_finish(struct join *j, struct join_result *out, struct buf *error)
     }
     *out = (struct join_result){
         .member_id = membership_find_name(&j->local, j->name)->id,
-        .cluster_id = j->o.is_existing ? j->cluster_id : membership_cluster_id(&j->local),
-        .level = level,
+        .cluster_id = j->opts.is_existing ? j->cluster_id : membership_cluster_id(&j->local),
+        .compat_version = compat_version,
         .members = j->local,
     };
     membership_init(&j->local);
     membership_init(&out->remotes);
-    if (j->o.is_existing) {
+    if (j->opts.is_existing) {
         out->remotes = j->remotes;
         membership_init(&j->remotes);
     }

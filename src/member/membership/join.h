@@ -8,7 +8,7 @@
  * Design      A state machine without I/O: it names the next page to ask, the caller brings the
  *             answer, until there is none left to ask.
  *
- *                 join_create -> (join_question -> ask -> join_answer)* -> join_finish
+ *                 join_create -> (join_question -> ask -> join_on_response)* -> join_finish
  *
  * new: /members of the others' URLs, the first good answer counts existing: the same, then /version
  * of every other member
@@ -20,7 +20,7 @@
 #ifndef MEMBER_JOIN_H
 #define MEMBER_JOIN_H
 
-#include "membership/initial.h"
+#include "membership/initial_cluster.h"
 #include "membership/version.h"
 
 enum { JOIN_TIMEOUT_NEW_MS = 1000, JOIN_TIMEOUT_EXISTING_MS = 10000 };
@@ -31,7 +31,7 @@ struct join_options {
     const char *initial_cluster; /* name=url,... */
     const char *token;
     const char *name;
-    const struct strs *advertised;       /* own peer URLs; only a new cluster compares them */
+    const struct strv *advertised;       /* own peer URLs; only a new cluster compares them */
     const struct url_resolver *resolver; /* NULL: compare the text */
     bool is_existing;
     bool has_discovery;
@@ -43,27 +43,28 @@ struct join_options {
 MUST_USE int join_create(const struct join_options *opts, struct join **out, struct buf *error);
 void join_destroy(struct join *j);
 
-struct join_question {
+struct join_request {
     const char *url; /* "http://10.0.0.2:2380"; the page is url + path; GET */
     const char *path;
     uint32_t timeout_ms;
 };
 
 /* False: nothing more to ask, finish.  The texts live until the answer. */
-bool join_question(const struct join *j, struct join_question *out);
+bool join_next_request(const struct join *j, struct join_request *out);
 
-struct join_reply {
+struct join_response {
     int err;             /* 0, or why there is no answer */
     uint64_t cluster_id; /* X-Etcd-Cluster-ID; 0: none that can be read */
     struct slice body;
 };
 
-void join_answer(struct join *j, const struct join_reply *reply);
+void join_on_response(struct join *j, const struct join_response *response);
 
 struct join_result {
     uint64_t member_id;
     uint64_t cluster_id;
-    enum level level;          /* at which to start: the cluster's; LEVEL_NEW for a new one */
+    enum compat_version
+        compat_version;        /* at which to start: the cluster's; COMPAT_LATEST for a new one */
     struct membership members; /* of the flags, with their ids */
     struct membership remotes; /* as the existing cluster has them; empty for a new one */
 };

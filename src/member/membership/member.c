@@ -23,8 +23,8 @@ void member_init(struct member *m)
 void member_deinit(struct member *m)
 {
     mem_free(m->name);
-    strs_deinit(&m->peer_urls);
-    strs_deinit(&m->client_urls);
+    strv_deinit(&m->peer_urls);
+    strv_deinit(&m->client_urls);
     *m = (struct member){.name = NULL};
 }
 
@@ -32,8 +32,8 @@ void member_copy(struct member *out, const struct member *from)
 {
     *out = (struct member){
         .id = from->id, .name = mem_strdup(from->name), .is_learner = from->is_learner};
-    strs_copy(&out->peer_urls, &from->peer_urls);
-    strs_copy(&out->client_urls, &from->client_urls);
+    strv_copy(&out->peer_urls, &from->peer_urls);
+    strv_copy(&out->client_urls, &from->client_urls);
 }
 
 /* ---- JSON out ---- */
@@ -44,7 +44,7 @@ static void put_raft_fields(struct buf *out, const struct member *m)
     if (m->peer_urls.count == 0) {
         buf_append_cstr(out, "null");
     } else {
-        strs_json(out, &m->peer_urls);
+        strv_json(out, &m->peer_urls);
     }
     if (m->is_learner) {
         buf_append_cstr(out, ",\"isLearner\":true");
@@ -62,7 +62,7 @@ static void put_attribute_fields(struct buf *out, const struct member *m, bool i
     }
     if (m->client_urls.count > 0) {
         buf_printf(out, "%s\"clientURLs\":", comma);
-        strs_json(out, &m->client_urls);
+        strv_json(out, &m->client_urls);
     }
 }
 
@@ -108,16 +108,16 @@ static bool parse_text(struct json_reader *r, struct buf *text)
     return true;
 }
 
-static void parse_strs(struct json_reader *r, struct strs *out)
+static void parse_strs(struct json_reader *r, struct strv *out)
 {
     struct buf text = BUF_INIT;
-    strs_deinit(out);
+    strv_deinit(out);
     if (json_array_begin(r)) {
         while (json_array_next(r)) {
             if (out->count == MEMBER_URLS_MAX) {
                 (void)json_fail(r, ERR_LIMIT);
             } else if (parse_text(r, &text)) {
-                strs_add(out, buf_slice(&text));
+                strv_add(out, buf_slice(&text));
             }
         }
     }
@@ -211,20 +211,20 @@ int member_context_parse(struct slice json, struct member_context *out)
 
 /* ---- id ---- */
 
-uint64_t member_id_compute(const struct strs *peer_urls, const char *token, int64_t unix_s)
+uint64_t member_id_compute(const struct strv *peer_urls, const char *token, int64_t unix_s)
 {
-    struct strs sorted;
+    struct strv sorted;
     struct buf text = BUF_INIT;
     uint8_t digest[SHA1_BYTES];
-    strs_copy(&sorted, peer_urls);
-    strs_sort(&sorted);
-    strs_join(&text, &sorted, "");
+    strv_copy(&sorted, peer_urls);
+    strv_sort(&sorted);
+    strv_join(&text, &sorted, "");
     buf_append_cstr(&text, token);
     if (unix_s >= 0) {
         buf_printf(&text, "%" PRId64, unix_s);
     }
     sha1(text.data, text.len, digest);
-    strs_deinit(&sorted);
+    strv_deinit(&sorted);
     buf_deinit(&text);
     return load_be64(digest);
 }

@@ -20,7 +20,7 @@
 #ifndef MEMBER_MEMBER_H
 #define MEMBER_MEMBER_H
 
-#include "base/strs.h"
+#include "base/strv.h"
 #include "raft/types.h"
 #include "schema/schema.h"
 
@@ -29,8 +29,8 @@ enum { MEMBER_URLS_MAX = 1024 };
 struct member {
     uint64_t id;
     char *name; /* "" until it has published itself: not started */
-    struct strs peer_urls;
-    struct strs client_urls;
+    struct strv peer_urls;
+    struct strv client_urls;
     bool is_learner;
 };
 
@@ -67,7 +67,7 @@ void member_promote_json(struct buf *out, uint64_t id);
 /* ---- ids ---- */
 
 /* token: the cluster's at bootstrap, "" for a member added at run time; unix_s < 0: no time. */
-uint64_t member_id_compute(const struct strs *peer_urls, const char *token, int64_t unix_s);
+uint64_t member_id_compute(const struct strv *peer_urls, const char *token, int64_t unix_s);
 
 /* ---- the list ---- */
 
@@ -124,7 +124,7 @@ MUST_USE int membership_conf_change_apply(struct membership *ms, const struct ra
 /* Published attributes.  ERR_RPC_MEMBER_NOT_FOUND: the member is removed, the update is ignored;
  * ERR_NOT_FOUND: it never was (etcd panics). */
 MUST_USE int membership_set_attributes(struct membership *ms, uint64_t id, const char *name,
-                                       const struct strs *client_urls);
+                                       const struct strv *client_urls);
 
 /* ---- guards of the API (peer-protocol 6.6) ---- */
 

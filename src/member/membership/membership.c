@@ -205,14 +205,14 @@ void membership_remove(struct membership *ms, uint64_t id)
 }
 
 /* Any of urls in use by a member other than except. */
-static bool url_is_used(const struct membership *ms, const struct strs *urls, uint64_t except)
+static bool url_is_used(const struct membership *ms, const struct strv *urls, uint64_t except)
 {
     for (size_t i = 0; i < ms->count; i++) {
         if (ms->members[i].id == except) {
             continue;
         }
         for (size_t k = 0; k < urls->count; k++) {
-            if (strs_contains(&ms->members[i].peer_urls, urls->items[k])) {
+            if (strv_contains(&ms->members[i].peer_urls, urls->items[k])) {
                 return true;
             }
         }
@@ -223,14 +223,14 @@ static bool url_is_used(const struct membership *ms, const struct strs *urls, ui
 static int check_add(const struct membership *ms, const struct raft_conf_change *cc,
                      const struct member_context *c, size_t max_learners)
 {
-    const struct member *there = membership_find(ms, cc->node_id);
+    const struct member *existing = membership_find(ms, cc->node_id);
     if (c->is_promote) {
-        if (there == NULL) {
+        if (existing == NULL) {
             return ERR_RPC_MEMBER_NOT_FOUND;
         }
-        return there->is_learner ? 0 : ERR_RPC_MEMBER_NOT_LEARNER;
+        return existing->is_learner ? 0 : ERR_RPC_MEMBER_NOT_LEARNER;
     }
-    if (there != NULL) {
+    if (existing != NULL) {
         return ERR_RPC_MEMBER_EXISTS;
     }
     if (url_is_used(ms, &c->member.peer_urls, 0)) {
@@ -281,24 +281,24 @@ int membership_conf_change_check(const struct membership *ms, const struct raft_
 static enum member_effect apply_context(struct membership *ms, const struct raft_conf_change *cc,
                                         struct member_context *c)
 {
-    struct member *there = membership_find(ms, cc->node_id);
+    struct member *existing = membership_find(ms, cc->node_id);
     if (cc->type == RAFT_CONF_UPDATE_NODE) {
-        if (there == NULL) {
+        if (existing == NULL) {
             return MEMBER_EFFECT_NONE;
         }
-        strs_deinit(&there->peer_urls);
-        there->peer_urls = c->member.peer_urls;
-        c->member.peer_urls = (struct strs){NULL, 0};
+        strv_deinit(&existing->peer_urls);
+        existing->peer_urls = c->member.peer_urls;
+        c->member.peer_urls = (struct strv){NULL, 0};
         return MEMBER_EFFECT_UPDATED;
     }
     if (c->is_promote) {
-        if (there == NULL) {
+        if (existing == NULL) {
             return MEMBER_EFFECT_NONE;
         }
-        there->is_learner = false;
+        existing->is_learner = false;
         return MEMBER_EFFECT_PROMOTED;
     }
-    ensure(there == NULL);
+    ensure(existing == NULL);
     (void)membership_add(ms, &c->member);
     member_init(&c->member);
     return MEMBER_EFFECT_ADDED;
@@ -327,7 +327,7 @@ int membership_conf_change_apply(struct membership *ms, const struct raft_conf_c
 }
 
 int membership_set_attributes(struct membership *ms, uint64_t id, const char *name,
-                              const struct strs *client_urls)
+                              const struct strv *client_urls)
 {
     struct member *m = membership_find(ms, id);
     if (m == NULL) {
@@ -337,11 +337,11 @@ int membership_set_attributes(struct membership *ms, uint64_t id, const char *na
         log_warn("skipped attributes update of removed member", LOG_HEX("updated-peer-id", id));
         return ERR_RPC_MEMBER_NOT_FOUND;
     }
-    struct strs urls;
-    strs_copy(&urls, client_urls);
+    struct strv urls;
+    strv_copy(&urls, client_urls);
     char *copy = mem_strdup(name);
     mem_free(m->name);
-    strs_deinit(&m->client_urls);
+    strv_deinit(&m->client_urls);
     m->name = copy;
     m->client_urls = urls;
     return 0;

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/json.h"
 
 enum { HTTP_OK = 200, HTTP_BAD_REQUEST = 400, HTTP_NOT_FOUND = 404 };
@@ -36,15 +36,15 @@ void member_list_json(struct buf *out, const struct membership *ms)
 }
 
 /* The bytes of the value that comes next. */
-static struct slice take_value(struct json_reader *r)
+static struct slice read_raw_value(struct json_reader *r)
 {
     const uint8_t *start = r->p;
     return json_skip(r) ? slice_make(start, (size_t)(r->p - start)) : SLICE_NULL;
 }
 
-static int take_member(struct json_reader *r, struct membership *ms)
+static int parse_member(struct json_reader *r, struct membership *ms)
 {
-    struct slice json = take_value(r);
+    struct slice json = read_raw_value(r);
     struct member m;
     if (json.data == NULL) {
         return ERR_MALFORMED;
@@ -75,7 +75,7 @@ int member_list_parse(struct slice json, struct membership *out)
     json_init(&r, json);
     if (err == 0 && json_array_begin(&r)) {
         while (err == 0 && json_array_next(&r)) {
-            err = take_member(&r, &ms);
+            err = parse_member(&r, &ms);
         }
     }
     if (err == 0) {
@@ -109,7 +109,7 @@ void member_versions_json(struct buf *out, const char *server, struct semver clu
     buf_append_byte(out, '}');
 }
 
-static void take_version(struct json_reader *r, char out[MEMBER_VERSION_TEXT_MAX])
+static void parse_version(struct json_reader *r, char out[MEMBER_VERSION_TEXT_MAX])
 {
     struct buf text = BUF_INIT;
     if (json_peek(r) == JSON_NULL) {
@@ -133,11 +133,11 @@ int member_versions_parse(struct slice json, struct member_versions *out)
     if (json_object_begin(&r)) {
         while (json_object_next(&r, &key)) {
             if (json_key_is(&key, "etcdserver")) {
-                take_version(&r, v.server);
+                parse_version(&r, v.server);
             } else if (json_key_is(&key, "etcdcluster")) {
-                take_version(&r, v.cluster);
+                parse_version(&r, v.cluster);
             } else if (json_key_is(&key, "storage")) {
-                take_version(&r, v.storage);
+                parse_version(&r, v.storage);
             } else {
                 (void)json_skip(&r);
             }
@@ -162,7 +162,7 @@ void member_hash_request_json(struct buf *out, int64_t rev)
     }
 }
 
-static void take_header(struct json_reader *r, struct member_hash *h)
+static void parse_header(struct json_reader *r, struct member_hash *h)
 {
     struct buf key = BUF_INIT;
     if (json_object_begin(r)) {
@@ -177,11 +177,11 @@ static void take_header(struct json_reader *r, struct member_hash *h)
     buf_deinit(&key);
 }
 
-static void take_hash_field(struct json_reader *r, const struct buf *key, struct member_hash *h)
+static void parse_hash_field(struct json_reader *r, const struct buf *key, struct member_hash *h)
 {
     uint64_t hash = 0;
     if (json_key_is(key, "header")) {
-        take_header(r, h);
+        parse_header(r, h);
     } else if (json_key_is(key, "hash")) {
         if (json_u64(r, &hash) && hash > UINT32_MAX) {
             (void)json_fail(r, ERR_MALFORMED);
@@ -204,7 +204,7 @@ static int hash_parse(struct slice json, struct member_hash *out)
     json_init(&r, json);
     if (json_object_begin(&r)) {
         while (json_object_next(&r, &key)) {
-            take_hash_field(&r, &key, &h);
+            parse_hash_field(&r, &key, &h);
         }
     }
     buf_deinit(&key);
@@ -218,7 +218,7 @@ static int hash_parse(struct slice json, struct member_hash *out)
     return err;
 }
 
-int member_hash_answer(unsigned status, struct slice body, struct member_hash *out)
+int member_hash_response_parse(unsigned status, struct slice body, struct member_hash *out)
 {
     if (status == HTTP_BAD_REQUEST && body_has(body, TEXT_COMPACTED)) {
         return ERR_RPC_COMPACTED;
@@ -226,7 +226,7 @@ int member_hash_answer(unsigned status, struct slice body, struct member_hash *o
     if (status == HTTP_BAD_REQUEST && body_has(body, TEXT_FUTURE)) {
         return ERR_RPC_FUTURE_REV;
     }
-    if (status == HTTP_BAD_REQUEST && body_has(body, MEMBER_HASH_BY_PROGRESS)) {
+    if (status == HTTP_BAD_REQUEST && body_has(body, MEMBER_HASH_NOT_COMPARABLE)) {
         return ERR_AGAIN;
     }
     if (status == HTTP_PRECONDITION && body_has(body, TEXT_CLUSTER_ID)) {
@@ -237,7 +237,7 @@ int member_hash_answer(unsigned status, struct slice body, struct member_hash *o
 
 /* ---- /members/promote ---- */
 
-int member_promote_answer(unsigned status, struct slice body, struct membership *out)
+int member_promote_response_parse(unsigned status, struct slice body, struct membership *out)
 {
     switch (status) {
     case HTTP_OK: return member_list_parse(body, out) == 0 ? 0 : ERR_AGAIN;

@@ -7,7 +7,7 @@
  *             wrong, old or hostile.
  * Design      Writers append Go's exact bytes; readers take any order and case of keys, skip what
  *             they do not know, and bound every list. The other half, what this member's pages
- *             answer, is in peer/pages.
+ *             answer, is in peer/endpoints.
  * Ownership   Writers append to the caller's buf; what is read owns its memory. Thread any.
  * Limits      SCHEMA_MEMBERS_MAX members, MEMBER_URLS_MAX URLs each, MEMBER_BODY_MAX bytes.
  * Failure     ERR_MALFORMED, ERR_LIMIT; ERR_RPC_* where a peer's refusal has a meaning.
@@ -39,7 +39,7 @@ struct member_versions {
     char storage[MEMBER_VERSION_TEXT_MAX]; /* "" below 3.6, "unknown" when it cannot be found */
 };
 
-/* cluster, storage: none = not decided, unknown.  has_storage: the level's (level_rules). */
+/* cluster, storage: none = not decided, unknown.  has_storage: the level's (compat_rules). */
 void member_versions_json(struct buf *out, const char *server, struct semver cluster,
                           bool has_storage, struct semver storage);
 MUST_USE int member_versions_parse(struct slice json, struct member_versions *out);
@@ -47,28 +47,30 @@ MUST_USE int member_versions_parse(struct slice json, struct member_versions *ou
 /* ---- /members/hashkv ---- */
 
 /* The refusal of a hash that must not be compared (mvcc/hash.h); etcd takes it for no answer. */
-#define MEMBER_HASH_BY_PROGRESS                                                                    \
+#define MEMBER_HASH_NOT_COMPARABLE                                                                 \
     "no key lives at this revision: its hash depends on how far a member has compacted"
 
 struct member_hash {
     int64_t rev; /* newest of the member when it was asked */
     uint32_t hash;
-    int64_t compact_rev; /* -1: never compacted */
-    int64_t hash_rev;    /* hashed up to; 0 from 3.5, which does not say it */
-    bool is_by_progress; /* own ones only: no other member's is to be held against it */
+    int64_t compact_rev;        /* -1: never compacted */
+    int64_t hash_rev;           /* hashed up to; 0 from 3.5, which does not say it */
+    bool depends_on_compaction; /* own ones only: no other member's is to be held against it */
 };
 
 void member_hash_request_json(struct buf *out, int64_t rev);
 /* What a peer answered: ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV, ERR_RPC_CLUSTER_ID_MISMATCH;
- * ERR_AGAIN: no key lives there, its hash says nothing (MEMBER_HASH_BY_PROGRESS); ERR_MALFORMED for
+ * ERR_AGAIN: no key lives there, its hash says nothing (MEMBER_HASH_NOT_COMPARABLE); ERR_MALFORMED for
  * anything else that is no hash. */
-MUST_USE int member_hash_answer(unsigned status, struct slice body, struct member_hash *out);
+MUST_USE int member_hash_response_parse(unsigned status, struct slice body,
+                                        struct member_hash *out);
 
 /* ---- /members/promote/{id} ---- */
 
 /* The leader's answer to a forwarded promotion: the new list, or ERR_RPC_MEMBER_NOT_FOUND,
  * ERR_RPC_MEMBER_NOT_LEARNER, ERR_RPC_LEARNER_NOT_READY: final;
  * ERR_AGAIN: anything else, the next URL may do better. */
-MUST_USE int member_promote_answer(unsigned status, struct slice body, struct membership *out);
+MUST_USE int member_promote_response_parse(unsigned status, struct slice body,
+                                           struct membership *out);
 
 #endif

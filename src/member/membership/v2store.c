@@ -68,22 +68,22 @@ static void put_member(struct writer *w, const struct member *m)
 }
 
 /* Go writes maps in the order of their keys as text. */
-static struct strs ids_as_text(const struct membership *ms, bool removed)
+static struct strv ids_as_text(const struct membership *ms, bool removed)
 {
-    struct strs out = {NULL, 0};
+    struct strv out = {NULL, 0};
     size_t n = removed ? ms->removed_count : ms->count;
     for (size_t i = 0; i < n; i++) {
         char id[SCHEMA_ID_KEY_MAX];
         size_t len = schema_id_key(removed ? ms->removed[i] : ms->members[i].id, id);
-        strs_add(&out, slice_make(id, len));
+        strv_add(&out, slice_make(id, len));
     }
-    strs_sort(&out);
+    strv_sort(&out);
     return out;
 }
 
 static void put_members(struct writer *w, const struct membership *ms)
 {
-    struct strs ids = ids_as_text(ms, false);
+    struct strv ids = ids_as_text(ms, false);
     buf_append_cstr(w->out, "\"members\":");
     put_node(w, "/0/members", w->index + 1, SLICE_LIT(""));
     buf_append_byte(w->out, '{');
@@ -94,12 +94,12 @@ static void put_members(struct writer *w, const struct membership *ms)
         put_member(w, membership_find(ms, id));
     }
     buf_append_cstr(w->out, "}}");
-    strs_deinit(&ids);
+    strv_deinit(&ids);
 }
 
 static void put_removed(struct writer *w, const struct membership *ms)
 {
-    struct strs ids = ids_as_text(ms, true);
+    struct strv ids = ids_as_text(ms, true);
     buf_append_cstr(w->out, "\"removed_members\":");
     put_node(w, "/0/removed_members", w->index + 1, SLICE_LIT(""));
     buf_append_byte(w->out, '{');
@@ -108,7 +108,7 @@ static void put_removed(struct writer *w, const struct membership *ms)
         put_leaf(w, "/0/removed_members", ids.items[i], ++w->index, SLICE_LIT(""));
     }
     buf_append_cstr(w->out, "}}");
-    strs_deinit(&ids);
+    strv_deinit(&ids);
 }
 
 static void put_cluster_dir(struct writer *w, const struct membership *ms, struct semver version)
@@ -154,7 +154,7 @@ struct walker {
     struct json_reader r;
     struct v2store *out;
     struct buf path[PATH_MAX_NAMES];
-    struct strs with_raft; /* ids whose raftAttributes were seen */
+    struct strv with_raft; /* ids whose raftAttributes were seen */
     bool stops_at_user_data;
     bool has_user_data;
 };
@@ -167,7 +167,7 @@ static bool path_is(const struct walker *w, int level, const char *name)
 static void read_node(struct walker *w, int depth);
 
 /* The attributes of one member: a JSON text of its own. */
-static int take_member_leaf(struct walker *w, struct slice value)
+static int parse_member_leaf(struct walker *w, struct slice value)
 {
     struct membership *ms = &w->out->membership;
     bool is_raft = path_is(w, 3, "raftAttributes");
@@ -192,12 +192,12 @@ static int take_member_leaf(struct walker *w, struct slice value)
         return ERR_MALFORMED;
     }
     if (is_raft) {
-        strs_add(&w->with_raft, buf_slice(&w->path[2]));
+        strv_add(&w->with_raft, buf_slice(&w->path[2]));
     }
     return 0;
 }
 
-static int take_removed(struct walker *w)
+static int parse_removed(struct walker *w)
 {
     uint64_t id;
     struct membership *ms = &w->out->membership;
@@ -212,14 +212,14 @@ static int take_removed(struct walker *w)
 }
 
 /* A node at depth (number of names) ended. */
-static void take_node(struct walker *w, int depth, bool is_dir, struct slice value)
+static void visit_node(struct walker *w, int depth, bool is_dir, struct slice value)
 {
     int err = 0;
     bool is_cluster = depth > 0 && path_is(w, 0, "0");
     if (is_cluster && depth == 4 && path_is(w, 1, "members") && !is_dir) {
-        err = take_member_leaf(w, value);
+        err = parse_member_leaf(w, value);
     } else if (is_cluster && depth == 3 && path_is(w, 1, "removed_members")) {
-        err = take_removed(w);
+        err = parse_removed(w);
     } else if (is_cluster && depth == 2 && path_is(w, 1, "version") && !is_dir) {
         err = semver_parse(value, &w->out->cluster_version);
     }
@@ -268,7 +268,7 @@ static void read_node(struct walker *w, int depth)
         }
     }
     if (w->r.err == 0) {
-        take_node(w, depth, is_dir, buf_slice(&value));
+        visit_node(w, depth, is_dir, buf_slice(&value));
     }
     buf_deinit(&key);
     buf_deinit(&value);
@@ -311,12 +311,12 @@ static int walk(struct walker *w, struct slice json)
     for (int i = 0; i < PATH_MAX_NAMES; i++) {
         buf_deinit(&w->path[i]);
     }
-    strs_deinit(&w->with_raft);
+    strv_deinit(&w->with_raft);
     return err;
 }
 
 /* An id that is both (no etcd writes that) counts as a member. */
-static void settle_removed(struct membership *ms)
+static void dedupe_removed(struct membership *ms)
 {
     size_t n = 0;
     for (size_t i = 0; i < ms->removed_count; i++) {
@@ -337,7 +337,7 @@ int v2store_decode(struct slice json, struct v2store *out)
         membership_deinit(&store.membership);
         return err;
     }
-    settle_removed(&store.membership);
+    dedupe_removed(&store.membership);
     membership_check(&store.membership);
     *out = store;
     return 0;

@@ -22,7 +22,7 @@ static int parse_server(const char *text, struct semver *out)
                                                        : ERR_MALFORMED;
 }
 
-static bool server_version(const struct member_answer *a, struct semver *out)
+static bool server_version(const struct member_version_info *a, struct semver *out)
 {
     if (parse_server(a->versions.server, out) != 0) {
         log_warn("failed to parse server version of remote member",
@@ -49,21 +49,21 @@ int version_target_parse(struct slice text, struct semver *out)
 }
 
 int version_downgrade_check(struct semver cluster, struct semver target,
-                            const struct schema_downgrade *job)
+                            const struct schema_downgrade *downgrade)
 {
     /* Below 3.5 there is no level to go to. */
-    if (!is_one_below(cluster, target) || target.minor < LEVEL_3_5) {
+    if (!is_one_below(cluster, target) || target.minor < COMPAT_3_5) {
         return ERR_RPC_DOWNGRADE_INVALID;
     }
-    return job->enabled ? ERR_RPC_DOWNGRADE_IN_PROGRESS : 0;
+    return downgrade->enabled ? ERR_RPC_DOWNGRADE_IN_PROGRESS : 0;
 }
 
 /* ---- levels ---- */
 
-static bool is_cluster_fit(const struct member_answer *a, struct semver cluster)
+static bool is_cluster_supported(const struct member_version_info *a, struct semver cluster)
 {
     const struct semver min = {3, 0, 0};
-    const struct semver max = level_rules(LEVEL_NEW)->version;
+    const struct semver max = compat_rules(COMPAT_LATEST)->version;
     char low[SEMVER_TEXT_MAX], high[SEMVER_TEXT_MAX];
     semver_format(min, low);
     semver_format(max, high);
@@ -86,11 +86,12 @@ static bool is_cluster_fit(const struct member_answer *a, struct semver cluster)
 
 /* The others' cluster version is what the newcomer must be able to speak; while it is undecided
  * (3.0.0) the lowest of them shows what it will be. */
-int version_join_level(const struct member_answer *others, size_t count, enum level *out)
+int version_join_level(const struct member_version_info *others, size_t count,
+                       enum compat_version *out)
 {
     struct semver highest = {0}, low = {0}, high = {0}, v;
     for (size_t i = 0; i < count; i++) {
-        const struct member_answer *a = &others[i];
+        const struct member_version_info *a = &others[i];
         if (!a->is_known) {
             continue;
         }
@@ -100,7 +101,7 @@ int version_join_level(const struct member_answer *others, size_t count, enum le
                      LOG_STR("remote-member-cluster-version", a->versions.cluster));
             continue;
         }
-        if (!is_cluster_fit(a, v)) {
+        if (!is_cluster_supported(a, v)) {
             return ERR_VERSION;
         }
         highest = semver_compare(v, highest) > 0 ? v : highest;
@@ -112,8 +113,8 @@ int version_join_level(const struct member_answer *others, size_t count, enum le
     if (semver_is_none(highest)) {
         return ERR_VERSION;
     }
-    bool is_misled = semver_is_misled(highest, low, high);
-    bool goes_by_servers = semver_is_undecided(highest) && !semver_is_none(low);
-    *out = level_lowest(is_misled ? high : goes_by_servers ? low : highest);
+    bool is_misled = semver_is_misdetected(highest, low, high);
+    bool uses_server_versions = semver_is_undecided(highest) && !semver_is_none(low);
+    *out = compat_lowest(is_misled ? high : uses_server_versions ? low : highest);
     return 0;
 }

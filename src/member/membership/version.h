@@ -16,7 +16,7 @@
 #include "membership/peer_body.h"
 
 /* What one member said, or that nothing is known of it. */
-struct member_answer {
+struct member_version_info {
     uint64_t id;
     bool is_known;
     struct member_versions versions;
@@ -28,12 +28,13 @@ struct member_answer {
 MUST_USE int version_target_parse(struct slice text, struct semver *out);
 /* ERR_RPC_DOWNGRADE_INVALID: not one minor below; ERR_RPC_DOWNGRADE_IN_PROGRESS. */
 MUST_USE int version_downgrade_check(struct semver cluster, struct semver target,
-                                     const struct schema_downgrade *job);
+                                     const struct schema_downgrade *downgrade);
 
 /* ---- levels ---- */
 
 /* At which level a member joins a cluster whose others said this: the cluster's.  ERR_VERSION:
  * "incompatible with current running cluster". */
-MUST_USE int version_join_level(const struct member_answer *others, size_t count, enum level *out);
+MUST_USE int version_join_level(const struct member_version_info *others, size_t count,
+                                enum compat_version *out);
 
 #endif

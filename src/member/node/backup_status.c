@@ -18,75 +18,74 @@ static void add_if(struct backup_report *r, enum backup_problem_id id, const cha
     }
 }
 
-static void add_uploader_problems(const struct assembly_backup *b,
-                                  const struct backup_ship_stats *st, struct backup_report *r)
+static void add_uploader_problems(const struct node_backup *b,
+                                  const struct backup_uploader_stats *st, struct backup_report *r)
 {
-    bool is_verified_since = r->word.check.time_s > b->check_problem_s;
+    bool is_verified_since = r->state.verification.time_s > b->check_problem_s;
     add_if(r, BACKUP_PROBLEM_LOG_FAILING, st->log_error);
     add_if(r, BACKUP_PROBLEM_BASE_FAILING, st->base_error);
     add_if(r, BACKUP_PROBLEM_VERIFICATION_BLOCKED, is_verified_since ? "" : b->check_problem);
-    add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->audit.damage);
-    add_if(r, BACKUP_PROBLEM_TIMELINE_CONFLICT, b->audit.conflict);
-    add_if(r, BACKUP_PROBLEM_OBJECT_REJECTED, b->audit.rejected);
+    add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->presence_check.corruption);
+    add_if(r, BACKUP_PROBLEM_TIMELINE_CONFLICT, b->presence_check.conflict);
+    add_if(r, BACKUP_PROBLEM_OBJECT_REJECTED, b->presence_check.rejected);
     if (st->lacks_key) {
         backup_report_add(r, BACKUP_PROBLEM_KEY_MISSING, SLICE_NULL);
     }
-    if (b->prove.lacks_majority) {
+    if (b->quorum_check.lacks_majority) {
         add_if(r, BACKUP_PROBLEM_VERIFICATION_BLOCKED,
                "no majority of the members returned the same hash");
     }
-    if (st->has_point && r->word.check.time_s == 0 && st->uploading_ms > UNVERIFIED_MS) {
+    if (st->has_point && r->state.verification.time_s == 0 && st->uploading_ms > UNVERIFIED_MS) {
         add_if(r, BACKUP_PROBLEM_VERIFICATION_OLD, "it was never verified");
     }
 }
 
-static void add_key_mismatch(const struct assembly_backup *b, struct backup_report *r)
+static void add_key_mismatch(const struct node_backup *b, struct backup_report *r)
 {
-    for (size_t i = 0; i < b->turn.peer_count; i++) {
-        const struct turn_peer *p = &b->turn.peers[i];
-        if (p->has_word && p->word.recipients_id != 0 &&
-            p->word.recipients_id != b->turn.recipients_id) {
+    for (size_t i = 0; i < b->election.peer_count; i++) {
+        const struct election_peer *p = &b->election.peers[i];
+        if (p->has_state && p->state.recipients_id != 0 &&
+            p->state.recipients_id != b->election.recipients_id) {
             add_if(r, BACKUP_PROBLEM_ENCRYPTION_MISMATCH,
-                   b->readers == NULL ? "this member uploads plaintext"
-                                      : "the certificates differ");
+                   b->recipients == NULL ? "this member uploads plaintext"
+                                         : "the certificates differ");
         }
-        if (p->has_word && !backup_trust_accepts(&b->trust, p->word.auth_key_id)) {
+        if (p->has_state && !backup_trust_accepts(&b->trust, p->state.auth_key_id)) {
             add_if(r, BACKUP_PROBLEM_KEY_MISMATCH,
-                   p->word.auth_key_id == 0 ? "that member has no authentication key"
-                                            : "that member signs with a key that this one lacks");
+                   p->state.auth_key_id == 0 ? "that member has no authentication key"
+                                             : "that member signs with a key that this one lacks");
         }
     }
 }
 
-static void own_report(const struct assembly_backup *b, struct backup_report *r)
+static void own_report(const struct node_backup *b, struct backup_report *r)
 {
     const struct core *core = driver_core(b->driver);
     const struct member *m = membership_find(core_members(core), core_member_id(core));
-    struct backup_ship_stats st;
-    backup_ship_stats(b->ship, &st);
+    struct backup_uploader_stats st;
+    backup_uploader_stats(b->uploader, &st);
     *r = (struct backup_report){.name = slice_cstr(m != NULL ? m->name : ""),
                                 .url = slice_cstr(b->store->url),
                                 .interval_ms = b->interval_ms,
-                                .access_age_ms = backup_survey_age_ms(&b->survey),
-                                .base_s = st.image_s};
+                                .access_age_ms = backup_probe_age_ms(&b->probe),
+                                .base_s = st.base_s};
     r->location = b->store->location != NULL ? slice_cstr(b->store->location) : r->url;
-    assembly_turn_word(&b->turn, &r->word);
-    if (st.is_shipping) {
+    node_election_state(&b->election, &r->state);
+    if (st.is_uploading) {
         /* The uploader notices a swap only with its next tick. */
-        if (b->survey.swaps > 0 &&
-            env_mono_ms(b->survey.env) - b->survey.swap_ms < st.uploading_ms) {
-            r->word.has_point = false;
+        if (b->probe.swaps > 0 && env_mono_ms(b->probe.env) - b->probe.swap_ms < st.uploading_ms) {
+            r->state.has_point = false;
         }
         add_uploader_problems(b, &st, r);
-    } else if (r->word.is_failing && !b->survey.is_failing) {
+    } else if (r->state.is_failing && !b->probe.is_failing) {
         /* It passes the access check, but has just handed over because its uploads failed. */
         backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS,
                           slice_cstr(st.log_error[0] != '\0' ? st.log_error : st.base_error));
     }
-    if (b->survey.is_failing) {
-        backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS, slice_cstr(b->survey.error));
+    if (b->probe.is_failing) {
+        backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS, slice_cstr(b->probe.error));
     }
-    if (b->store->lacks_conditions || b->survey.probes_stored > 1) {
+    if (b->store->lacks_conditional_put || b->probe.probes_stored > 1) {
         backup_report_add(r, BACKUP_PROBLEM_NO_CONDITIONS, SLICE_NULL);
     }
     add_key_mismatch(b, r);
@@ -94,84 +93,84 @@ static void own_report(const struct assembly_backup *b, struct backup_report *r)
     if (st.has_vanished) {
         backup_report_add(r, BACKUP_PROBLEM_TIMELINE_VANISHED, SLICE_NULL);
     }
-    if (b->survey.is_superseded) {
+    if (b->probe.is_superseded) {
         backup_report_add(r, BACKUP_PROBLEM_SUPERSEDED, SLICE_NULL);
     }
 }
 
-static void act(struct assembly_backup *b, uint64_t requests)
+static void handle_requests(struct node_backup *b, uint64_t requests)
 {
-    if (b->is_leaving) {
+    if (b->is_draining) {
         return;
     }
     if ((requests & BACKUP_REQUEST_UPLOAD) != 0) {
-        backup_ship_hurry(b->ship);
+        backup_uploader_flush(b->uploader);
     }
     if ((requests & BACKUP_REQUEST_ACCESS) != 0) {
-        backup_survey_refresh(&b->survey);
+        backup_probe_refresh(&b->probe);
     }
 }
 
-bool assembly_backup_word(struct assembly_backup *b, struct slice request, struct buf *out)
+bool node_backup_peer_report(struct node_backup *b, struct slice request, struct buf *out)
 {
     struct backup_report r;
-    if (b->ship == NULL) {
-        buf_append_cstr(out, TURN_NOT_CONFIGURED);
+    if (b->uploader == NULL) {
+        buf_append_cstr(out, ELECTION_NOT_CONFIGURED);
         return false;
     }
     own_report(b, &r);
     if (request.len == 0) { /* 0.2.0 rejects anything longer than the election state */
-        backup_word_encode(&r.word, out);
+        backup_member_state_encode(&r.state, out);
     } else {
         backup_report_encode(&r, out);
-        act(b, request.data[0]);
+        handle_requests(b, request.data[0]);
     }
     return true;
 }
 
-bool assembly_backup_evaluate(const struct assembly_backup *b, struct assembly_backup_status *out)
+bool node_backup_evaluate(const struct node_backup *b, struct node_backup_status *out)
 {
-    if (b->ship == NULL) {
+    if (b->uploader == NULL) {
         return false;
     }
     own_report(b, &out->reports[0]);
-    size_t count = 1 + assembly_turn_reports(&b->turn, out->reports + 1);
+    size_t count = 1 + node_election_reports(&b->election, out->reports + 1);
     backup_status_evaluate(out->reports, count, false, &out->status);
     return true;
 }
 
-bool assembly_backup_status(struct assembly_backup *b, uint64_t requests, struct buf *out)
+bool node_backup_status(struct node_backup *b, uint64_t requests, struct buf *out)
 {
-    if (b->ship == NULL) {
+    if (b->uploader == NULL) {
         return false;
     }
-    struct assembly_backup_status *s = mem_alloc(sizeof(*s));
-    (void)assembly_backup_evaluate(b, s);
+    struct node_backup_status *s = mem_alloc(sizeof(*s));
+    (void)node_backup_evaluate(b, s);
     backup_status_encode(&s->status, out);
     mem_free(s);
-    act(b, requests);
-    if (requests != 0 && !b->is_leaving) {
-        assembly_turn_forward(&b->turn, requests);
+    handle_requests(b, requests);
+    if (requests != 0 && !b->is_draining) {
+        node_election_forward(&b->election, requests);
     }
     return true;
 }
 
-void assembly_backup_checked(struct assembly_backup *b, const char *problem)
+void node_backup_verified(struct node_backup *b, const char *problem)
 {
-    struct backup_ship_stats st;
-    if (b->ship != NULL) {
-        backup_ship_stats(b->ship, &st);
+    struct backup_uploader_stats st;
+    if (b->uploader != NULL) {
+        backup_uploader_stats(b->uploader, &st);
         (void)snprintf(b->check_problem, sizeof(b->check_problem), "%s", problem);
         b->check_problem_s = st.point_s;
-        backup_audit_hurry(&b->audit);
+        backup_presence_check_refresh(&b->presence_check);
     }
 }
 
-void assembly_backup_collect_problems(const struct assembly_backup *b, struct metrics *m)
+void node_backup_collect_problems(const struct node_backup *b, struct metrics *m)
 {
-    struct assembly_backup_status *s = mem_alloc(sizeof(*s));
+    struct node_backup_status *s = mem_alloc(sizeof(*s));
     size_t counts[BACKUP_PROBLEM_COUNT] = {0};
-    if (assembly_backup_evaluate(b, s)) {
+    if (node_backup_evaluate(b, s)) {
         for (size_t i = 0; i < s->status.count; i++) {
             counts[s->status.findings[i].id]++;
         }

@@ -36,7 +36,7 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
 {
     const struct core *core = driver_core(driver);
     const struct driver_stats *stats = driver_stats(driver);
-    uint64_t stalled_ms = core_disk_hangs_ms(core);
+    uint64_t stalled_ms = core_disk_stall_ms(core);
     if (stalled_ms > 0) {
         condition_raise(set, CONDITION_DISK_STALLED, "no write has completed for %" PRIu64 " s",
                         stalled_ms / 1000);
@@ -49,11 +49,11 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
     condition_raise_if(set, CONDITION_DISK_NEARLY_FULL,
                        core_disk_is_full(core) && !set->is_active[CONDITION_DISK_FULL]);
     condition_raise_if(set, CONDITION_WAL_SEGMENT_MISSING, stats->has_lost_wal_segment);
-    if (driver_is_damaged(driver)) {
+    if (driver_has_unrepaired_pages(driver)) {
         condition_raise(set, CONDITION_CORRUPT_PAGES_UNREPAIRED,
                         "use another member and restart this one");
     }
-    condition_raise_if(set, CONDITION_CORRUPT_PAGES_FOUND, stats->damaged_runs > 0);
+    condition_raise_if(set, CONDITION_CORRUPT_PAGES_FOUND, stats->corrupt_pages > 0);
     condition_raise_if(set, CONDITION_DATA_DIVERGED, core_is_diverged(core));
     condition_raise_if(set, CONDITION_WAL_CORRUPT, core_is_wal_corrupt(core));
     if (stats->wal_preallocation_err != 0 && stats->wal_preallocation_err != ERR_NO_SPACE) {
@@ -67,50 +67,50 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
 }
 
 /* A snapshot needs space for a second database, so it can fail on a disk that is far from full. */
-static void collect_snapshot(const struct assembly *a, struct condition_set *set)
+static void collect_snapshot(const struct node *n, struct condition_set *set)
 {
     struct core_status st;
-    core_status(driver_core(a->parts.driver), &st);
-    int err = peer_snapshot_save_error(a->parts.transport, st.applied);
+    core_status(driver_core(n->parts.driver), &st);
+    int err = peer_snapshot_save_error(n->parts.transport, st.applied);
     if (err != 0) {
         condition_raise(set, CONDITION_SNAPSHOT_SAVE_FAILING, "%s", err_text(err));
     }
 }
 
 /* A member without a name has never been started, which `doctor` reports by itself. */
-static void collect_peers(const struct assembly *a, struct condition_set *set)
+static void collect_peers(const struct node *n, struct condition_set *set)
 {
-    const struct membership *members = core_members(driver_core(a->parts.driver));
-    if (env_mono_ms(a->config.env) < a->peers_changed_ms + PEER_SETTLE_MS) {
+    const struct membership *members = core_members(driver_core(n->parts.driver));
+    if (env_mono_ms(n->config.env) < n->peers_changed_ms + PEER_SETTLE_MS) {
         return;
     }
     for (size_t i = 0; i < members->count; i++) {
         const struct member *m = &members->members[i];
         struct peer_status st;
-        if (m->name[0] != '\0' && peer_status(a->parts.transport, m->id, &st) == 0 &&
+        if (m->name[0] != '\0' && peer_status(n->parts.transport, m->id, &st) == 0 &&
             !st.is_active) {
             condition_raise(set, CONDITION_PEER_UNREACHABLE, "from %s to %s: %s",
-                            a->config.driver.name, m->name,
-                            st.trouble[0] != '\0' ? st.trouble : "no response");
+                            n->config.driver.name, m->name,
+                            st.last_error[0] != '\0' ? st.last_error : "no response");
         }
     }
 }
 
 /* The backup has its own table of causes (backup/problems.def). The detail is the most severe one. */
-static void collect_backup(const struct assembly *a, struct condition_set *set)
+static void collect_backup(const struct node *n, struct condition_set *set)
 {
-    struct assembly_backup_status *s = mem_alloc(sizeof(*s));
-    if (assembly_backup_evaluate(&a->backup, s) && s->status.severity >= BACKUP_WARNING) {
+    struct node_backup_status *s = mem_alloc(sizeof(*s));
+    if (node_backup_evaluate(&n->backup, s) && s->status.severity >= BACKUP_WARNING) {
         condition_raise(set, CONDITION_BACKUP_PROBLEM, "%s",
                         backup_problems[s->status.findings[0].id].summary);
     }
     mem_free(s);
 }
 
-void assembly_conditions(void *arg, struct condition_set *set)
+void node_conditions(void *arg, struct condition_set *set)
 {
-    const struct assembly *a = arg;
-    struct driver *driver = a->parts.driver;
+    const struct node *n = arg;
+    struct driver *driver = n->parts.driver;
     if (driver_lost_files(driver) != NULL) { /* the rest of its state is frozen or a consequence */
         condition_raise(set, CONDITION_DATA_FILES_LOST, "%s", driver_lost_files(driver));
         condition_raise_if(set, CONDITION_DATA_DIVERGED, core_is_diverged(driver_core(driver)));
@@ -118,18 +118,18 @@ void assembly_conditions(void *arg, struct condition_set *set)
     }
     collect_alarms(driver_core(driver), set);
     collect_raft(driver_core(driver), set);
-    if (core_is_diverged(driver_core(driver)) && a->mend.noted != REPAIR_NOTE_DIVERGED) {
+    if (core_is_diverged(driver_core(driver)) && n->page_repair.marker != RESYNC_MARKER_DIVERGED) {
         condition_raise(set, CONDITION_DATA_DIVERGED,
                         "do not restart it yet: this is not recorded on its disk, so a restart "
                         "would serve the data again. Free space on the disk");
     }
     collect_storage(driver, set);
-    collect_snapshot(a, set);
-    collect_peers(a, set);
-    collect_backup(a, set);
-    condition_raise_if(set, CONDITION_DATA_DISPUTED, a->compare.is_disputed);
-    condition_raise_if(set, CONDITION_CPU_STARVED, driver_starves(driver));
-    if (a->config.events->on_conditions != NULL) {
-        a->config.events->on_conditions(a->config.arg, set);
+    collect_snapshot(n, set);
+    collect_peers(n, set);
+    collect_backup(n, set);
+    condition_raise_if(set, CONDITION_DATA_DISPUTED, n->divergence.is_disputed);
+    condition_raise_if(set, CONDITION_CPU_STARVED, driver_is_cpu_starved(driver));
+    if (n->config.events->on_conditions != NULL) {
+        n->config.events->on_conditions(n->config.arg, set);
     }
 }

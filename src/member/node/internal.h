@@ -9,76 +9,76 @@
 #include "node/backup.h"
 #include "integrity/divergence_check.h"
 #include "integrity/page_repair.h"
-#include "net/ask.h"
-#include "peer/pages.h"
+#include "net/http_request.h"
+#include "peer/endpoints.h"
 #include "peer/peer.h"
 #include "net/server.h"
 
 enum {
-    ASSEMBLY_ASKS_MAX = 2 * RAFT_MEMBERS_MAX,
-    ASSEMBLY_DOORS_MAX = 2 * ASSEMBLY_URLS_MAX,
+    NODE_VERSION_REQUESTS_MAX = 2 * RAFT_MEMBERS_MAX,
+    NODE_LISTENERS_MAX = 2 * NODE_URLS_MAX,
 };
 
 /* A question of the version round. */
-struct assembly_version_ask {
-    struct assembly *owner;
-    struct net_ask *ask; /* NULL: answered */
-    struct core_version version;
+struct node_version_request {
+    struct node *owner;
+    struct net_request_handle *request; /* NULL: answered */
+    struct core_member_version version;
 };
 
-struct assembly {
-    struct assembly_config config;
-    struct assembly_parts parts;
-    enum assembly_stage stage;
+struct node {
+    struct node_config config;
+    struct node_parts parts;
+    enum node_stage stage;
     bool has_failed;
     bool is_clients_ended;
     bool is_peers_ended;
     bool is_backup_stopping;
     bool is_backup_ended;
-    bool is_mend_ended;
-    bool is_compare_ended;
-    struct assembly_backup backup;
-    struct assembly_mend mend;
-    struct assembly_compare compare;
+    bool is_repair_ended;
+    bool is_divergence_ended;
+    struct node_backup backup;
+    struct page_repair page_repair;
+    struct divergence_check divergence;
 
     /* Clients. */
-    struct web *web;
-    struct net_listener *doors[ASSEMBLY_DOORS_MAX]; /* where they wait until they are served */
-    size_t door_count;
+    struct httpapi *httpapi;
+    struct net_listener *listeners[NODE_LISTENERS_MAX]; /* where they wait until they are served */
+    size_t listener_count;
 
     /* Peers: an net_server of their own, served before clients are and while they are drained. */
-    struct net_server *peer_rpc;
-    struct net_ask_pool *pool;  /* of the service's questions */
-    struct service_peers asker; /* the service's way to ask */
-    struct assembly_version_ask asks[ASSEMBLY_ASKS_MAX];
-    size_t ask_count; /* of the version round */
-    size_t asks_open;
+    struct net_server *peer_server;
+    struct net_conn_pool *pool;       /* of the service's questions */
+    struct service_peers peer_client; /* the service's way to ask */
+    struct node_version_request version_requests[NODE_VERSION_REQUESTS_MAX];
+    size_t version_count; /* of the version round */
+    size_t versions_pending;
     uint64_t peers_changed_ms; /* the start, or when a peer last connected or disconnected */
-    void (*on_peers_ended)(void *arg); /* of assembly_peers_stop */
+    void (*on_peers_ended)(void *arg); /* of node_peers_stop */
 };
 
 /* listen.c */
-MUST_USE int assembly_listen_peers(const struct assembly_config *c, struct net_server *net,
-                                   const struct peer_transport *transport, char *text);
-void assembly_doors_hold(struct assembly *a, bool is_held);
+MUST_USE int node_listen_peers(const struct node_config *c, struct net_server *net,
+                               const struct peer_transport *transport, char *text);
+void node_listeners_pause(struct node *n, bool is_paused);
 /* "serving client traffic ...", for each of them. */
-void assembly_doors_tell(const struct assembly *a);
+void node_listeners_log(const struct node *n);
 
 /* peers.c: the driver's hooks; their arg is the assembly. */
-void assembly_hooks_set(struct driver_config *dc);
+void node_hooks_set(struct driver_config *dc);
 /* What follows from the configuration alone. */
-struct peer_config assembly_peer_config(const struct assembly_config *c);
-struct net_server *assembly_peer_server_create(const struct assembly_config *c);
+struct peer_config node_peer_config(const struct node_config *c);
+struct net_server *node_peer_server_create(const struct node_config *c);
 /* The driver is open. */
-void assembly_peers_open(struct assembly *a);
+void node_peers_open(struct node *n);
 /* on_ended(assembly) once, later. */
-void assembly_peers_stop(struct assembly *a, void (*on_ended)(void *arg));
-void assembly_peers_close(struct assembly *a);
+void node_peers_stop(struct node *n, void (*on_ended)(void *arg));
+void node_peers_close(struct node *n);
 
 /* conditions.c: for service_options; arg is the assembly. */
-void assembly_conditions(void *arg, struct condition_set *set);
+void node_conditions(void *arg, struct condition_set *set);
 
-/* pages.c: for peer_config; the same arg. */
-extern const struct peer_pages assembly_pages;
+/* peer_handlers.c: for peer_config; the same arg. */
+extern const struct peer_endpoints node_peer_handlers;
 
 #endif

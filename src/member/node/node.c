@@ -12,56 +12,56 @@
 
 enum { CLIENT_GRACE_MS = 7000 }; /* open streams at a stop: T of client-api 2.0.4 */
 
-static void advance(struct assembly *a, enum assembly_stage stage)
+static void advance(struct node *n, enum node_stage stage)
 {
-    ensure(stage > a->stage);
-    a->stage = stage;
+    ensure(stage > n->stage);
+    n->stage = stage;
 }
 
 /* ---- start ---- */
 
-static void serve(struct assembly *a)
+static void serve(struct node *n)
 {
-    advance(a, ASSEMBLY_SERVING);
-    assembly_doors_hold(a, false);
-    service_start(a->parts.service);
-    for (size_t i = 0; i < a->config.client_urls.count + a->config.client_http_urls.count; i++) {
+    advance(n, NODE_SERVING);
+    node_listeners_pause(n, false);
+    service_start(n->parts.service);
+    for (size_t i = 0; i < n->config.client_urls.count + n->config.client_http_urls.count; i++) {
         log_info("ready to serve client requests");
     }
-    a->config.events->on_serving(a->config.arg);
+    n->config.events->on_serving(n->config.arg);
     log_info("grpc service status changed", LOG_STR("service", ""), LOG_STR("status", "SERVING"));
-    assembly_doors_tell(a);
+    node_listeners_log(n);
 }
 
-static void fail(struct assembly *a, int err, const char *text)
+static void fail(struct node *n, int err, const char *text)
 {
-    a->has_failed = true;
-    if (a->config.events->on_fatal != NULL) {
-        a->config.events->on_fatal(a->config.arg, err, text);
+    n->has_failed = true;
+    if (n->config.events->on_fatal != NULL) {
+        n->config.events->on_fatal(n->config.arg, err, text);
     }
-    assembly_stop(a);
+    node_stop(n);
 }
 
 /* Clients come in only now: not one of them reads what differs from the others. */
 static void on_initial_check(void *arg, int err, const char *text)
 {
-    struct assembly *a = arg;
+    struct node *n = arg;
     if (err != 0) {
         log_at_(LOG_FATAL, NULL, "checkInitialHashKV failed", LOG_STR("error", text));
-        fail(a, err, text);
+        fail(n, err, text);
     } else {
-        serve(a);
+        serve(n);
     }
 }
 
 static void on_ready(void *arg)
 {
-    struct assembly *a = arg;
-    if (a->config.has_initial_corrupt_check) {
-        advance(a, ASSEMBLY_CHECKING);
-        service_check_initial(a->parts.service, on_initial_check, a);
+    struct node *n = arg;
+    if (n->config.has_initial_corrupt_check) {
+        advance(n, NODE_CHECKING);
+        service_check_initial(n->parts.service, on_initial_check, n);
     } else {
-        serve(a);
+        serve(n);
     }
 }
 
@@ -74,246 +74,246 @@ static void on_fatal(void *arg, int err, const char *text)
 
 static void on_diverged(void *arg)
 {
-    struct assembly *a = arg;
+    struct node *n = arg;
     log_error(
         "this member serves no keys until its database is replaced. Run `cairnctl doctor` for "
         "the next step");
-    driver_diverged(a->parts.driver);
-    assembly_mend_note(&a->mend);
-    service_diverged(a->parts.service);
+    driver_diverged(n->parts.driver);
+    page_repair_update_marker(&n->page_repair);
+    service_on_diverged(n->parts.service);
 }
 
 static void on_repaired(void *arg)
 {
-    struct assembly *a = arg;
-    assembly_compare_soon(&a->compare);
+    struct node *n = arg;
+    divergence_check_soon(&n->divergence);
 }
 
-void assembly_start(struct assembly *a)
+void node_start(struct node *n)
 {
-    advance(a, ASSEMBLY_STARTING);
+    advance(n, NODE_STARTING);
     /* With --force-new-cluster the operator has chosen this member's data. */
-    if (a->mend.noted == REPAIR_NOTE_DIVERGED && !a->config.driver.force_new_cluster) {
+    if (n->page_repair.marker == RESYNC_MARKER_DIVERGED && !n->config.driver.force_new_cluster) {
         log_error("the stored data of this member differed from the majority when it last ran");
-        on_diverged(a);
-    } else if (a->mend.noted == REPAIR_NOTE_DIVERGED) {
+        on_diverged(n);
+    } else if (n->page_repair.marker == RESYNC_MARKER_DIVERGED) {
         log_warn("--force-new-cluster continues with data that differed from the old cluster's "
                  "majority");
     }
-    assembly_backup_start(&a->backup);
-    assembly_mend_start(&a->mend);
-    assembly_compare_start(&a->compare);
-    driver_start(a->parts.driver);
+    node_backup_start(&n->backup);
+    page_repair_start(&n->page_repair);
+    divergence_check_start(&n->divergence);
+    driver_start(n->parts.driver);
 }
 
 /* ---- stop: two things at a time, the member's and its clients' ---- */
 
-static void end_maybe(struct assembly *a)
+static void maybe_end(struct node *n)
 {
-    if (a->is_clients_ended && a->is_peers_ended && a->is_backup_ended && a->is_mend_ended &&
-        a->is_compare_ended) {
-        advance(a, ASSEMBLY_ENDED);
-        a->config.events->on_ended(a->config.arg);
+    if (n->is_clients_ended && n->is_peers_ended && n->is_backup_ended && n->is_repair_ended &&
+        n->is_divergence_ended) {
+        advance(n, NODE_ENDED);
+        n->config.events->on_ended(n->config.arg);
     }
 }
 
 static void on_peers_ended(void *arg)
 {
-    struct assembly *a = arg;
-    a->is_peers_ended = true;
-    end_maybe(a);
+    struct node *n = arg;
+    n->is_peers_ended = true;
+    maybe_end(n);
 }
 
 static void on_backup_ended(void *arg)
 {
-    struct assembly *a = arg;
-    a->is_backup_ended = true;
-    end_maybe(a);
+    struct node *n = arg;
+    n->is_backup_ended = true;
+    maybe_end(n);
 }
 
-static void on_compare_ended(void *arg)
+static void on_divergence_ended(void *arg)
 {
-    struct assembly *a = arg;
-    a->is_compare_ended = true;
-    end_maybe(a);
+    struct node *n = arg;
+    n->is_divergence_ended = true;
+    maybe_end(n);
 }
 
-static void on_mend_ended(void *arg)
+static void on_repair_ended(void *arg)
 {
-    struct assembly *a = arg;
-    a->is_mend_ended = true;
-    end_maybe(a);
+    struct node *n = arg;
+    n->is_repair_ended = true;
+    maybe_end(n);
 }
 
 /* Uploads the last changes. */
 static void backup_stop(void *arg)
 {
-    struct assembly *a = arg;
-    if (!a->is_backup_stopping) {
-        a->is_backup_stopping = true;
-        assembly_backup_stop(&a->backup, on_backup_ended, a);
+    struct node *n = arg;
+    if (!n->is_backup_stopping) {
+        n->is_backup_stopping = true;
+        node_backup_stop(&n->backup, on_backup_ended, n);
     }
 }
 
 /* The data files are lost. Without its transport the member counts as down for the others. */
 static void on_fenced(void *arg)
 {
-    struct assembly *a = arg;
-    if (a->stage < ASSEMBLY_LEAVING) {
-        assembly_backup_leave(&a->backup);
-        assembly_doors_hold(a, false);
-        service_fence(a->parts.service);
+    struct node *n = arg;
+    if (n->stage < NODE_DRAINING) {
+        node_backup_prepare_stop(&n->backup);
+        node_listeners_pause(n, false);
+        service_fence(n->parts.service);
         /* The others may be recreated empty, and their majority must not block `snapshot save`. */
-        assembly_compare_stop(&a->compare, NULL);
+        divergence_check_stop(&n->divergence, NULL);
     }
-    peer_transport_stop(a->parts.transport);
+    peer_transport_stop(n->parts.transport);
 }
 
 /* Only now: leadership was handed over through them, and everything is in the database. */
 static void on_driver_stopped(void *arg)
 {
-    struct assembly *a = arg;
-    advance(a, ASSEMBLY_PARTING);
-    backup_stop(a);
-    assembly_mend_stop(&a->mend, on_mend_ended, a);
-    assembly_compare_stop(&a->compare, on_compare_ended);
-    assembly_peers_stop(a, on_peers_ended);
+    struct node *n = arg;
+    advance(n, NODE_DISCONNECTING);
+    backup_stop(n);
+    page_repair_stop(&n->page_repair, on_repair_ended, n);
+    divergence_check_stop(&n->divergence, on_divergence_ended);
+    node_peers_stop(n, on_peers_ended);
 }
 
 static void on_clients_ended(void *arg)
 {
-    struct assembly *a = arg;
-    a->is_clients_ended = true;
-    end_maybe(a);
+    struct node *n = arg;
+    n->is_clients_ended = true;
+    maybe_end(n);
 }
 
 /* What was read for them may still be under way. */
-static void on_clients_gone(void *arg)
+static void on_clients_closed(void *arg)
 {
-    struct assembly *a = arg;
-    service_end(a->parts.service, on_clients_ended, a);
+    struct node *n = arg;
+    service_drain(n->parts.service, on_clients_ended, n);
 }
 
 /* What comes in now was begun before they knew. */
-static void on_clients_told(void *arg)
+static void on_clients_notified(void *arg)
 {
-    struct assembly *a = arg;
-    service_stop(a->parts.service);
-    driver_stop(a->parts.driver);
-    net_server_stop(a->parts.net, CLIENT_GRACE_MS, on_clients_gone, a);
+    struct node *n = arg;
+    service_stop(n->parts.service);
+    driver_stop(n->parts.driver);
+    net_server_stop(n->parts.net, CLIENT_GRACE_MS, on_clients_closed, n);
 }
 
-void assembly_stop(struct assembly *a)
+void node_stop(struct node *n)
 {
-    if (a->stage >= ASSEMBLY_LEAVING) {
+    if (n->stage >= NODE_DRAINING) {
         return;
     }
-    ensure(a->stage >= ASSEMBLY_STARTING);
-    advance(a, ASSEMBLY_LEAVING);
-    assembly_backup_leave(&a->backup);
-    driver_leave(a->parts.driver);
-    net_server_drain(a->parts.net, on_clients_told, a);
+    ensure(n->stage >= NODE_STARTING);
+    advance(n, NODE_DRAINING);
+    node_backup_prepare_stop(&n->backup);
+    driver_prepare_stop(n->parts.driver);
+    net_server_drain(n->parts.net, on_clients_notified, n);
 }
 
 /* ---- the parts ---- */
 
-static int open_tokens(struct assembly *a, char *text)
+static int open_tokens(struct node *n, char *text)
 {
-    struct auth_tokens_options o = a->config.tokens;
-    struct buf why = BUF_INIT;
-    o.disk = a->config.env->disk;
-    int err = auth_tokens_create(&o, &why, &a->parts.tokens);
+    struct auth_tokens_options o = n->config.tokens;
+    struct buf reason = BUF_INIT;
+    o.disk = n->config.env->disk;
+    int err = auth_tokens_create(&o, &reason, &n->parts.tokens);
     if (err != 0) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES, "%s", buf_cstr(&why));
+        (void)snprintf(text, DRIVER_TEXT_BYTES, "%s", buf_cstr(&reason));
     }
-    buf_deinit(&why);
+    buf_deinit(&reason);
     return err;
 }
 
-static int open_driver(struct assembly *a, char *text)
+static int open_driver(struct node *n, char *text)
 {
-    struct driver_config dc = a->config.driver;
-    dc.env = a->config.env;
-    dc.tokens = a->parts.tokens;
+    struct driver_config dc = n->config.driver;
+    dc.env = n->config.env;
+    dc.tokens = n->parts.tokens;
     dc.on_ready = on_ready;
     dc.on_fatal = on_fatal;
     dc.on_stopped = on_driver_stopped;
     dc.on_fenced = on_fenced;
     dc.on_fenced_flushed = backup_stop;
-    assembly_hooks_set(&dc);
-    dc.arg = a;
-    return driver_open(&dc, &a->parts.driver, text);
+    node_hooks_set(&dc);
+    dc.arg = n;
+    return driver_open(&dc, &n->parts.driver, text);
 }
 
-static bool backup_status(void *arg, uint64_t requests, struct buf *out)
+static bool on_backup_status(void *arg, uint64_t requests, struct buf *out)
 {
-    struct assembly *a = arg;
-    return assembly_backup_status(&a->backup, requests, out);
+    struct node *n = arg;
+    return node_backup_status(&n->backup, requests, out);
 }
 
-static void make_service(struct assembly *a)
+static void make_service(struct node *n)
 {
-    const struct driver_config *dc = &a->config.driver;
-    struct service_options so = a->config.service;
-    so.driver = a->parts.driver;
-    so.peers = &a->asker;
+    const struct driver_config *dc = &n->config.driver;
+    struct service_options so = n->config.service;
+    so.driver = n->parts.driver;
+    so.peers = &n->peer_client;
     so.request_bytes_max = dc->request_bytes_max;
     so.txn_ops_max = dc->txn_ops_max;
     so.election_ms = dc->election_ms;
-    so.backup = backup_status;
-    so.backup_arg = a;
-    so.conditions = assembly_conditions;
-    so.conditions_arg = a;
-    a->parts.service = service_create(&so);
+    so.backup = on_backup_status;
+    so.backup_arg = n;
+    so.conditions = node_conditions;
+    so.conditions_arg = n;
+    n->parts.service = service_create(&so);
 }
 
-static void make_gateway(struct assembly *a, size_t message_bytes_max)
+static void make_httpapi(struct node *n, size_t message_bytes_max)
 {
-    const struct assembly_config *c = &a->config;
-    const struct web_options go = {
-        .driver = a->parts.driver,
-        .service = a->parts.service,
-        .metrics = a->parts.metrics,
+    const struct node_config *c = &n->config;
+    const struct httpapi_options go = {
+        .driver = n->parts.driver,
+        .service = n->parts.service,
+        .metrics = n->parts.metrics,
         .env = c->env,
-        .grpc = c->has_json_gateway ? a->parts.grpc : NULL,
+        .grpc = c->has_json_gateway ? n->parts.grpc : NULL,
         .message_bytes_max = message_bytes_max,
         .cors = c->cors,
         .host_whitelist = c->host_whitelist,
         .console = c->console,
-        .process = c->machine != NULL ? &c->machine->process : NULL,
+        .process = c->host != NULL ? &c->host->process : NULL,
         .has_pprof = c->has_pprof,
         .has_client_cert_auth = c->service.client_cert_auth,
     };
-    a->web = web_create(&go);
+    n->httpapi = httpapi_create(&go);
 }
 
 static bool admit(void *arg, struct grpc_call *call, struct slice msg)
 {
-    struct assembly *a = arg;
-    if (a->config.events->on_call != NULL) {
-        a->config.events->on_call(a->config.arg, call, msg);
+    struct node *n = arg;
+    if (n->config.events->on_call != NULL) {
+        n->config.events->on_call(n->config.arg, call, msg);
     }
-    return service_admit(a->parts.service, call, msg);
+    return service_admit(n->parts.service, call, msg);
 }
 
-static void handled(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t took_ns)
+static void on_handled(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t took_ns)
 {
-    const struct assembly *a = arg;
-    service_handled(a->parts.service, call, code, took_ns);
-    if (a->config.events->on_handled != NULL) {
-        a->config.events->on_handled(a->config.arg, call, code, took_ns);
+    const struct node *n = arg;
+    service_on_handled(n->parts.service, call, code, took_ns);
+    if (n->config.events->on_handled != NULL) {
+        n->config.events->on_handled(n->config.arg, call, code, took_ns);
     }
 }
 
-static void streamed(void *arg, struct grpc_call *call, bool is_sent, uint64_t len)
+static void on_streamed(void *arg, struct grpc_call *call, bool is_sent, uint64_t len)
 {
-    const struct assembly *a = arg;
-    service_streamed(a->parts.service, call, is_sent, len);
+    const struct node *n = arg;
+    service_on_streamed(n->parts.service, call, is_sent, len);
 }
 
-static void make_rpc(struct assembly *a)
+static void make_rpc(struct node *n)
 {
-    const struct assembly_config *c = &a->config;
+    const struct node_config *c = &n->config;
     const struct grpc_server_options go = {
         .recv_bytes_max = c->driver.request_bytes_max + LIMIT_GRPC_OVERHEAD_BYTES,
         .max_concurrent_streams = c->max_concurrent_streams,
@@ -322,128 +322,126 @@ static void make_rpc(struct assembly *a)
         .ping_min_interval_ms = c->ping_min_ms,
         .ping_interval_ms = c->ping_interval_ms,
         .ping_timeout_ms = c->ping_timeout_ms,
-        .on_handled = handled,
-        .on_streamed = streamed,
-        .arg = a,
+        .on_handled = on_handled,
+        .on_streamed = on_streamed,
+        .arg = n,
         .admit = admit,
-        .admit_arg = a,
+        .admit_arg = n,
     };
-    a->parts.grpc = grpc_server_create(c->env, &go);
-    service_register(a->parts.service, a->parts.grpc);
-    make_gateway(a, go.recv_bytes_max);
+    n->parts.grpc = grpc_server_create(c->env, &go);
+    service_register(n->parts.service, n->parts.grpc);
+    make_httpapi(n, go.recv_bytes_max);
     const struct net_server_options ro = {
         .env = c->env,
-        .grpc = a->parts.grpc,
-        .share = {.memory_max = c->memory_max,
+        .grpc = n->parts.grpc,
+        .quota = {.memory_max = c->memory_max,
                   .connections_max = c->client_connections_max,
                   .streams_max = c->max_concurrent_streams,
                   .request_bytes_max = go.recv_bytes_max},
     };
-    a->parts.net = net_server_create(&ro);
+    n->parts.net = net_server_create(&ro);
 }
 
-static int open_backup(struct assembly *a, char *text)
+static int open_backup(struct node *n, char *text)
 {
-    struct object_options o = a->config.backup_to;
-    o.env = a->config.env;
-    a->parts.backup = &a->backup;
-    a->backup.keep = a->config.backup_keep;
-    a->backup.image_age_s = a->config.backup_image_age_s;
-    a->backup.piece_bytes = a->config.backup_piece_bytes;
-    a->backup.data_dir = a->config.driver.data_dir;
-    a->backup.tls = a->config.peer_dial_tls;
-    a->backup.pool = a->pool;
-    a->backup.auth_key_files = a->config.backup_auth_key_files;
-    a->backup.encrypt_to = a->config.backup_encrypt_to;
-    a->backup.peers = &a->asker;
-    a->backup.ask_timeout_ms = a->config.service.request_timeout_ms;
-    a->backup.on_proved = a->config.events->on_backup_proved;
-    a->backup.on_proved_arg = a->config.arg;
-    if (a->config.backup_store != NULL) {
-        assembly_backup_begin(&a->backup, a->config.backup_store, a->config.backup_interval_ms,
-                              a->parts.driver);
+    struct objstore_options o = n->config.backup_to;
+    o.env = n->config.env;
+    n->parts.backup = &n->backup;
+    n->backup.retention = n->config.backup_retention;
+    n->backup.base_age_s = n->config.backup_base_age_s;
+    n->backup.piece_bytes = n->config.backup_piece_bytes;
+    n->backup.data_dir = n->config.driver.data_dir;
+    n->backup.tls = n->config.peer_dial_tls;
+    n->backup.pool = n->pool;
+    n->backup.auth_key_files = n->config.backup_auth_key_files;
+    n->backup.encrypt_to = n->config.backup_encrypt_to;
+    n->backup.peers = &n->peer_client;
+    n->backup.request_timeout_ms = n->config.service.request_timeout_ms;
+    n->backup.on_verifiable = n->config.events->on_backup_verifiable;
+    n->backup.on_verifiable_arg = n->config.arg;
+    if (n->config.backup_store != NULL) {
+        node_backup_init(&n->backup, n->config.backup_store, n->config.backup_interval_ms,
+                         n->parts.driver);
         return 0;
     }
-    return assembly_backup_open(&a->backup, &o, a->config.backup_interval_ms, a->parts.driver,
-                                text);
+    return node_backup_open(&n->backup, &o, n->config.backup_interval_ms, n->parts.driver, text);
 }
 
-int assembly_open(const struct assembly_config *config, struct assembly **out,
-                  char text[DRIVER_TEXT_BYTES])
+int node_open(const struct node_config *config, struct node **out, char text[DRIVER_TEXT_BYTES])
 {
-    struct assembly *a = mem_zalloc(sizeof(*a));
-    a->config = *config;
-    int err = open_tokens(a, text);
+    struct node *n = mem_zalloc(sizeof(*n));
+    n->config = *config;
+    int err = open_tokens(n, text);
     if (err != 0) {
-        mem_free(a);
+        mem_free(n);
         return err;
     }
-    err = open_driver(a, text);
+    err = open_driver(n, text);
     if (err != 0) {
-        auth_tokens_destroy(a->parts.tokens);
-        mem_free(a);
+        auth_tokens_destroy(n->parts.tokens);
+        mem_free(n);
         return err;
     }
-    a->parts.metrics = metrics_create();
-    assembly_peers_open(a);
-    a->mend.driver = a->parts.driver;
-    a->mend.data_dir = a->config.driver.data_dir;
-    a->mend.tls = a->config.peer_dial_tls;
-    a->mend.pool = a->pool;
-    a->mend.noted = repair_note_get(config->env->disk, config->driver.data_dir);
-    a->mend.on_repaired = on_repaired;
-    a->mend.arg = a;
-    a->parts.compare = &a->compare;
-    a->compare = (struct assembly_compare){.driver = a->parts.driver,
-                                           .tls = a->config.peer_dial_tls,
-                                           .pool = a->pool,
-                                           .rest_ms = config->compare_rest_ms,
-                                           .on_diverged = on_diverged,
-                                           .arg = a};
-    make_service(a);
-    make_rpc(a);
-    err = open_backup(a, text);
+    n->parts.metrics = metrics_create();
+    node_peers_open(n);
+    n->page_repair.driver = n->parts.driver;
+    n->page_repair.data_dir = n->config.driver.data_dir;
+    n->page_repair.tls = n->config.peer_dial_tls;
+    n->page_repair.pool = n->pool;
+    n->page_repair.marker = resync_marker_get(config->env->disk, config->driver.data_dir);
+    n->page_repair.on_repaired = on_repaired;
+    n->page_repair.arg = n;
+    n->parts.divergence = &n->divergence;
+    n->divergence = (struct divergence_check){.driver = n->parts.driver,
+                                              .tls = n->config.peer_dial_tls,
+                                              .pool = n->pool,
+                                              .pause_ms = config->divergence_pause_ms,
+                                              .on_diverged = on_diverged,
+                                              .arg = n};
+    make_service(n);
+    make_rpc(n);
+    err = open_backup(n, text);
     if (err != 0) {
-        assembly_destroy(a);
+        node_close(n);
         return err;
     }
-    *out = a;
+    *out = n;
     return 0;
 }
 
-void assembly_destroy(struct assembly *a)
+void node_close(struct node *n)
 {
-    ensure(a->stage == ASSEMBLY_ENDED || a->stage < ASSEMBLY_STARTING);
-    net_server_destroy(a->parts.net);
-    web_destroy(a->web);
-    grpc_server_destroy(a->parts.grpc);
-    assembly_peers_close(a);
-    assembly_backup_close(&a->backup);
-    driver_close(a->parts.driver);
-    auth_tokens_destroy(a->parts.tokens);
-    service_destroy(a->parts.service);
-    metrics_destroy(a->parts.metrics);
-    mem_free(a);
+    ensure(n->stage == NODE_ENDED || n->stage < NODE_STARTING);
+    net_server_destroy(n->parts.net);
+    httpapi_destroy(n->httpapi);
+    grpc_server_destroy(n->parts.grpc);
+    node_peers_close(n);
+    node_backup_close(&n->backup);
+    driver_close(n->parts.driver);
+    auth_tokens_destroy(n->parts.tokens);
+    service_destroy(n->parts.service);
+    metrics_destroy(n->parts.metrics);
+    mem_free(n);
 }
 
 /* ---- looking ---- */
 
-enum assembly_stage assembly_stage(const struct assembly *a)
+enum node_stage node_stage(const struct node *n)
 {
-    return a->stage;
+    return n->stage;
 }
 
-void assembly_check_ended(struct assembly *a, const char *problem)
+void node_verification_ended(struct node *n, const char *problem)
 {
-    assembly_backup_checked(&a->backup, problem);
+    node_backup_verified(&n->backup, problem);
 }
 
-bool assembly_has_failed(const struct assembly *a)
+bool node_has_failed(const struct node *n)
 {
-    return a->has_failed;
+    return n->has_failed;
 }
 
-const struct assembly_parts *assembly_parts(const struct assembly *a)
+const struct node_parts *node_parts(const struct node *n)
 {
-    return &a->parts;
+    return &n->parts;
 }

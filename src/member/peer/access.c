@@ -10,12 +10,12 @@
 /* A member that is rejected keeps polling every few seconds. */
 enum { REJECTION_LINES_PER_CLIENT = 5, REJECTION_LINES = 50 };
 
-void peer_access_init(struct peer_access *a, struct env *env, bool has_plain_pages,
-                      void (*member_urls)(void *arg, struct strs *out), void *arg)
+void peer_access_init(struct peer_access *a, struct env *env, bool allows_insecure,
+                      void (*member_urls)(void *arg, struct strv *out), void *arg)
 {
     *a = (struct peer_access){
         .env = env,
-        .has_plain_pages = has_plain_pages,
+        .allows_insecure = allows_insecure,
         .member_urls = member_urls,
         .arg = arg,
         .rejections = {.client_max = REJECTION_LINES_PER_CLIENT, .total_max = REJECTION_LINES},
@@ -29,7 +29,7 @@ static bool is_loopback(const char *peer)
 
 static bool has_member_host(const struct peer_access *a, const struct net_http_req *req)
 {
-    struct strs urls = {0};
+    struct strv urls = {0};
     struct buf address = BUF_INIT;
     bool is_found = false;
     a->member_urls(a->arg, &urls);
@@ -39,14 +39,14 @@ static bool has_member_host(const struct peer_access *a, const struct net_http_r
         is_found = net_http_peer_is_valid_for(req, buf_cstr(&address));
     }
     buf_deinit(&address);
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     return is_found;
 }
 
 /* Returns NULL for a member. */
 static const char *rejection_of(const struct peer_access *a, const struct net_http_req *req)
 {
-    if (!net_http_is_tls(req) && (a->has_plain_pages || is_loopback(net_http_peer(req)))) {
+    if (!net_http_is_tls(req) && (a->allows_insecure || is_loopback(net_http_peer(req)))) {
         return NULL;
     }
     if (!net_http_is_verified(req)) {

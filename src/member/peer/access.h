@@ -15,22 +15,22 @@
 #define PEER_ACCESS_H
 
 #include "base/log_limit.h"
-#include "base/strs.h"
+#include "base/strv.h"
 #include "net/http.h"
 
 struct env;
 
 struct peer_access {
     struct env *env;
-    bool has_plain_pages; /* --backup-plain-peers */
+    bool allows_insecure; /* --backup-plain-peers */
     /* Appends the peer URLs of all members, including this one. */
-    void (*member_urls)(void *arg, struct strs *out);
+    void (*member_urls)(void *arg, struct strv *out);
     void *arg;
     struct log_limit rejections;
 };
 
-void peer_access_init(struct peer_access *a, struct env *env, bool has_plain_pages,
-                      void (*member_urls)(void *arg, struct strs *out), void *arg);
+void peer_access_init(struct peer_access *a, struct env *env, bool allows_insecure,
+                      void (*member_urls)(void *arg, struct strv *out), void *arg);
 
 /* Returns true if the caller of req is a member.  Otherwise responds with 403, logs the rejection
  * (rate-limited per client) and returns false; req must not be used after that. */

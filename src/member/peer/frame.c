@@ -13,7 +13,7 @@ enum {
     FRAME_ENTRIES = 1,
     FRAME_MESSAGE = 2,
     LEN_BYTES = 8,
-    HELD_KEPT = 1 << 20, /* a bigger buffer is given back once empty */
+    PARTIAL_CAP_RETAINED = 1 << 20, /* a bigger buffer is given back once empty */
 };
 
 /* ---- encoding ---- */
@@ -24,7 +24,7 @@ static void put_be64(struct buf *out, uint64_t v)
 }
 
 void peer_frame_message(struct buf *out, const struct raft_message *m,
-                        const struct level_rules *rules)
+                        const struct compat_rules *rules)
 {
     put_be64(out, 0);
     size_t at = out->len;
@@ -32,15 +32,16 @@ void peer_frame_message(struct buf *out, const struct raft_message *m,
     store_be64(out->data + at - LEN_BYTES, out->len - at);
 }
 
-static void put_entries(struct buf *out, const struct raft_message *m, enum raftpb_emission em)
+static void put_entries(struct buf *out, const struct raft_message *m,
+                        enum raftpb_encoding emission)
 {
     put_be64(out, m->entry_count);
     for (size_t i = 0; i < m->entry_count; i++) {
         const struct raft_entry *e = &m->entries[i];
-        uint8_t head[RAFTPB_ENTRY_HEAD_MAX];
-        size_t n = raftpb_entry_head(e, em, head);
+        uint8_t header_len[RAFTPB_ENTRY_HEAD_MAX];
+        size_t n = raftpb_entry_head(e, emission, header_len);
         put_be64(out, n + e->data.len);
-        buf_append(out, head, n);
+        buf_append(out, header_len, n);
         buf_append_slice(out, e->data);
     }
     put_be64(out, m->commit);
@@ -54,12 +55,12 @@ static void position_set(struct peer_position *pos, const struct raft_message *m
 }
 
 void peer_frame_msgapp(struct buf *out, struct peer_position *pos, const struct raft_message *m,
-                       const struct level_rules *rules)
+                       const struct compat_rules *rules)
 {
     ensure(m->type == RAFT_MSG_APP);
     if (pos->index == m->index && pos->term == m->log_term && m->log_term == m->term) {
         buf_append_byte(out, FRAME_ENTRIES);
-        put_entries(out, m, rules->emission);
+        put_entries(out, m, rules->encoding);
         pos->index += m->entry_count;
         return;
     }
@@ -69,7 +70,7 @@ void peer_frame_msgapp(struct buf *out, struct peer_position *pos, const struct 
 }
 
 void peer_frame_link_heartbeat(struct buf *out, enum peer_channel channel,
-                               const struct level_rules *rules)
+                               const struct compat_rules *rules)
 {
     if (channel == PEER_CHANNEL_MSGAPP) {
         buf_append_byte(out, FRAME_HEARTBEAT);
@@ -85,28 +86,28 @@ void peer_decoder_init(struct peer_decoder *d, enum peer_channel channel)
 {
     *d = (struct peer_decoder){.channel = channel};
     peer_decoded_init(&d->message);
-    buf_init(&d->held);
+    buf_init(&d->partial);
 }
 
 void peer_decoder_deinit(struct peer_decoder *d)
 {
     peer_decoded_deinit(&d->message);
-    buf_deinit(&d->held);
+    buf_deinit(&d->partial);
 }
 
 /* *out_size: the frame's length, or 0 when in holds only a part of it. */
-static int sized_frame(struct slice in, size_t head, size_t *out_size)
+static int sized_frame(struct slice in, size_t header_len, size_t *out_size)
 {
     *out_size = 0;
-    if (in.len < head + LEN_BYTES) {
+    if (in.len < header_len + LEN_BYTES) {
         return 0;
     }
-    uint64_t len = load_be64(in.data + head);
+    uint64_t len = load_be64(in.data + header_len);
     if (len > LIMIT_PEER_FRAME_BYTES) {
         return ERR_TOO_LARGE;
     }
-    if (in.len >= head + LEN_BYTES + len) {
-        *out_size = head + LEN_BYTES + (size_t)len;
+    if (in.len >= header_len + LEN_BYTES + len) {
+        *out_size = header_len + LEN_BYTES + (size_t)len;
     }
     return 0;
 }
@@ -135,15 +136,15 @@ static int entries_frame(struct peer_decoder *d, struct slice in, size_t *out_si
         }
     }
     while (d->scan_left > 0) {
-        size_t room = in.len - d->scan_at;
-        if (room < LEN_BYTES) {
+        size_t available = in.len - d->scan_at;
+        if (available < LEN_BYTES) {
             return 0;
         }
         uint64_t len = load_be64(in.data + d->scan_at);
         if (len > LIMIT_PEER_FRAME_BYTES || d->scan_at + len > LIMIT_PEER_FRAME_BYTES) {
             return ERR_TOO_LARGE;
         }
-        if (room - LEN_BYTES < len) {
+        if (available - LEN_BYTES < len) {
             return 0;
         }
         d->scan_at += LEN_BYTES + (size_t)len;
@@ -205,7 +206,7 @@ static bool is_link_heartbeat(const struct raft_message *m)
 
 static int deliver(struct peer_decoder *d, struct slice frame)
 {
-    int err = peer_decoded_own(&d->message, frame);
+    int err = peer_decoded_copy_data(&d->message, frame);
     if (err == 0) {
         err = d->on_message(d->arg, &d->message.m);
     }
@@ -222,8 +223,8 @@ static int frame_read(struct peer_decoder *d, struct slice frame)
         int err = entries_read(d, frame);
         return err != 0 ? err : deliver(d, frame);
     }
-    size_t head = d->channel == PEER_CHANNEL_MSGAPP ? 1 + LEN_BYTES : LEN_BYTES;
-    int err = peer_message_decode(slice_skip(frame, head), &d->message);
+    size_t header_len = d->channel == PEER_CHANNEL_MSGAPP ? 1 + LEN_BYTES : LEN_BYTES;
+    int err = peer_message_decode(slice_skip(frame, header_len), &d->message);
     if (d->channel == PEER_CHANNEL_MSGAPP && err == 0) {
         position_set(&d->pos, &d->message.m);
     }
@@ -254,11 +255,11 @@ static int frames_read(struct peer_decoder *d, struct slice in, size_t *out_used
     return err;
 }
 
-static int hold(struct peer_decoder *d, struct slice bytes)
+static int buffer_partial(struct peer_decoder *d, struct slice bytes)
 {
-    int err = bytes.len == 0 ? 0 : buf_try_reserve(&d->held, bytes.len);
+    int err = bytes.len == 0 ? 0 : buf_try_reserve(&d->partial, bytes.len);
     if (err == 0) {
-        buf_append_slice(&d->held, bytes);
+        buf_append_slice(&d->partial, bytes);
     }
     return err;
 }
@@ -267,18 +268,18 @@ int peer_decoder_feed(struct peer_decoder *d, struct slice bytes)
 {
     size_t used = 0;
     int err = 0;
-    if (d->held.len == 0) {
+    if (d->partial.len == 0) {
         err = frames_read(d, bytes, &used);
-        return err != 0 ? err : hold(d, slice_skip(bytes, used));
+        return err != 0 ? err : buffer_partial(d, slice_skip(bytes, used));
     }
-    err = hold(d, bytes);
+    err = buffer_partial(d, bytes);
     if (err == 0) {
-        err = frames_read(d, buf_slice(&d->held), &used);
-        buf_consume(&d->held, used);
+        err = frames_read(d, buf_slice(&d->partial), &used);
+        buf_consume(&d->partial, used);
     }
-    if (d->held.len == 0 && d->held.cap > HELD_KEPT) {
-        buf_deinit(&d->held);
-        buf_init(&d->held);
+    if (d->partial.len == 0 && d->partial.cap > PARTIAL_CAP_RETAINED) {
+        buf_deinit(&d->partial);
+        buf_init(&d->partial);
     }
     return err;
 }

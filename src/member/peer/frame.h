@@ -30,19 +30,19 @@ struct peer_position {
 };
 
 void peer_frame_message(struct buf *out, const struct raft_message *m,
-                        const struct level_rules *rules);
+                        const struct compat_rules *rules);
 /* MsgApp only. */
 void peer_frame_msgapp(struct buf *out, struct peer_position *pos, const struct raft_message *m,
-                       const struct level_rules *rules);
+                       const struct compat_rules *rules);
 void peer_frame_link_heartbeat(struct buf *out, enum peer_channel channel,
-                               const struct level_rules *rules);
+                               const struct compat_rules *rules);
 
 struct peer_decoder {
     enum peer_channel channel;
     uint64_t from; /* of messages in 01 frames */
     uint64_t to;
     struct peer_position pos;
-    struct buf held;
+    struct buf partial;
     struct peer_decoded message;
     /* Not 0 ends the stream. */
     int (*on_message)(void *arg, const struct raft_message *m);

@@ -16,27 +16,27 @@
 enum { TEXT_HEADERS_MAX = 4 };
 
 static size_t text_headers(const struct peer_transport *t, const struct net_http_req *req,
-                           bool has_cluster, struct net_http_header headers[TEXT_HEADERS_MAX])
+                           bool has_cluster_id, struct net_http_header headers[TEXT_HEADERS_MAX])
 {
     size_t n = 0;
     struct slice path = net_http_path(req);
     headers[n++] = (struct net_http_header){"Content-Type", SLICE_LIT("text/plain; charset=utf-8")};
     headers[n++] = (struct net_http_header){"X-Content-Type-Options", SLICE_LIT("nosniff")};
-    if (has_cluster) {
+    if (has_cluster_id) {
         headers[n++] = (struct net_http_header){"X-Etcd-Cluster-Id", slice_cstr(t->cluster_hex)};
     }
-    if (has_cluster && slice_has_prefix(path, SLICE_LIT("/raft/stream/"))) {
+    if (has_cluster_id && slice_has_prefix(path, SLICE_LIT("/raft/stream/"))) {
         headers[n++] = (struct net_http_header){"X-Server-Version",
-                                                slice_cstr(t->level->rules->server_version)};
+                                                slice_cstr(t->compat->rules->server_version)};
     }
     return n;
 }
 
-void peer_answer_text(struct peer_transport *t, struct net_http_req *req, int status,
-                      const char *text, bool has_cluster)
+void peer_respond_text(struct peer_transport *t, struct net_http_req *req, int status,
+                       const char *text, bool has_cluster_id)
 {
     struct net_http_header headers[TEXT_HEADERS_MAX];
-    size_t n = text_headers(t, req, has_cluster, headers);
+    size_t n = text_headers(t, req, has_cluster_id, headers);
     struct buf body = BUF_INIT;
     buf_append_cstr(&body, text);
     buf_append_byte(&body, '\n');
@@ -44,7 +44,7 @@ void peer_answer_text(struct peer_transport *t, struct net_http_req *req, int st
     buf_deinit(&body);
 }
 
-void peer_answer_cut(struct peer_transport *t, struct net_http_req *req, const char *text)
+void peer_respond_truncated(struct peer_transport *t, struct net_http_req *req, const char *text)
 {
     struct net_http_header headers[TEXT_HEADERS_MAX];
     size_t n = text_headers(t, req, true, headers);
@@ -53,11 +53,11 @@ void peer_answer_cut(struct peer_transport *t, struct net_http_req *req, const c
     buf_append_byte(&body, '\n');
     net_http_begin(req, 500, headers, n);
     net_http_write(req, buf_slice(&body));
-    net_http_cut(req);
+    net_http_truncate(req);
     buf_deinit(&body);
 }
 
-void peer_answer_method(struct net_http_req *req, const char *allowed)
+void peer_respond_bad_method(struct net_http_req *req, const char *allowed)
 {
     const struct net_http_header headers[] = {
         {"Allow", slice_cstr(allowed)},
@@ -113,43 +113,43 @@ static int version_check(const struct peer_transport *t, const struct net_http_r
     if (err == 0) {
         err = version_header(req, "X-Min-Cluster-Version", &their_min);
     }
-    if (err == 0 && (is_lower(theirs, our_min) || is_lower(t->level->rules->version, their_min))) {
+    if (err == 0 && (is_lower(theirs, our_min) || is_lower(t->compat->rules->version, their_min))) {
         err = ERR_VERSION;
     }
     return err;
 }
 
-static void warn_refused(const struct peer_transport *t, const struct net_http_req *req,
-                         const char *why)
+static void log_rejected(const struct peer_transport *t, const struct net_http_req *req,
+                         const char *reason)
 {
     struct buf from = BUF_INIT;
     buf_append_slice(&from, net_http_header(req, "X-Server-From"));
     log_warn("request from a peer refused", LOG_STR("local-member-id", t->local_hex),
              LOG_STR("remote-peer-id", buf_cstr(&from)), LOG_STR("remote-addr", net_http_peer(req)),
-             LOG_STR("reason", why));
+             LOG_STR("reason", reason));
     buf_deinit(&from);
 }
 
 bool peer_request_check(struct peer_transport *t, struct net_http_req *req, const char *method)
 {
     if (!slice_equal_cstr(net_http_method(req), method)) {
-        peer_answer_method(req, method);
+        peer_respond_bad_method(req, method);
         return false;
     }
     int err = version_check(t, req);
     if (err == ERR_MALFORMED) { /* etcd's handler dies of it and drops the connection */
-        warn_refused(t, req, "version cannot be read");
+        log_rejected(t, req, "version cannot be read");
         net_http_abort(req);
         return false;
     }
     if (err != 0) {
-        warn_refused(t, req, "incompatible version");
-        peer_answer_text(t, req, 412, "incompatible version", true);
+        log_rejected(t, req, "incompatible version");
+        peer_respond_text(t, req, 412, "incompatible version", true);
         return false;
     }
     if (!slice_equal_cstr(net_http_header(req, "X-Etcd-Cluster-Id"), t->cluster_hex)) {
-        warn_refused(t, req, "cluster ID mismatch");
-        peer_answer_text(t, req, 412, "cluster ID mismatch", true);
+        log_rejected(t, req, "cluster ID mismatch");
+        peer_respond_text(t, req, 412, "cluster ID mismatch", true);
         return false;
     }
     return true;
@@ -164,18 +164,18 @@ void peer_remote_from_headers(struct peer_transport *t, struct net_http_req *req
     }
     struct peer *p = peer_find(t, id);
     if (p != NULL) {
-        peer_version_heard(p, net_http_header(req, "X-Server-Version"));
+        peer_set_version(p, net_http_header(req, "X-Server-Version"));
         for (int c = 0; c < PEER_CHANNEL_COUNT; c++) {
-            peer_reader_nudge(&p->readers[c]);
+            peer_reader_reset_backoff(&p->readers[c]);
         }
         return;
     }
-    struct strs urls = {NULL, 0};
+    struct strv urls = {NULL, 0};
     char *list = mem_strndup(text.data, text.len);
     if (urls_parse_list(list, &urls, NULL) == 0) {
         peer_remote_add(t, id, &urls);
     }
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     mem_free(list);
 }
 
@@ -206,23 +206,23 @@ static struct peer *stream_sender(struct peer_transport *t, struct net_http_req 
 {
     uint64_t from = 0;
     if (hex_parse(last_segment(net_http_path(req)), &from) != 0) {
-        peer_answer_text(t, req, 404, "invalid from", true);
+        peer_respond_text(t, req, 404, "invalid from", true);
         return NULL;
     }
     if (!t->is_stopped && t->events->is_removed(t->arg, from)) {
-        warn_refused(t, req, "removed member");
-        peer_answer_text(t, req, 410, "removed member", true);
+        log_rejected(t, req, "removed member");
+        peer_respond_text(t, req, 410, "removed member", true);
         return NULL;
     }
     struct peer *p = peer_find(t, from);
     if (p == NULL || p->is_remote) {
         peer_remote_from_headers(t, req);
-        peer_answer_text(t, req, 404, "error sender not found", true);
+        peer_respond_text(t, req, 404, "error sender not found", true);
         return NULL;
     }
     if (!slice_equal_cstr(net_http_header(req, "X-Raft-To"), t->local_hex)) {
-        warn_refused(t, req, "to field mismatch");
-        peer_answer_text(t, req, 412, "to field mismatch", true);
+        log_rejected(t, req, "to field mismatch");
+        peer_respond_text(t, req, 412, "to field mismatch", true);
         return NULL;
     }
     return p;
@@ -236,17 +236,17 @@ static void stream_request(void *arg, struct net_http_req *req)
     }
     enum peer_channel channel;
     if (!stream_channel(net_http_path(req), &channel)) {
-        peer_answer_text(t, req, 404, "invalid path", true);
+        peer_respond_text(t, req, 404, "invalid path", true);
         return;
     }
     struct peer *p = stream_sender(t, req);
     if (p == NULL) {
         return;
     }
-    peer_version_heard(p, net_http_header(req, "X-Server-Version"));
+    peer_set_version(p, net_http_header(req, "X-Server-Version"));
     peer_writer_attach(&p->writers[channel], req);
     for (int c = 0; c < PEER_CHANNEL_COUNT; c++) {
-        peer_reader_nudge(&p->readers[c]);
+        peer_reader_reset_backoff(&p->readers[c]);
     }
 }
 
@@ -257,7 +257,7 @@ static void stream_gone(void *arg, struct net_http_req *req)
     if (w != NULL && w->req == req) {
         peer_writer_detach(w, false);
         peer_deactivate(w->peer, "write", ERR_CLOSED);
-        peer_gone_look(w->peer);
+        peer_detector_check(w->peer);
     }
 }
 
@@ -304,37 +304,37 @@ void peer_handlers_init(struct peer_transport *t)
          .on_request = peer_post_in_request,
          .on_body = peer_post_in_body,
          .on_end = peer_post_in_end,
-         .on_gone = peer_post_in_gone},
+         .on_disconnect = peer_post_in_gone},
         {.prefix = "/raft/stream/",
          .on_request = stream_request,
-         .on_gone = stream_gone,
+         .on_disconnect = stream_gone,
          .on_writable = stream_writable},
         {.prefix = "/raft/snapshot",
          .on_request = peer_snap_in_request,
          .on_body = peer_snap_in_body,
          .on_end = peer_snap_in_end,
-         .on_gone = peer_snap_in_gone},
+         .on_disconnect = peer_snap_in_gone},
         {.prefix = "/raft/probing", .on_request = probing_request},
-        {.prefix = "/members", .on_request = peer_page_request},
-        {.prefix = "/members/promote/", .on_request = peer_page_request},
-        {.prefix = "/members/hashkv", .on_request = peer_page_request},
-        {.prefix = PEER_DIGEST_PATH, .on_request = peer_page_request},
-        {.prefix = "/leases", .on_request = peer_page_request},
-        {.prefix = "/leases/internal", .on_request = peer_page_request},
-        {.prefix = "/version", .on_request = peer_page_request},
-        {.prefix = "/downgrade/enabled", .on_request = peer_page_request},
-        {.prefix = "/cairn/", .on_request = peer_page_request},
+        {.prefix = "/members", .on_request = peer_endpoint_request},
+        {.prefix = "/members/promote/", .on_request = peer_endpoint_request},
+        {.prefix = "/members/hashkv", .on_request = peer_endpoint_request},
+        {.prefix = PEER_DIGEST_PATH, .on_request = peer_endpoint_request},
+        {.prefix = "/leases", .on_request = peer_endpoint_request},
+        {.prefix = "/leases/internal", .on_request = peer_endpoint_request},
+        {.prefix = "/version", .on_request = peer_endpoint_request},
+        {.prefix = "/downgrade/enabled", .on_request = peer_endpoint_request},
+        {.prefix = "/cairn/", .on_request = peer_endpoint_request},
     };
     for (size_t i = 0; i < PEER_HANDLERS; i++) {
         t->handlers[i] = table[i];
         t->handlers[i].arg = t;
-        if (t->is_repairing && table[i].on_request == peer_snap_in_request) {
-            t->handlers[i].prefix = PEER_REPAIR_PATH;
+        if (t->is_resyncing && table[i].on_request == peer_snap_in_request) {
+            t->handlers[i].prefix = PEER_RESYNC_PATH;
         }
-        if (table[i].on_request == peer_page_request) {
-            t->handlers[i].on_body = peer_page_body;
-            t->handlers[i].on_end = peer_page_end;
-            t->handlers[i].on_gone = peer_page_gone;
+        if (table[i].on_request == peer_endpoint_request) {
+            t->handlers[i].on_body = peer_endpoint_body;
+            t->handlers[i].on_end = peer_endpoint_end;
+            t->handlers[i].on_disconnect = peer_endpoint_gone;
         }
     }
 }

@@ -20,7 +20,7 @@
 #include "peer/access.h"
 #include "peer/frame.h"
 #include "peer/message.h"
-#include "peer/pages.h"
+#include "peer/endpoints.h"
 #include "peer/peer.h"
 #include "peer/queue.h"
 #include "net/http_client.h"
@@ -30,16 +30,16 @@ enum {
     PEER_PIPES = 4,     /* connections of one pipeline */
     PEER_TICK_MS = 500, /* granularity of all that follows but redialling */
     PEER_LINK_HEARTBEAT_MS = 1600,
-    PEER_IO_MIN_MS = 5000,    /* of read_ms and write_ms, as etcd */
-    PEER_SILENCE_MS = 3000,   /* and read_ms: a dialled stream without a byte is dropped */
-    PEER_REDIAL_MIN_MS = 100, /* as etcd */
+    PEER_IO_MIN_MS = 5000,     /* of read_ms and write_ms, as etcd */
+    PEER_READ_GRACE_MS = 3000, /* and read_ms: a dialled stream without a byte is dropped */
+    PEER_REDIAL_MIN_MS = 100,  /* as etcd */
     PEER_REDIAL_MAX_MS = 800,
     PEER_DIAL_EXTRA_MS = 1000, /* dial timeout = this + election timeout */
     PEER_PROBE_MS = 4000,
     PEER_POST_TIMEOUT_MS = 10000,
-    PEER_PIPE_IDLE_MS = 2000,         /* below the 5 s after which Go listeners close */
-    PEER_SNAPSHOT_STALL_MS = 10000,   /* sending: nothing taken for so long */
-    PEER_SNAPSHOT_ANSWER_MS = 300000, /* the other end syncs the file */
+    PEER_PIPE_IDLE_MS = 2000,           /* below the 5 s after which Go listeners close */
+    PEER_SNAPSHOT_STALL_MS = 10000,     /* sending: nothing taken for so long */
+    PEER_SNAPSHOT_RESPONSE_MS = 300000, /* the other end syncs the file */
     PEER_CLOCK_DIFF_MS = 1000,
     PEER_HEX_MAX = 17,
     PEER_HEADERS_MAX = 8,
@@ -47,7 +47,7 @@ enum {
 
 struct peer;
 
-/* ---- writer.c: a stream that the peer dialled ---- */
+/* ---- stream_writer.c: a stream that the peer dialled ---- */
 
 struct peer_writer {
     struct peer *peer;
@@ -71,7 +71,7 @@ bool peer_writer_push(struct peer_writer *w, const struct raft_message *m);
 void peer_writer_flush(struct peer_writer *w);
 void peer_writer_tick(struct peer_writer *w, uint64_t now_ms);
 
-/* ---- reader.c: a stream that we dial ---- */
+/* ---- stream_reader.c: a stream that we dial ---- */
 
 struct peer_reader {
     struct peer *peer;
@@ -81,7 +81,7 @@ struct peer_reader {
     struct env_timer timer; /* the next attempt */
     uint64_t dial_ms;       /* of the last attempt */
     size_t url;             /* the same: which of the peer's */
-    uint64_t byte_ms;       /* of the last byte */
+    uint64_t last_read_ms;  /* of the last byte */
     unsigned failures;      /* in a row */
     bool is_open;           /* answered with 200 */
 };
@@ -92,7 +92,7 @@ void peer_reader_deinit(struct peer_reader *r);
 void peer_reader_start(struct peer_reader *r);
 void peer_reader_stop(struct peer_reader *r);
 /* The other end is alive: no need to wait longer. */
-void peer_reader_nudge(struct peer_reader *r);
+void peer_reader_reset_backoff(struct peer_reader *r);
 void peer_reader_tick(struct peer_reader *r, uint64_t now_ms);
 
 /* ---- pipeline.c ---- */
@@ -137,8 +137,8 @@ struct peer_probe {
     int status;
     struct buf body;
     bool is_ok;
-    bool was_told; /* a failure is logged once */
-    bool was_clock_told;
+    bool was_failure_logged; /* a failure is logged once */
+    bool was_drift_logged;
 };
 
 void peer_probe_init(struct peer_probe *b, struct peer *p);
@@ -147,21 +147,21 @@ void peer_probe_tick(struct peer_probe *b, uint64_t now_ms);
 /* The clocks' difference out of an answer's body; ERR_MALFORMED. */
 MUST_USE int peer_probe_parse(struct slice body, int64_t *out_wall_ns);
 
-/* ---- gone.c: has its process ended? ---- */
+/* ---- failure_detector.c: has its process ended? ---- */
 
-struct peer_gone {
-    unsigned left;    /* bits of enum peer_channel: it has closed this stream of its messages */
+struct peer_failure_detector {
+    unsigned closed;  /* bits of enum peer_channel: it has closed this stream of its messages */
     uint32_t refused; /* bits of its URLs: nobody listens there since */
-    bool is_told;
+    bool is_reported;
 };
 
 /* A stream of its messages is there. */
-void peer_gone_not(struct peer *p, enum peer_channel channel);
+void peer_detector_on_open(struct peer *p, enum peer_channel channel);
 /* It has ended; by_peer: neither we nor time have ended it. */
-void peer_gone_ended(struct peer *p, enum peer_channel channel, bool by_peer);
-void peer_gone_refused(struct peer *p, size_t url);
+void peer_detector_on_close(struct peer *p, enum peer_channel channel, bool by_peer);
+void peer_detector_on_refused(struct peer *p, size_t url);
 /* A stream that it had dialled has ended. */
-void peer_gone_look(struct peer *p);
+void peer_detector_check(struct peer *p);
 
 /* ---- one peer ---- */
 
@@ -170,30 +170,30 @@ struct peer {
     struct peer_transport *transport;
     uint64_t id;
     char hex[PEER_HEX_MAX];
-    struct strs urls;
+    struct strv urls;
     size_t url; /* the one in use */
     bool is_remote;
-    bool is_dead;
+    bool is_stopped;
     uint64_t active_since_ms;
-    bool was_inactive_told;
-    char *trouble; /* of the last try; NULL: none */
+    bool was_inactive_logged;
+    char *last_error; /* of the last try; NULL: none */
     struct semver version;
     struct peer_writer writers[PEER_CHANNEL_COUNT];
     struct peer_reader readers[PEER_CHANNEL_COUNT];
     struct peer_pipeline pipeline;
     struct peer_probe probe;
-    struct peer_gone gone;
+    struct peer_failure_detector detector;
     struct peer_stats stats;
 };
 
-struct peer *peer_create(struct peer_transport *t, uint64_t id, const struct strs *urls,
+struct peer *peer_create(struct peer_transport *t, uint64_t id, const struct strv *urls,
                          bool is_remote);
 /* Ends everything; the struct lives until peer_free. */
 void peer_stop(struct peer *p);
 void peer_free(struct peer *p);
 /* A remote becomes a full peer. */
 void peer_streams_start(struct peer *p);
-void peer_urls_replace(struct peer *p, const struct strs *urls);
+void peer_urls_replace(struct peer *p, const struct strv *urls);
 void peer_tick(struct peer *p, uint64_t now_ms);
 /* Encodes into the queue of the channel that etcd would choose. */
 void peer_route(struct peer *p, const struct raft_message *m);
@@ -201,14 +201,14 @@ void peer_flush(struct peer *p);
 void peer_activate(struct peer *p);
 void peer_deactivate(struct peer *p, const char *action, int err);
 /* why: of the TLS connection; "": the error says it all. */
-void peer_deactivate_why(struct peer *p, const char *action, int err, const char *why);
+void peer_deactivate_with_reason(struct peer *p, const char *action, int err, const char *reason);
 /* Explains why `client` failed with `err` before a response arrived; "" if `err` says it all. The
  * text is valid while `client` is. */
 const char *peer_no_response_reason(const struct peer *p, const struct net_http_client *client,
                                     int err);
 /* The URL in use did not work. */
 void peer_url_rotate(struct peer *p);
-void peer_version_heard(struct peer *p, struct slice text);
+void peer_set_version(struct peer *p, struct slice text);
 
 /* A client connection to the URL in use. */
 MUST_USE int peer_client_open(struct peer *p, const struct net_http_client_events *events,
@@ -225,7 +225,7 @@ enum peer_report_kind {
     PEER_REPORT_REMOVED,
     PEER_REPORT_ACTIVE,
     PEER_REPORT_INACTIVE,
-    PEER_REPORT_GONE,
+    PEER_REPORT_DOWN,
 };
 
 struct peer_report {
@@ -237,7 +237,7 @@ struct peer_report {
 
 enum { PEER_HANDLERS = 13 };
 
-#define PEER_REPAIR_PATH "/cairn/repair"
+#define PEER_RESYNC_PATH "/cairn/repair"
 
 struct peer_transport {
     struct env *env;
@@ -245,7 +245,7 @@ struct peer_transport {
     uint64_t cluster_id;
     char local_hex[PEER_HEX_MAX];
     char cluster_hex[PEER_HEX_MAX];
-    const struct level_now *level;
+    const struct compat_state *compat;
     struct buf urls_text; /* a,b */
     char *snap_dir;
     uint64_t dial_timeout_ms;
@@ -254,17 +254,17 @@ struct peer_transport {
     int (*snapshot_check)(struct env_disk *disk, const char *path, raft_index index);
     const struct net_tls_factory *tls;
     const struct peer_events *events;
-    const struct peer_pages *pages;
+    const struct peer_endpoints *endpoints;
     struct peer_access access;
     void *arg;
 
-    bool is_repairing;
+    bool is_resyncing;
     struct net_http_handler handlers[PEER_HANDLERS];
     struct list peers;
     size_t remote_count;
-    struct list dead;
+    struct list stopped_peers;
     struct list posts_in;
-    struct list pages_in;
+    struct list endpoint_requests;
     struct list snaps_in;
     size_t snaps_in_count;
     int snap_in_err; /* of the last snapshot that could not be saved; 0: none */
@@ -280,9 +280,9 @@ struct peer_transport {
     size_t report_count;
     size_t report_cap;
     struct env_timer tick;
-    unsigned holds; /* jobs on the work lane that come back here */
+    unsigned jobs_in_flight; /* jobs on the work lane that come back here */
     bool is_deferred;
-    bool is_removed_told;
+    bool is_removal_reported;
     bool is_stopped;
     bool is_destroyed;
 };
@@ -301,26 +301,26 @@ void peer_transport_release(struct peer_transport *t);
 
 void peer_handlers_init(struct peer_transport *t);
 /* "text\n" with the cluster header (has_cluster) as text/plain. */
-void peer_answer_text(struct peer_transport *t, struct net_http_req *req, int status,
-                      const char *text, bool has_cluster);
+void peer_respond_text(struct peer_transport *t, struct net_http_req *req, int status,
+                       const char *text, bool has_cluster_id);
 /* 500, the connection ends behind the text without the end of the body: what etcd does with a
  * message that it does not take. */
-void peer_answer_cut(struct peer_transport *t, struct net_http_req *req, const char *text);
+void peer_respond_truncated(struct peer_transport *t, struct net_http_req *req, const char *text);
 /* 405 with Allow. */
-void peer_answer_method(struct net_http_req *req, const char *allowed);
+void peer_respond_bad_method(struct net_http_req *req, const char *allowed);
 /* Method, version and cluster.  False: answered. */
 bool peer_request_check(struct peer_transport *t, struct net_http_req *req, const char *method);
 /* A sender that is not known becomes a remote. */
 void peer_remote_from_headers(struct peer_transport *t, struct net_http_req *req);
 
-/* post_in.c */
+/* pipeline_recv.c */
 void peer_post_in_request(void *arg, struct net_http_req *req);
 void peer_post_in_body(void *arg, struct net_http_req *req, struct slice bytes);
 void peer_post_in_end(void *arg, struct net_http_req *req);
 void peer_post_in_gone(void *arg, struct net_http_req *req);
 void peer_posts_in_stop(struct peer_transport *t);
 
-/* snap_in.c */
+/* snapshot_recv.c */
 void peer_snap_in_request(void *arg, struct net_http_req *req);
 void peer_snap_in_body(void *arg, struct net_http_req *req, struct slice bytes);
 void peer_snap_in_end(void *arg, struct net_http_req *req);
@@ -328,16 +328,16 @@ void peer_snap_in_gone(void *arg, struct net_http_req *req);
 void peer_snaps_in_tick(struct peer_transport *t, uint64_t now_ms);
 void peer_snaps_in_stop(struct peer_transport *t);
 
-/* snap_out.c */
+/* snapshot_send.c */
 void peer_snaps_out_tick(struct peer_transport *t, uint64_t now_ms);
 /* id 0: all. */
 void peer_snaps_out_stop(struct peer_transport *t, uint64_t id);
 
-/* pages.c */
-void peer_page_request(void *arg, struct net_http_req *req);
-void peer_page_body(void *arg, struct net_http_req *req, struct slice bytes);
-void peer_page_end(void *arg, struct net_http_req *req);
-void peer_page_gone(void *arg, struct net_http_req *req);
-void peer_pages_in_stop(struct peer_transport *t);
+/* endpoints.c */
+void peer_endpoint_request(void *arg, struct net_http_req *req);
+void peer_endpoint_body(void *arg, struct net_http_req *req, struct slice bytes);
+void peer_endpoint_end(void *arg, struct net_http_req *req);
+void peer_endpoint_gone(void *arg, struct net_http_req *req);
+void peer_endpoints_stop(struct peer_transport *t);
 
 #endif

@@ -22,15 +22,15 @@ enum {
     FIELD_REJECT_HINT = 11,
     FIELD_CONTEXT = 12,
     FIELD_VOTE = 13,
-    ENTRIES_KEPT = 4096, /* a longer array is given back */
+    ENTRIES_CAP_RETAINED = 4096, /* a longer array is given back */
 };
 
 /* ---- encoding ---- */
 
 /* One-byte tags: field numbers are below 16. */
-static void put_u64(struct buf *out, unsigned field, uint64_t v, bool zeros)
+static void put_u64(struct buf *out, unsigned field, uint64_t v, bool emits_zeros)
 {
-    if (v != 0 || zeros) {
+    if (v != 0 || emits_zeros) {
         uint8_t bytes[1 + VARINT_BYTES_MAX];
         bytes[0] = (uint8_t)(field << 3);
         buf_append(out, bytes, 1 + varint_put(bytes + 1, v));
@@ -44,10 +44,10 @@ static void put_len(struct buf *out, unsigned field, size_t len)
     buf_append(out, bytes, 1 + varint_put(bytes + 1, len));
 }
 
-static void put_entry(struct buf *out, const struct raft_entry *e, enum raftpb_emission em)
+static void put_entry(struct buf *out, const struct raft_entry *e, enum raftpb_encoding emission)
 {
     uint8_t head[RAFTPB_ENTRY_HEAD_MAX];
-    size_t n = raftpb_entry_head(e, em, head);
+    size_t n = raftpb_entry_head(e, emission, head);
     put_len(out, FIELD_ENTRIES, n + e->data.len);
     buf_append(out, head, n);
     buf_append_slice(out, e->data);
@@ -63,25 +63,26 @@ static struct slice context_slice(const struct raft_message *m)
     return slice_make(m->context.bytes, m->context.len);
 }
 
-static void put_entries(struct buf *out, const struct raft_message *m, enum raftpb_emission em)
+static void put_entries(struct buf *out, const struct raft_message *m,
+                        enum raftpb_encoding emission)
 {
     if (is_read(m->type)) {
         struct raft_entry e = {.data = context_slice(m)};
-        put_entry(out, &e, em);
+        put_entry(out, &e, emission);
         return;
     }
     for (size_t i = 0; i < m->entry_count; i++) {
-        put_entry(out, &m->entries[i], em);
+        put_entry(out, &m->entries[i], emission);
     }
 }
 
 static void put_snapshot(struct buf *out, const struct peer_snapshot_part *snapshot,
-                         const struct level_rules *rules)
+                         const struct compat_rules *rules)
 {
     static const uint8_t empty[] = {0x12, 0x08, 0x0a, 0x02, 0x28, 0x00, 0x10, 0x00, 0x18, 0x00};
     if (snapshot != NULL) {
         struct buf sub = BUF_INIT;
-        raftpb_snapshot_encode(&sub, snapshot->v2_json, snapshot->meta, rules->emission);
+        raftpb_snapshot_encode(&sub, snapshot->v2_json, snapshot->meta, rules->encoding);
         put_len(out, FIELD_SNAPSHOT, sub.len);
         buf_append_slice(out, buf_slice(&sub));
         buf_deinit(&sub);
@@ -92,20 +93,21 @@ static void put_snapshot(struct buf *out, const struct peer_snapshot_part *snaps
 }
 
 void peer_message_encode(struct buf *out, const struct raft_message *m,
-                         const struct peer_snapshot_part *snapshot, const struct level_rules *rules)
+                         const struct peer_snapshot_part *snapshot,
+                         const struct compat_rules *rules)
 {
-    bool zeros = rules->emission == RAFTPB_ZEROS;
+    bool emits_zeros = rules->encoding == RAFTPB_ZEROS;
     put_u64(out, FIELD_TYPE, (uint64_t)m->type, true);
-    put_u64(out, FIELD_TO, m->to, zeros);
-    put_u64(out, FIELD_FROM, m->from, zeros);
-    put_u64(out, FIELD_TERM, m->term, zeros);
-    put_u64(out, FIELD_LOG_TERM, m->log_term, zeros);
-    put_u64(out, FIELD_INDEX, m->index, zeros);
-    put_entries(out, m, rules->emission);
-    put_u64(out, FIELD_COMMIT, m->commit, zeros);
+    put_u64(out, FIELD_TO, m->to, emits_zeros);
+    put_u64(out, FIELD_FROM, m->from, emits_zeros);
+    put_u64(out, FIELD_TERM, m->term, emits_zeros);
+    put_u64(out, FIELD_LOG_TERM, m->log_term, emits_zeros);
+    put_u64(out, FIELD_INDEX, m->index, emits_zeros);
+    put_entries(out, m, rules->encoding);
+    put_u64(out, FIELD_COMMIT, m->commit, emits_zeros);
     put_snapshot(out, snapshot, rules);
-    put_u64(out, FIELD_REJECT, m->reject ? 1 : 0, zeros);
-    put_u64(out, FIELD_REJECT_HINT, m->reject_hint, zeros);
+    put_u64(out, FIELD_REJECT, m->reject ? 1 : 0, emits_zeros);
+    put_u64(out, FIELD_REJECT_HINT, m->reject_hint, emits_zeros);
     if (m->context.len > 0 && !is_read(m->type)) {
         put_len(out, FIELD_CONTEXT, m->context.len);
         buf_append_slice(out, context_slice(m));
@@ -136,7 +138,7 @@ void peer_decoded_clear(struct peer_decoded *d)
     rcbuf_unref(d->owner);
     d->owner = NULL;
     d->entries.count = 0;
-    if (d->entries.cap > ENTRIES_KEPT) {
+    if (d->entries.cap > ENTRIES_CAP_RETAINED) {
         mem_free(d->entries.items);
         d->entries = (struct peer_entries){NULL, 0, 0};
     }
@@ -183,7 +185,7 @@ int peer_entries_add(struct peer_entries *e, struct slice bytes)
     return err;
 }
 
-int peer_decoded_own(struct peer_decoded *d, struct slice in)
+int peer_decoded_copy_data(struct peer_decoded *d, struct slice in)
 {
     ensure(d->owner == NULL);
     for (size_t i = 0; i < d->entries.count; i++) {
@@ -270,7 +272,7 @@ static int read_context(struct peer_decoded *d)
     return context_set(&d->m.context, data);
 }
 
-static int snapshot_take(struct peer_decoded *d, struct slice bytes)
+static int snapshot_decode(struct peer_decoded *d, struct slice bytes)
 {
     struct raftpb_snapshot s;
     int err = raftpb_snapshot_decode(bytes, &s);
@@ -300,7 +302,7 @@ int peer_message_decode(struct slice in, struct peer_decoded *d)
     }
     err = context_set(&d->m.context, raw.context);
     if (err == 0 && d->m.type == RAFT_MSG_SNAP) {
-        err = snapshot_take(d, raw.snapshot);
+        err = snapshot_decode(d, raw.snapshot);
     }
     d->m.entries = d->entries.items;
     d->m.entry_count = d->entries.count;

@@ -19,7 +19,7 @@
 #define PEER_MESSAGE_H
 
 #include "raft/types.h"
-#include "schema/level.h"
+#include "schema/compat_version.h"
 
 enum { PEER_ENTRIES_MAX = 1 << 18 }; /* in one message */
 
@@ -32,7 +32,7 @@ struct peer_snapshot_part {
 /* snapshot: MsgSnap only, else NULL. */
 void peer_message_encode(struct buf *out, const struct raft_message *m,
                          const struct peer_snapshot_part *snapshot,
-                         const struct level_rules *rules);
+                         const struct compat_rules *rules);
 /* Bytes that entries add to an encoded message: enough for bounds, not exact. */
 size_t peer_message_size_hint(const struct raft_message *m);
 
@@ -57,7 +57,7 @@ void peer_decoded_clear(struct peer_decoded *d);
 /* Appends; ERR_MALFORMED, ERR_LIMIT, ERR_NOMEM. */
 MUST_USE int peer_entries_add(struct peer_entries *e, struct slice bytes);
 /* Entry data that lie inside `in` get an owner: one copy of all of it.  ERR_NOMEM. */
-MUST_USE int peer_decoded_own(struct peer_decoded *d, struct slice in);
+MUST_USE int peer_decoded_copy_data(struct peer_decoded *d, struct slice in);
 MUST_USE int peer_message_decode(struct slice in, struct peer_decoded *d);
 
 #endif

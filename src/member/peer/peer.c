@@ -10,7 +10,7 @@
 
 /* ---- life ---- */
 
-struct peer *peer_create(struct peer_transport *t, uint64_t id, const struct strs *urls,
+struct peer *peer_create(struct peer_transport *t, uint64_t id, const struct strv *urls,
                          bool is_remote)
 {
     struct peer *p = mem_zalloc(sizeof(*p));
@@ -18,7 +18,7 @@ struct peer *peer_create(struct peer_transport *t, uint64_t id, const struct str
     p->transport = t;
     p->id = id;
     snprintf(p->hex, sizeof(p->hex), "%llx", (unsigned long long)id);
-    strs_copy(&p->urls, urls);
+    strv_copy(&p->urls, urls);
     p->is_remote = is_remote;
     for (int c = 0; c < PEER_CHANNEL_COUNT; c++) {
         peer_writer_init(&p->writers[c], p, (enum peer_channel)c);
@@ -31,7 +31,7 @@ struct peer *peer_create(struct peer_transport *t, uint64_t id, const struct str
 
 void peer_stop(struct peer *p)
 {
-    p->is_dead = true;
+    p->is_stopped = true;
     for (int c = 0; c < PEER_CHANNEL_COUNT; c++) {
         peer_writer_detach(&p->writers[c], true);
         peer_reader_stop(&p->readers[c]);
@@ -42,13 +42,13 @@ void peer_stop(struct peer *p)
 
 void peer_free(struct peer *p)
 {
-    ensure(p->is_dead);
+    ensure(p->is_stopped);
     for (int c = 0; c < PEER_CHANNEL_COUNT; c++) {
         peer_writer_deinit(&p->writers[c]);
         peer_reader_deinit(&p->readers[c]);
     }
-    strs_deinit(&p->urls);
-    mem_free(p->trouble);
+    strv_deinit(&p->urls);
+    mem_free(p->last_error);
     mem_free(p);
 }
 
@@ -60,13 +60,13 @@ void peer_streams_start(struct peer *p)
     }
 }
 
-void peer_urls_replace(struct peer *p, const struct strs *urls)
+void peer_urls_replace(struct peer *p, const struct strv *urls)
 {
-    if (strs_equal(&p->urls, urls)) {
+    if (strv_equal(&p->urls, urls)) {
         return;
     }
-    strs_deinit(&p->urls);
-    strs_copy(&p->urls, urls);
+    strv_deinit(&p->urls);
+    strv_copy(&p->urls, urls);
     p->url = 0;
 }
 
@@ -89,33 +89,33 @@ void peer_activate(struct peer *p)
     }
     uint64_t now = env_mono_ms(p->transport->env);
     p->active_since_ms = now == 0 ? 1 : now;
-    p->was_inactive_told = false;
-    mem_free(p->trouble);
-    p->trouble = NULL;
+    p->was_inactive_logged = false;
+    mem_free(p->last_error);
+    p->last_error = NULL;
     peer_report_add(p->transport, p->id, PEER_REPORT_ACTIVE);
     log_info("peer became active", LOG_STR("peer-id", p->hex));
 }
 
 void peer_deactivate(struct peer *p, const char *action, int err)
 {
-    peer_deactivate_why(p, action, err, "");
+    peer_deactivate_with_reason(p, action, err, "");
 }
 
-void peer_deactivate_why(struct peer *p, const char *action, int err, const char *why)
+void peer_deactivate_with_reason(struct peer *p, const char *action, int err, const char *reason)
 {
-    const char *trouble = why[0] != 0 ? why : err_text(err);
-    mem_free(p->trouble);
-    p->trouble = mem_strdup(trouble);
+    const char *error_text = reason[0] != 0 ? reason : err_text(err);
+    mem_free(p->last_error);
+    p->last_error = mem_strdup(error_text);
     if (p->active_since_ms != 0) {
         p->active_since_ms = 0;
         p->stats.disconnects++;
         peer_report_add(p->transport, p->id, PEER_REPORT_INACTIVE);
-    } else if (p->was_inactive_told) {
+    } else if (p->was_inactive_logged) {
         return;
     }
-    p->was_inactive_told = true;
+    p->was_inactive_logged = true;
     log_warn("peer became inactive (message send to peer failed)", LOG_STR("peer-id", p->hex),
-             LOG_STR("action", action), LOG_STR("error", trouble));
+             LOG_STR("action", action), LOG_STR("error", error_text));
 }
 
 /* A listener checks the address in a certificate after the handshake and closes the connection
@@ -132,7 +132,7 @@ const char *peer_no_response_reason(const struct peer *p, const struct net_http_
     return tls_error;
 }
 
-void peer_version_heard(struct peer *p, struct slice text)
+void peer_set_version(struct peer *p, struct slice text)
 {
     struct semver v;
     if (text.data != NULL && semver_parse(text, &v) == 0) {
@@ -167,7 +167,7 @@ size_t peer_request_headers(const struct peer *p, struct h1_header out[PEER_HEAD
     out[n++] = (struct h1_header){SLICE_LIT("X-Peerurls"), buf_slice(&t->urls_text)};
     out[n++] = (struct h1_header){SLICE_LIT("X-Server-From"), slice_cstr(t->local_hex)};
     out[n++] = (struct h1_header){SLICE_LIT("X-Server-Version"),
-                                  slice_cstr(t->level->rules->server_version)};
+                                  slice_cstr(t->compat->rules->server_version)};
     return n;
 }
 

@@ -36,7 +36,7 @@
 #include "raft/types.h"
 #include "net/http.h"
 #include "net/tls.h"
-#include "schema/level.h"
+#include "schema/compat_version.h"
 
 struct peer_transport;
 
@@ -63,23 +63,23 @@ struct peer_events {
     void (*on_active)(void *arg, uint64_t id, bool is_active);
     /* The process of this peer has ended, as far as can be seen from here: it has closed all streams,
      * and takes no new connection.  Once, until it is active again; may be NULL. */
-    void (*on_gone)(void *arg, uint64_t id);
+    void (*on_peer_down)(void *arg, uint64_t id);
     /* A probe was answered; may be NULL. */
     void (*on_rtt)(void *arg, uint64_t id, uint64_t ns);
     /* Another member says that this one was removed for good: it must stop. Once. */
     void (*on_removed)(void *arg);
 };
 
-struct peer_pages; /* peer/pages.h */
+struct peer_endpoints; /* peer/endpoints.h */
 
 struct peer_config {
     struct env *env;
     uint64_t local_id;
     uint64_t cluster_id;
-    const struct level_now *level; /* version headers, what messages look like; outlives it */
-    const struct strs *urls;       /* advertised peer URLs, sorted; copied */
-    const char *snap_dir;          /* copied */
-    uint32_t election_ms;          /* dial timeout = 1 s + this */
+    const struct compat_state *compat; /* version headers, what messages look like; outlives it */
+    const struct strv *urls;           /* advertised peer URLs, sorted; copied */
+    const char *snap_dir;              /* copied */
+    uint32_t election_ms;              /* dial timeout = 1 s + this */
     uint64_t read_ms;  /* --raft-read-timeout: nothing came for so long; below 5 s: 5 s */
     uint64_t write_ms; /* --raft-write-timeout: nothing was taken for so long; the same */
     /* On a work thread, before on_snapshot: may this database be used?  An error refuses it and the
@@ -87,10 +87,10 @@ struct peer_config {
     int (*snapshot_check)(struct env_disk *disk, const char *path, raft_index index);
     const struct net_tls_factory *tls; /* for https:// and unixs://; NULL: such URLs fail */
     const struct peer_events *events;
-    const struct peer_pages *pages; /* NULL: those paths are 404 */
-    bool has_plain_pages;           /* /cairn/... without TLS, from other machines too */
+    const struct peer_endpoints *endpoints; /* NULL: those paths are 404 */
+    bool allows_insecure;                   /* /cairn/... without TLS, from other machines too */
     /* No member is behind it: it takes a database for that and no other; pages are 503. */
-    bool is_repairing;
+    bool is_resyncing;
     void *arg; /* of events and pages */
 };
 
@@ -106,17 +106,17 @@ void peer_transport_destroy(struct peer_transport *t);
 
 /* For net_listen_options; valid until destroy. */
 const struct net_http_handler *peer_handlers(const struct peer_transport *t, size_t *out_count);
-void peer_urls_set(struct peer_transport *t, const struct strs *urls); /* after a MemberUpdate */
+void peer_urls_set(struct peer_transport *t, const struct strv *urls); /* after a MemberUpdate */
 
 /* ---- members ----
  * Not for the own id.  URLs that cannot be read are left out (urls_check comes before). */
 
 /* A known id becomes a full peer if it was a remote, and gets the URLs. */
-void peer_add(struct peer_transport *t, uint64_t id, const struct strs *urls);
+void peer_add(struct peer_transport *t, uint64_t id, const struct strv *urls);
 /* Messages can be sent, by POST only: for members that are not in the applied configuration yet
  * (joiner, lagging member).  Nothing changes when the id is known. */
-void peer_remote_add(struct peer_transport *t, uint64_t id, const struct strs *urls);
-void peer_update(struct peer_transport *t, uint64_t id, const struct strs *urls);
+void peer_remote_add(struct peer_transport *t, uint64_t id, const struct strv *urls);
+void peer_update(struct peer_transport *t, uint64_t id, const struct strv *urls);
 void peer_remove(struct peer_transport *t, uint64_t id);
 /* The peers are all members of ms but this one; remotes that are not in it stay. */
 void peer_members_set(struct peer_transport *t, const struct membership *ms);
@@ -133,8 +133,8 @@ struct peer_snapshot {
     const struct raft_snapshot_meta *meta; /* borrowed for the call */
     struct slice v2_json;                  /* borrowed for the call; needed by 3.5 and 3.6 */
     uint64_t db_bytes;
-    /* Only who is_repairing takes it: raft would take its sender for the leader. */
-    bool is_for_repair;
+    /* Only who is_resyncing takes it: raft would take its sender for the leader. */
+    bool is_for_resync;
     /* Fills dst from off; on a work thread, one call at a time. */
     int (*read)(void *arg, uint64_t off, void *dst, size_t len);
     /* The transport is through with it, whatever became of it; on the loop, exactly once. */
@@ -173,7 +173,7 @@ struct peer_status {
     uint64_t rtt_ns;                      /* of the last probe; 0: none */
     bool is_probe_ok;
     const char
-        *trouble; /* why it is not active; "": it is, or was not tried. Until the next turn */
+        *last_error; /* why it is not active; "": it is, or was not tried. Until the next turn */
     struct peer_stats stats;
 };
 
@@ -187,7 +187,7 @@ bool peer_is_receiving(const struct peer_transport *t, uint64_t *out_bytes);
  * none failed, or if `applied`, the member's applied index, has reached that snapshot since. */
 int peer_snapshot_save_error(const struct peer_transport *t, raft_index applied);
 /* The peer's URLs; NULL when unknown. */
-const struct strs *peer_urls(const struct peer_transport *t, uint64_t id);
+const struct strv *peer_urls(const struct peer_transport *t, uint64_t id);
 
 /* Walks every invariant; aborts on a broken one. */
 void peer_transport_check(const struct peer_transport *t);

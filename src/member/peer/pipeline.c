@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "peer/internal.h"
 
-static void pipe_work(struct peer_pipe *pipe);
+static void pipe_send_next(struct peer_pipe *pipe);
 
 static uint64_t now_of(const struct peer *p)
 {
@@ -40,8 +40,8 @@ static void post_failed(struct peer_pipe *pipe, int err)
     p->pipeline.retry_ms = now_of(p) + PEER_REDIAL_MIN_MS;
     peer_report_add(p->transport, p->id, PEER_REPORT_UNREACHABLE);
     bool has_no_response = pipe->client != NULL && !pipe->has_response;
-    peer_deactivate_why(p, "post", err,
-                        has_no_response ? peer_no_response_reason(p, pipe->client, err) : "");
+    peer_deactivate_with_reason(
+        p, "post", err, has_no_response ? peer_no_response_reason(p, pipe->client, err) : "");
     peer_url_rotate(p);
     pipe_close(pipe);
 }
@@ -53,7 +53,7 @@ static void on_response(void *arg, const struct h1_head *head)
     struct peer_pipe *pipe = arg;
     pipe->status = head->status;
     pipe->has_response = true;
-    peer_version_heard(pipe->peer, h1_head_get(head, "X-Server-Version"));
+    peer_set_version(pipe->peer, h1_head_get(head, "X-Server-Version"));
 }
 
 static void on_end(void *arg)
@@ -74,7 +74,7 @@ static void on_end(void *arg)
         }
         post_failed(pipe, ERR_REFUSED);
     }
-    pipe_work(pipe);
+    pipe_send_next(pipe);
 }
 
 static void on_down(void *arg, int err)
@@ -85,7 +85,7 @@ static void on_down(void *arg, int err)
     } else {
         pipe_close(pipe);
     }
-    pipe_work(pipe);
+    pipe_send_next(pipe);
 }
 
 static const struct net_http_client_events events = {
@@ -122,10 +122,10 @@ static void post_send(struct peer_pipe *pipe)
 }
 
 /* Takes the next message, if the pipe is free. */
-static void pipe_work(struct peer_pipe *pipe)
+static void pipe_send_next(struct peer_pipe *pipe)
 {
     struct peer *p = pipe->peer;
-    while (!p->is_dead && pipe->post == NULL) {
+    while (!p->is_stopped && pipe->post == NULL) {
         pipe->post = next_post(&p->pipeline);
         if (pipe->post == NULL) {
             return;
@@ -157,7 +157,7 @@ bool peer_pipeline_push(struct peer *p, const struct raft_message *m)
         return false;
     }
     struct peer_post *post = mem_zalloc(sizeof(*post));
-    peer_message_encode(&post->body, m, NULL, p->transport->level->rules);
+    peer_message_encode(&post->body, m, NULL, p->transport->compat->rules);
     bool is_data = m->type == RAFT_MSG_APP || m->type == RAFT_MSG_PROP;
     list_push_back(is_data ? &l->bulk : &l->urgent, &post->node);
     l->count++;
@@ -171,7 +171,7 @@ bool peer_pipeline_push(struct peer *p, const struct raft_message *m)
         }
     }
     if (free_pipe != NULL) {
-        pipe_work(free_pipe);
+        pipe_send_next(free_pipe);
     }
     return true;
 }
@@ -183,7 +183,7 @@ void peer_pipeline_tick(struct peer *p, uint64_t now_ms)
         uint64_t age = now_ms - pipe->used_ms;
         if (pipe->post != NULL && age >= PEER_POST_TIMEOUT_MS) {
             post_failed(pipe, ERR_TIMED_OUT);
-            pipe_work(pipe);
+            pipe_send_next(pipe);
         } else if (pipe->post == NULL && pipe->client != NULL && age >= PEER_PIPE_IDLE_MS) {
             pipe_close(pipe);
         }

@@ -16,8 +16,8 @@ static void probe_failed(struct peer_probe *b, int err)
     b->is_ok = false;
     net_http_client_destroy(b->client);
     b->client = NULL;
-    if (!b->was_told && b->peer->active_since_ms != 0) {
-        b->was_told = true;
+    if (!b->was_failure_logged && b->peer->active_since_ms != 0) {
+        b->was_failure_logged = true;
         log_warn("prober detected unhealthy status", LOG_STR("remote-peer-id", b->peer->hex),
                  LOG_NS("rtt", (int64_t)b->rtt_ns), LOG_ERR(err));
     }
@@ -26,7 +26,7 @@ static void probe_failed(struct peer_probe *b, int err)
 /* ---- the answer ---- */
 
 /* n digits at s+at as a number; false when there are others. */
-static bool digits(struct slice s, size_t at, size_t n, int *out)
+static bool parse_digits(struct slice s, size_t at, size_t n, int *out)
 {
     int v = 0;
     for (size_t i = at; i < at + n; i++) {
@@ -43,9 +43,9 @@ static bool digits(struct slice s, size_t at, size_t n, int *out)
 static int time_parse(struct slice s, int64_t *out_ns)
 {
     struct tm tm = {.tm_isdst = 0};
-    if (s.len < 20 || !digits(s, 0, 4, &tm.tm_year) || !digits(s, 5, 2, &tm.tm_mon) ||
-        !digits(s, 8, 2, &tm.tm_mday) || !digits(s, 11, 2, &tm.tm_hour) ||
-        !digits(s, 14, 2, &tm.tm_min) || !digits(s, 17, 2, &tm.tm_sec) ||
+    if (s.len < 20 || !parse_digits(s, 0, 4, &tm.tm_year) || !parse_digits(s, 5, 2, &tm.tm_mon) ||
+        !parse_digits(s, 8, 2, &tm.tm_mday) || !parse_digits(s, 11, 2, &tm.tm_hour) ||
+        !parse_digits(s, 14, 2, &tm.tm_min) || !parse_digits(s, 17, 2, &tm.tm_sec) ||
         s.data[s.len - 1] != 'Z') {
         return ERR_MALFORMED;
     }
@@ -54,7 +54,7 @@ static int time_parse(struct slice s, int64_t *out_ns)
     int64_t frac = 0, unit = 100000000;
     for (size_t i = 20; i + 1 < s.len && unit > 0; i++, unit /= 10) {
         int d = 0;
-        if (!digits(s, i, 1, &d)) {
+        if (!parse_digits(s, i, 1, &d)) {
             return ERR_MALFORMED;
         }
         frac += d * unit;
@@ -93,12 +93,13 @@ static void clock_compare(struct peer_probe *b, int64_t their_ns)
 {
     /* Their clock was read about half a round trip after the question. */
     int64_t diff = their_ns - (b->sent_wall_ns + (int64_t)(b->rtt_ns / 2));
-    bool is_far = diff > PEER_CLOCK_DIFF_MS * 1000000LL || diff < -PEER_CLOCK_DIFF_MS * 1000000LL;
-    if (is_far && !b->was_clock_told) {
+    bool has_drift =
+        diff > PEER_CLOCK_DIFF_MS * 1000000LL || diff < -PEER_CLOCK_DIFF_MS * 1000000LL;
+    if (has_drift && !b->was_drift_logged) {
         log_warn("prober found high clock drift", LOG_STR("remote-peer-id", b->peer->hex),
                  LOG_NS("clock-drift", diff), LOG_NS("rtt", (int64_t)b->rtt_ns));
     }
-    b->was_clock_told = is_far;
+    b->was_drift_logged = has_drift;
 }
 
 static void on_response(void *arg, const struct h1_head *head)
@@ -116,7 +117,7 @@ static void on_body(void *arg, struct slice bytes)
     }
 }
 
-static void tell_rtt(const struct peer_probe *b)
+static void report_rtt(const struct peer_probe *b)
 {
     const struct peer_transport *t = b->peer->transport;
     if (t->events->on_rtt != NULL) {
@@ -138,8 +139,8 @@ static void on_end(void *arg)
     b->rtt_ns = clock->ops->mono_ns(clock) - b->sent_ns;
     b->sent_ns = 0;
     b->is_ok = true;
-    b->was_told = false;
-    tell_rtt(b);
+    b->was_failure_logged = false;
+    report_rtt(b);
     clock_compare(b, their_ns);
 }
 

@@ -15,7 +15,7 @@ struct peer_queue {
     size_t at; /* taken */
 };
 
-enum { PEER_QUEUE_KEPT = 256 << 10 };
+enum { PEER_QUEUE_CAP_RETAINED = 256 << 10 };
 
 static inline size_t peer_queue_len(const struct peer_queue *q)
 {
@@ -29,7 +29,7 @@ static inline struct slice peer_queue_slice(const struct peer_queue *q)
 
 static inline void peer_queue_clear(struct peer_queue *q)
 {
-    if (q->bytes.cap > PEER_QUEUE_KEPT) {
+    if (q->bytes.cap > PEER_QUEUE_CAP_RETAINED) {
         buf_deinit(&q->bytes);
         buf_init(&q->bytes);
     }
@@ -37,7 +37,7 @@ static inline void peer_queue_clear(struct peer_queue *q)
     q->at = 0;
 }
 
-static inline void peer_queue_take(struct peer_queue *q, size_t n)
+static inline void peer_queue_consume(struct peer_queue *q, size_t n)
 {
     ensure(n <= peer_queue_len(q));
     q->at += n;

@@ -12,8 +12,8 @@
 
 static void transport_free(struct peer_transport *t)
 {
-    ensure(list_is_empty(&t->peers) && list_is_empty(&t->dead) && list_is_empty(&t->snaps_in) &&
-           list_is_empty(&t->snaps_out));
+    ensure(list_is_empty(&t->peers) && list_is_empty(&t->stopped_peers) &&
+           list_is_empty(&t->snaps_in) && list_is_empty(&t->snaps_out));
     buf_deinit(&t->urls_text);
     mem_free(t->snap_dir);
     mem_free(t->reports);
@@ -22,21 +22,21 @@ static void transport_free(struct peer_transport *t)
 
 static void maybe_free(struct peer_transport *t)
 {
-    if (t->is_destroyed && !t->is_deferred && t->holds == 0) {
+    if (t->is_destroyed && !t->is_deferred && t->jobs_in_flight == 0) {
         transport_free(t);
     }
 }
 
-static void bury(struct peer_transport *t)
+static void free_stopped_peers(struct peer_transport *t)
 {
-    while (!list_is_empty(&t->dead)) {
-        struct peer *p = LIST_ENTRY(list_first(&t->dead), struct peer, node);
+    while (!list_is_empty(&t->stopped_peers)) {
+        struct peer *p = LIST_ENTRY(list_first(&t->stopped_peers), struct peer, node);
         list_remove(&p->node);
         peer_free(p);
     }
 }
 
-static void report_tell(struct peer_transport *t, const struct peer_report *r)
+static void report_dispatch(struct peer_transport *t, const struct peer_report *r)
 {
     switch (r->kind) {
     case PEER_REPORT_UNREACHABLE: t->events->on_unreachable(t->arg, r->id); break;
@@ -45,74 +45,74 @@ static void report_tell(struct peer_transport *t, const struct peer_report *r)
     case PEER_REPORT_REMOVED: t->events->on_removed(t->arg); break;
     case PEER_REPORT_ACTIVE: t->events->on_active(t->arg, r->id, true); break;
     case PEER_REPORT_INACTIVE: t->events->on_active(t->arg, r->id, false); break;
-    case PEER_REPORT_GONE:
-        if (t->events->on_gone != NULL) {
-            t->events->on_gone(t->arg, r->id);
+    case PEER_REPORT_DOWN:
+        if (t->events->on_peer_down != NULL) {
+            t->events->on_peer_down(t->arg, r->id);
         }
         break;
     }
 }
 
 /* The callbacks may add reports: those come in the next turn. */
-static void reports_tell(struct peer_transport *t)
+static void reports_dispatch(struct peer_transport *t)
 {
     struct peer_report *reports = t->reports;
     size_t count = t->report_count;
     t->reports = NULL;
     t->report_count = t->report_cap = 0;
     for (size_t i = 0; i < count && !t->is_stopped; i++) {
-        report_tell(t, &reports[i]);
+        report_dispatch(t, &reports[i]);
     }
     mem_free(reports);
 }
 
-static void turn_end(void *arg)
+static void run_deferred(void *arg)
 {
     struct peer_transport *t = arg;
     t->is_deferred = false;
-    bury(t);
+    free_stopped_peers(t);
     if (!t->is_destroyed) {
-        reports_tell(t);
+        reports_dispatch(t);
     }
     maybe_free(t);
 }
 
-static void turn_want(struct peer_transport *t)
+static void schedule_deferred(struct peer_transport *t)
 {
     if (!t->is_deferred) {
         t->is_deferred = true;
-        t->env->exec->ops->defer(t->env->exec, turn_end, t);
+        t->env->exec->ops->defer(t->env->exec, run_deferred, t);
     }
 }
 
 /* One unreachable a peer and turn says all. */
 void peer_report_add(struct peer_transport *t, uint64_t id, enum peer_report_kind kind)
 {
-    bool repeats = kind == PEER_REPORT_UNREACHABLE;
-    for (size_t i = 0; repeats && i < t->report_count; i++) {
+    bool is_deduplicated = kind == PEER_REPORT_UNREACHABLE;
+    for (size_t i = 0; is_deduplicated && i < t->report_count; i++) {
         if (t->reports[i].id == id && t->reports[i].kind == kind) {
             return;
         }
     }
     if (kind == PEER_REPORT_REMOVED) {
-        if (t->is_removed_told) {
+        if (t->is_removal_reported) {
             return;
         }
-        t->is_removed_told = true;
+        t->is_removal_reported = true;
     }
-    ARRAY_ROOM(t->reports, t->report_count, t->report_cap, 8);
+    ARRAY_RESERVE(t->reports, t->report_count, t->report_cap, 8);
     t->reports[t->report_count++] = (struct peer_report){.id = id, .kind = kind};
-    turn_want(t);
+    schedule_deferred(t);
 }
 
 void peer_transport_hold(struct peer_transport *t)
 {
-    t->holds++;
+    t->jobs_in_flight++;
 }
 
-static void idle_tell(struct peer_transport *t)
+static void notify_if_idle(struct peer_transport *t)
 {
-    if (t->holds == 0 && t->on_idle != NULL) {
+    if (t->jobs_in_flight == 0 && t->on_idle != NULL) {
         void (*on_idle)(void *arg) = t->on_idle;
         t->on_idle = NULL;
         on_idle(t->idle_arg);
@@ -121,12 +121,12 @@ static void idle_tell(struct peer_transport *t)
 
 void peer_transport_release(struct peer_transport *t)
 {
-    ensure(t->holds > 0);
-    t->holds--;
+    ensure(t->jobs_in_flight > 0);
+    t->jobs_in_flight--;
     if (t->is_destroyed) {
         maybe_free(t);
     } else {
-        idle_tell(t);
+        notify_if_idle(t);
     }
 }
 
@@ -135,7 +135,7 @@ void peer_transport_when_idle(struct peer_transport *t, void (*on_idle)(void *ar
     ensure(t->is_stopped && t->on_idle == NULL);
     t->on_idle = on_idle;
     t->idle_arg = arg;
-    idle_tell(t);
+    notify_if_idle(t);
 }
 
 /* ---- life ---- */
@@ -160,25 +160,25 @@ static void tick_fire(struct env_timer *timer)
 static void lists_init(struct peer_transport *t)
 {
     list_init(&t->peers);
-    list_init(&t->dead);
+    list_init(&t->stopped_peers);
     list_init(&t->posts_in);
-    list_init(&t->pages_in);
+    list_init(&t->endpoint_requests);
     list_init(&t->snaps_in);
     list_init(&t->snaps_out);
 }
 
 /* Remotes are learned from request headers, which a caller chooses, so they do not count.  The
  * exception is a member that waits for a new database: it has no member list to read. */
-static void member_urls(void *arg, struct strs *out)
+static void member_urls(void *arg, struct strv *out)
 {
     struct peer_transport *t = arg;
     if (t->urls_text.len > 0) {
-        strs_split(out, buf_cstr(&t->urls_text), ',');
+        strv_split(out, buf_cstr(&t->urls_text), ',');
     }
     LIST_FOREACH (&t->peers, n) {
         const struct peer *p = container_of(n, struct peer, node);
-        for (size_t i = 0; (!p->is_remote || t->is_repairing) && i < p->urls.count; i++) {
-            strs_add(out, slice_cstr(p->urls.items[i]));
+        for (size_t i = 0; (!p->is_remote || t->is_resyncing) && i < p->urls.count; i++) {
+            strv_add(out, slice_cstr(p->urls.items[i]));
         }
     }
 }
@@ -191,7 +191,7 @@ struct peer_transport *peer_transport_create(const struct peer_config *config)
     t->cluster_id = config->cluster_id;
     snprintf(t->local_hex, sizeof(t->local_hex), "%llx", (unsigned long long)t->local_id);
     snprintf(t->cluster_hex, sizeof(t->cluster_hex), "%llx", (unsigned long long)t->cluster_id);
-    t->level = config->level;
+    t->compat = config->compat;
     t->snap_dir = mem_strdup(config->snap_dir);
     t->dial_timeout_ms = PEER_DIAL_EXTRA_MS + (uint64_t)config->election_ms;
     t->read_ms = config->read_ms < PEER_IO_MIN_MS ? PEER_IO_MIN_MS : config->read_ms;
@@ -199,9 +199,9 @@ struct peer_transport *peer_transport_create(const struct peer_config *config)
     t->snapshot_check = config->snapshot_check;
     t->tls = config->tls;
     t->events = config->events;
-    t->pages = config->pages;
-    peer_access_init(&t->access, config->env, config->has_plain_pages, member_urls, t);
-    t->is_repairing = config->is_repairing;
+    t->endpoints = config->endpoints;
+    peer_access_init(&t->access, config->env, config->allows_insecure, member_urls, t);
+    t->is_resyncing = config->is_resyncing;
     t->arg = config->arg;
     t->env->rand->ops->fill(t->env->rand, &t->tmp_counter, sizeof(t->tmp_counter));
     lists_init(t);
@@ -225,7 +225,7 @@ void peer_transport_stop(struct peer_transport *t)
     peer_snaps_out_stop(t, 0);
     peer_snaps_in_stop(t);
     peer_posts_in_stop(t);
-    peer_pages_in_stop(t);
+    peer_endpoints_stop(t);
 }
 
 void peer_transport_destroy(struct peer_transport *t)
@@ -235,7 +235,7 @@ void peer_transport_destroy(struct peer_transport *t)
     }
     peer_transport_stop(t);
     t->is_destroyed = true;
-    bury(t);
+    free_stopped_peers(t);
     maybe_free(t);
 }
 
@@ -245,10 +245,10 @@ const struct net_http_handler *peer_handlers(const struct peer_transport *t, siz
     return t->handlers;
 }
 
-void peer_urls_set(struct peer_transport *t, const struct strs *urls)
+void peer_urls_set(struct peer_transport *t, const struct strv *urls)
 {
     buf_clear(&t->urls_text);
-    strs_join(&t->urls_text, urls, ",");
+    strv_join(&t->urls_text, urls, ",");
 }
 
 /* ---- members ---- */
@@ -264,7 +264,7 @@ struct peer *peer_find(const struct peer_transport *t, uint64_t id)
     return NULL;
 }
 
-static struct peer *insert(struct peer_transport *t, uint64_t id, const struct strs *urls,
+static struct peer *insert(struct peer_transport *t, uint64_t id, const struct strv *urls,
                            bool is_remote)
 {
     struct peer *p = peer_create(t, id, urls, is_remote);
@@ -278,7 +278,7 @@ static struct peer *insert(struct peer_transport *t, uint64_t id, const struct s
     return p;
 }
 
-void peer_add(struct peer_transport *t, uint64_t id, const struct strs *urls)
+void peer_add(struct peer_transport *t, uint64_t id, const struct strv *urls)
 {
     ensure(id != t->local_id);
     struct peer *p = peer_find(t, id);
@@ -296,7 +296,7 @@ void peer_add(struct peer_transport *t, uint64_t id, const struct strs *urls)
              LOG_STR("remote-peer-id", p->hex));
 }
 
-void peer_remote_add(struct peer_transport *t, uint64_t id, const struct strs *urls)
+void peer_remote_add(struct peer_transport *t, uint64_t id, const struct strv *urls)
 {
     if (t->is_stopped || id == t->local_id || peer_find(t, id) != NULL ||
         t->remote_count == LIMIT_PEER_REMOTES) {
@@ -306,7 +306,7 @@ void peer_remote_add(struct peer_transport *t, uint64_t id, const struct strs *u
     (void)insert(t, id, urls, true);
 }
 
-void peer_update(struct peer_transport *t, uint64_t id, const struct strs *urls)
+void peer_update(struct peer_transport *t, uint64_t id, const struct strv *urls)
 {
     struct peer *p = peer_find(t, id);
     if (p != NULL) {
@@ -327,9 +327,9 @@ void peer_remove(struct peer_transport *t, uint64_t id)
     }
     peer_snaps_out_stop(t, id);
     list_remove(&p->node);
-    list_push_back(&t->dead, &p->node);
+    list_push_back(&t->stopped_peers, &p->node);
     peer_stop(p);
-    turn_want(t);
+    schedule_deferred(t);
 }
 
 void peer_members_set(struct peer_transport *t, const struct membership *ms)
@@ -381,7 +381,7 @@ void peer_send(struct peer_transport *t, const struct raft_message *messages, si
 /* ---- receiving ---- */
 
 /* Our own acknowledgements come from our own disk: raft counts them, so nobody may bring them. */
-static bool is_in_our_name(const struct peer_transport *t, const struct raft_message *m)
+static bool is_spoofed_ack(const struct peer_transport *t, const struct raft_message *m)
 {
     return m->from == t->local_id &&
            (m->type == RAFT_MSG_APP_RESP || m->type == RAFT_MSG_VOTE_RESP ||
@@ -390,7 +390,7 @@ static bool is_in_our_name(const struct peer_transport *t, const struct raft_mes
 
 bool peer_is_for_us(struct peer_transport *t, const struct raft_message *m)
 {
-    return m->to == t->local_id && !is_in_our_name(t, m) && !t->events->is_removed(t->arg, m->from);
+    return m->to == t->local_id && !is_spoofed_ack(t, m) && !t->events->is_removed(t->arg, m->from);
 }
 
 int peer_deliver(struct peer_transport *t, const struct raft_message *m)
@@ -416,7 +416,7 @@ static void status_of(const struct peer *p, struct peer_status *out)
         .version = p->version,
         .rtt_ns = p->probe.rtt_ns,
         .is_probe_ok = p->probe.is_ok,
-        .trouble = p->trouble == NULL ? "" : p->trouble,
+        .last_error = p->last_error == NULL ? "" : p->last_error,
         .stats = p->stats,
     };
     for (int c = 0; c < PEER_CHANNEL_COUNT; c++) {
@@ -447,7 +447,7 @@ size_t peer_statuses(const struct peer_transport *t, struct peer_status *out, si
     return count;
 }
 
-const struct strs *peer_urls(const struct peer_transport *t, uint64_t id)
+const struct strv *peer_urls(const struct peer_transport *t, uint64_t id)
 {
     const struct peer *p = peer_find(t, id);
     return p == NULL ? NULL : &p->urls;
@@ -459,7 +459,7 @@ void peer_transport_check(const struct peer_transport *t)
     size_t remotes = 0;
     LIST_FOREACH (&t->peers, n) {
         const struct peer *p = LIST_ENTRY(n, struct peer, node);
-        ensure(p->id > last && p->id != t->local_id && !p->is_dead);
+        ensure(p->id > last && p->id != t->local_id && !p->is_stopped);
         ensure(p->pipeline.count <= LIMIT_PEER_POSTS);
         ensure((p->pipeline.count == 0) == (p->pipeline.bytes == 0));
         for (int c = 0; c < PEER_CHANNEL_COUNT; c++) {

@@ -10,7 +10,7 @@
  *             ConfChange a member, the `.snap` and the WAL's snapshot record.  meta/confState keeps
  *             the old cluster's value, as the reference leaves it.
  * Failure     What was made is removed again: the directory is as it was before.  Killed at any
- *             point: see place.h.
+ *             point: see target_dir.h.
  * See         storage-formats 5.4-5.6; test/unit/utl/utl_test.c
  */
 #include "restore/restore.h"
@@ -18,13 +18,13 @@
 #include <inttypes.h>
 
 #include "backend/backend.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "membership/bootstrap.h"
-#include "membership/initial.h"
+#include "membership/initial_cluster.h"
 #include "membership/v2store.h"
-#include "restore/place.h"
+#include "restore/target_dir.h"
 #include "schema/schema.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
@@ -35,11 +35,11 @@ enum { TERM = 1 }; /* of all that a new cluster begins with */
 struct restore {
     const struct restore_conf *conf;
     struct buf *reason;
-    struct restore_place place;
+    struct restore_target_dir dir;
     struct membership members;
     uint64_t cluster_id;
     uint64_t local_id;
-    enum raftpb_emission emission;
+    enum raftpb_encoding emission;
 };
 
 /* ---- failing
@@ -47,7 +47,7 @@ struct restore {
 
 static int fail_os(struct restore *r, int err, const char *op, const char *path)
 {
-    return restore_place_fail(&r->place, r->reason, err, op, path);
+    return restore_target_dir_fail(&r->dir, r->reason, err, op, path);
 }
 
 static int fail_err(struct restore *r, int err, const char *what)
@@ -63,10 +63,10 @@ static int fail_err(struct restore *r, int err, const char *what)
 static int read_cluster(struct restore *r)
 {
     const struct restore_conf *conf = r->conf;
-    struct strs given = {0};
-    struct strs urls = {0};
+    struct strv given = {0};
+    struct strv urls = {0};
     struct initial_cluster ic = {0};
-    strs_split(&given, conf->initial_advertise_peer_urls, ',');
+    strv_split(&given, conf->initial_advertise_peer_urls, ',');
     int err = urls_check(&given, &urls, r->reason);
     err = err != 0 ? err : initial_cluster_parse(conf->initial_cluster, &ic, r->reason);
     err = err != 0
@@ -84,8 +84,8 @@ static int read_cluster(struct restore *r)
         r->cluster_id = membership_cluster_id(&r->members);
     }
     initial_cluster_deinit(&ic);
-    strs_deinit(&urls);
-    strs_deinit(&given);
+    strv_deinit(&urls);
+    strv_deinit(&given);
     return err;
 }
 
@@ -97,7 +97,7 @@ struct copy {
     struct env_file *from;
     struct env_file *to;
     uint64_t size; /* of the database, without its checksum */
-    bool has_sum;  /* the source has one */
+    bool has_hash; /* the source has one */
     uint8_t want[SHA256_BYTES];
     uint8_t got[SHA256_BYTES];
 };
@@ -117,50 +117,50 @@ static int copy_open(struct copy *c)
         buf_printf(r->reason, "seek %s: invalid argument", r->conf->file);
         return ERR_INVALID;
     }
-    c->has_sum = err == 0 && size % SECTOR_BYTES == SHA256_BYTES;
+    c->has_hash = err == 0 && size % SECTOR_BYTES == SHA256_BYTES;
     if (err == 0) {
         err = c->from->ops->read_at(c->from, c->want, SHA256_BYTES, size - SHA256_BYTES, &n);
     }
     if (err != 0) {
         return fail_os(r, err, "read", r->conf->file);
     }
-    c->size = c->has_sum ? size - SHA256_BYTES : size;
-    err = r->conf->takes_file ? 0 : restore_place_reserve(&r->place, r->reason);
+    c->size = c->has_hash ? size - SHA256_BYTES : size;
+    err = r->conf->moves_file ? 0 : restore_target_dir_reserve(&r->dir, r->reason);
     if (err != 0) {
         return err;
     }
-    err = disk->ops->open(disk, r->place.new_path,
+    err = disk->ops->open(disk, r->dir.tmp_db_path,
                           ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL |
-                              ENV_OPEN_GENTLE,
+                              ENV_OPEN_BACKGROUND,
                           DB_MODE, &c->to);
-    return err == 0 ? 0 : fail_os(r, err, "open", r->place.new_path);
+    return err == 0 ? 0 : fail_os(r, err, "open", r->dir.tmp_db_path);
 }
 
 static int copy_bytes(struct copy *c)
 {
-    uint8_t *room = mem_alloc(COPY_BYTES);
+    uint8_t *chunk = mem_alloc(COPY_BYTES);
     struct sha256 *sha = sha256_create();
     int err = 0;
     for (uint64_t at = 0; err == 0 && at < c->size;) {
         size_t n = c->size - at < COPY_BYTES ? (size_t)(c->size - at) : COPY_BYTES;
         size_t got = 0;
-        err = c->from->ops->read_at(c->from, room, n, at, &got);
+        err = c->from->ops->read_at(c->from, chunk, n, at, &got);
         if (err == 0 && got == 0) {
             err = ERR_TRUNCATED;
         }
-        struct slice part = slice_make(room, got);
+        struct slice part = slice_make(chunk, got);
         if (err == 0) {
-            sha256_update(sha, room, got);
+            sha256_update(sha, chunk, got);
             err = c->to->ops->write_at(c->to, &part, 1, at);
         }
         at += got;
     }
     sha256_finish(sha, c->got);
-    mem_free(room);
+    mem_free(chunk);
     return err == 0 ? 0 : fail_os(c->r, err, "copy", c->r->conf->file);
 }
 
-static void show_sum(struct buf *out, const uint8_t *sum)
+static void append_hash(struct buf *out, const uint8_t *sum)
 {
     buf_append_byte(out, '[');
     for (size_t i = 0; i < SHA256_BYTES; i++) {
@@ -175,7 +175,7 @@ static int copy_check(struct copy *c)
     if (c->r->conf->is_skip_hash_check) {
         return 0;
     }
-    if (!c->has_sum) {
+    if (!c->has_hash) {
         buf_append_cstr(reason, "snapshot missing hash but --skip-hash-check=false");
         return ERR_CHECKSUM;
     }
@@ -183,9 +183,9 @@ static int copy_check(struct copy *c)
         return 0;
     }
     buf_append_cstr(reason, "expected sha256 ");
-    show_sum(reason, c->want);
+    append_hash(reason, c->want);
     buf_append_cstr(reason, ", got ");
-    show_sum(reason, c->got);
+    append_hash(reason, c->got);
     return ERR_CHECKSUM;
 }
 
@@ -197,7 +197,7 @@ static int copy_db(struct restore *r)
     err = err != 0 ? err : copy_check(&c);
     if (err == 0) {
         err = c.to->ops->sync(c.to);
-        err = err == 0 ? 0 : fail_os(r, err, "fsync", r->place.new_path);
+        err = err == 0 ? 0 : fail_os(r, err, "fsync", r->dir.tmp_db_path);
     }
     if (c.from != NULL) {
         c.from->ops->close(c.from);
@@ -208,12 +208,12 @@ static int copy_db(struct restore *r)
     return err;
 }
 
-static int take_db(struct restore *r)
+static int move_or_copy_db(struct restore *r)
 {
     struct env_disk *disk = r->conf->disk;
-    if (r->conf->takes_file) {
-        int err = restore_place_reserve(&r->place, r->reason);
-        if (err != 0 || disk->ops->rename(disk, r->conf->file, r->place.new_path) == 0) {
+    if (r->conf->moves_file) {
+        int err = restore_target_dir_reserve(&r->dir, r->reason);
+        if (err != 0 || disk->ops->rename(disk, r->conf->file, r->dir.tmp_db_path) == 0) {
             return err;
         }
     }
@@ -223,12 +223,12 @@ static int take_db(struct restore *r)
 /* ---- the database's contents
  * --------------------------------------------------------------------- */
 
-static int bump(struct restore *r, struct bolt_tx *tx)
+static int bump_revision(struct restore *r, struct bolt_tx *tx)
 {
     int64_t latest;
     int64_t bumped;
     uint8_t key[BACKEND_TOMBSTONE_BYTES];
-    int err = schema_last_record(tx, &latest);
+    int err = schema_last_revision(tx, &latest);
     if (err != 0) {
         return fail_err(r, err, "cannot find the latest revision");
     }
@@ -248,7 +248,7 @@ static int bump(struct restore *r, struct bolt_tx *tx)
 
 /* 3.7 leaves zero fields out of the log; what an older storage version says is written as it was.
  */
-static int emission_of(struct bolt_tx *tx, enum raftpb_emission *out)
+static int emission_of(struct bolt_tx *tx, enum raftpb_encoding *out)
 {
     struct schema_boot boot;
     int err = schema_boot_load(tx, &boot);
@@ -291,14 +291,14 @@ static int change_db(struct restore *r, struct bolt_tx *tx)
         return fail_err(r, err, "cannot read the snapshot's metadata");
     }
     log_info("Trimming membership information from the backend...");
-    err = schema_tx_trim_members(tx);
-    err = err != 0 ? err : schema_tx_trim_alarms(tx);
-    err = err != 0 ? err : schema_tx_buckets(tx);
+    err = schema_tx_clear_members(tx);
+    err = err != 0 ? err : schema_tx_clear_alarms(tx);
+    err = err != 0 ? err : schema_tx_create_buckets(tx);
     if (err != 0) {
         return fail_err(r, err, "cannot remove the old members");
     }
     if (r->conf->bump_revision > 0) {
-        err = bump(r, tx);
+        err = bump_revision(r, tx);
     }
     err = err != 0 ? err : put_members(r, tx);
     if (err == 0) {
@@ -321,7 +321,7 @@ static int write_db(struct restore *r)
     struct bolt_db *db;
     struct bolt_tx *tx;
     struct bolt_options opts = {.disk = r->conf->disk,
-                                .path = r->place.new_path,
+                                .path = r->dir.tmp_db_path,
                                 .error_text = detail,
                                 .error_text_size = sizeof(detail)};
     int err = bolt_db_open(&opts, &db);
@@ -352,16 +352,16 @@ static int save_snap(struct restore *r, const struct member_bootstrap *b)
     struct buf json = BUF_INIT;
     v2store_encode(&json, &r->members, (struct semver){0});
     int err =
-        snap_save(r->conf->disk, r->place.snap_dir, buf_slice(&json), &b->snapshot, r->emission);
+        snap_save(r->conf->disk, r->dir.snap_dir, buf_slice(&json), &b->snapshot, r->emission);
     buf_deinit(&json);
     return err;
 }
 
-static int write_log(struct restore *r)
+static int write_wal(struct restore *r)
 {
-    struct wal_detail detail = {""};
+    struct wal_error_text detail = {""};
     struct wal_options opts = {
-        .disk = r->conf->disk, .dir = r->place.wal_dir, .emission = r->emission, .detail = &detail};
+        .disk = r->conf->disk, .dir = r->dir.wal_dir, .encoding = r->emission, .detail = &detail};
     struct wal_metadata metadata = {.node_id = r->local_id, .cluster_id = r->cluster_id};
     struct member_bootstrap b;
     struct wal *w;
@@ -369,10 +369,10 @@ static int write_log(struct restore *r)
     if (err != 0) {
         return fail_err(r, err, "too many members");
     }
-    restore_place_log_begin(&r->place);
+    restore_target_dir_wal_begin(&r->dir);
     err = wal_create(&opts, &metadata, &w);
     if (err == 0) {
-        restore_place_log_made(&r->place);
+        restore_target_dir_wal_created(&r->dir);
         err = wal_append(w, b.entries, b.count, &b.hard_state);
         err = err != 0 ? err : wal_sync(w);
         err = err != 0 ? err : save_snap(r, &b);
@@ -393,32 +393,32 @@ static int write_log(struct restore *r)
 
 static void log_restore(const struct restore *r, const char *msg)
 {
-    log_info(msg, LOG_STR("path", r->conf->file), LOG_STR("wal-dir", r->place.wal_dir),
-             LOG_STR("data-dir", r->place.data_dir), LOG_STR("snap-dir", r->place.snap_dir),
+    log_info(msg, LOG_STR("path", r->conf->file), LOG_STR("wal-dir", r->dir.wal_dir),
+             LOG_STR("data-dir", r->dir.data_dir), LOG_STR("snap-dir", r->dir.snap_dir),
              LOG_U64("initial-memory-map-size", r->conf->map_size));
 }
 
 int restore_snapshot(const struct restore_conf *conf, struct buf *reason)
 {
     struct restore r = {.conf = conf, .reason = reason};
-    restore_place_init(&r.place, conf);
+    restore_target_dir_init(&r.dir, conf);
     membership_init(&r.members);
     int err = read_cluster(&r);
-    err = err != 0 ? err : restore_place_check(&r.place, reason);
+    err = err != 0 ? err : restore_target_dir_check(&r.dir, reason);
     if (err == 0) {
         log_restore(&r, "restoring snapshot");
-        err = take_db(&r);
+        err = move_or_copy_db(&r);
         err = err != 0 ? err : write_db(&r);
-        err = err != 0 ? err : write_log(&r);
-        err = err != 0 ? err : restore_place_finish(&r.place, reason);
+        err = err != 0 ? err : write_wal(&r);
+        err = err != 0 ? err : restore_target_dir_finish(&r.dir, reason);
         if (err == 0) {
             log_restore(&r, "restored snapshot");
         } else {
-            restore_place_clear(&r.place, TERM,
-                                r.members.count); /* the command can be given again */
+            restore_target_dir_rollback(&r.dir, TERM,
+                                        r.members.count); /* the command can be given again */
         }
     }
     membership_deinit(&r.members);
-    restore_place_deinit(&r.place);
+    restore_target_dir_deinit(&r.dir);
     return err;
 }

@@ -2,7 +2,7 @@
  *
  * restore: the data directory of a new cluster's member, made out of a snapshot file.
  *
- * Design      restore.c: what is written; place.h: where, so that it can be killed at any time.
+ * Design      restore.c: what is written; target_dir.h: where, so that it can be killed at any time.
  * Ownership   Everything given is borrowed for the call.
  * Thread      any (blocking disk calls).
  * Failure     ERR_*, the text in reason; then what was made is gone again.
@@ -30,7 +30,7 @@ struct restore_conf {
     bool is_skip_hash_check;
     /* The file is given away, without a checksum, and synced: it is moved into its place, and only
      * copied there when that is on another disk.  On failure it may be gone. */
-    bool takes_file;
+    bool moves_file;
 };
 
 MUST_USE int restore_snapshot(const struct restore_conf *conf, struct buf *reason);

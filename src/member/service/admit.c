@@ -18,7 +18,7 @@ static bool is_serializable_range(struct slice msg)
 }
 
 /* A learner serves what needs nobody else.  Our own calls are about this member alone, too. */
-static bool is_for_learners(const struct grpc_method *m, struct slice msg)
+static bool is_allowed_on_learner(const struct grpc_method *m, struct slice msg)
 {
     static const char maintenance[] = "etcdserverpb.Maintenance";
     return is_method(m, maintenance, "Status") || is_method(m, maintenance, "Snapshot") ||
@@ -45,7 +45,7 @@ static bool uses_stored_keys(const struct grpc_method *m)
 static void reject_diverged(struct service *s, struct grpc_call *call)
 {
     if (apply_has_alarm(core_apply(s->core), SCHEMA_ALARM_CORRUPT)) {
-        service_refuse_at(core_level(s->core), call, ERR_RPC_CORRUPT);
+        service_reject_at_version(core_compat_version(s->core), call, ERR_RPC_CORRUPT);
     } else {
         grpc_call_fail_code(
             call, GRPC_UNAVAILABLE,
@@ -55,7 +55,7 @@ static void reject_diverged(struct service *s, struct grpc_call *call)
 }
 
 /* A fenced member hands out its data as a snapshot and explains its state. */
-static bool is_for_fenced(const struct grpc_method *m)
+static bool is_allowed_when_fenced(const struct grpc_method *m)
 {
     static const char maintenance[] = "etcdserverpb.Maintenance";
     return is_method(m, maintenance, "Status") || is_method(m, maintenance, "Snapshot") ||
@@ -69,17 +69,17 @@ static bool is_for_fenced(const struct grpc_method *m)
 static int check_metadata(const struct service *s, struct grpc_call *call)
 {
     struct slice version = grpc_call_metadata(call, "client-api-version");
-    if (core_level(s->core) >= LEVEL_3_6 && version.data != NULL &&
+    if (core_compat_version(s->core) >= COMPAT_3_6 && version.data != NULL &&
         !utf8_valid(version.data, version.len)) {
         return ERR_RPC_INVALID_CLIENT_API_VERSION;
     }
-    if (!service_wants_leader(call)) {
+    if (!service_requires_leader(call)) {
         return 0;
     }
     struct core_status st;
     core_status(s->core, &st);
     /* A request admitted during a failover waits for the next leader. If none is elected, it times
-     * out, or leader_wish.c ends its stream. */
+     * out, or require_leader.c ends its stream. */
     return st.leader == 0 && !st.is_replacing_leader ? ERR_RPC_NO_LEADER : 0;
 }
 
@@ -91,17 +91,17 @@ bool service_admit(void *arg, struct grpc_call *call, struct slice msg)
         reject_diverged(s, call);
         return false;
     }
-    if (s->is_fenced && !is_for_fenced(grpc_call_method(call))) {
+    if (s->is_fenced && !is_allowed_when_fenced(grpc_call_method(call))) {
         err = ERR_RPC_DATA_FILES_LOST;
     } else if (semver_is_none(core_cluster_version(s->core))) {
         err = ERR_RPC_NOT_CAPABLE;
-    } else if (core_is_learner(s->core) && !is_for_learners(grpc_call_method(call), msg)) {
+    } else if (core_is_learner(s->core) && !is_allowed_on_learner(grpc_call_method(call), msg)) {
         err = ERR_RPC_NOT_SUPPORTED_FOR_LEARNER;
     } else {
         err = check_metadata(s, call);
     }
     if (err != 0) {
-        service_refuse_at(core_level(s->core), call, err);
+        service_reject_at_version(core_compat_version(s->core), call, err);
     }
     return err == 0;
 }

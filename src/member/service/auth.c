@@ -14,7 +14,7 @@ enum field_kind { FIELD_NONE, FIELD_TEXT, FIELD_BYTES, FIELD_PERM };
 
 struct auth_rpc {
     const char *name;
-    uint32_t which;
+    uint32_t entry_field;
     enum field_kind fields[FIELDS_MAX]; /* [i]: of field i + 1 */
 };
 
@@ -57,7 +57,7 @@ struct fields {
     struct buf perm;               /* all pieces of a message that came several times */
 };
 
-static int field_take(const struct auth_rpc *rpc, const struct wire_scan *s, struct fields *f)
+static int field_store(const struct auth_rpc *rpc, const struct wire_scan *s, struct fields *f)
 {
     enum field_kind kind = rpc->fields[s->field - 1];
     if (kind == FIELD_TEXT && !utf8_valid(s->bytes.data, s->bytes.len)) {
@@ -76,7 +76,7 @@ static int fields_decode(const struct auth_rpc *rpc, struct slice msg, struct fi
     int err = 0;
     for (wire_scan_init(&s, msg); err == 0 && wire_scan_next(&s);) {
         if (s.type == WIRE_LEN && s.field >= 1 && s.field <= FIELDS_MAX) {
-            err = field_take(rpc, &s, f);
+            err = field_store(rpc, &s, f);
         }
     }
     return err != 0 ? err : s.err;
@@ -90,7 +90,7 @@ static int fields_encode(const struct auth_rpc *rpc, const struct fields *f, str
             wire_append_bytes(out, i + 1, f->text[i]);
         } else if (rpc->fields[i] == FIELD_PERM && f->text[i].data != NULL) {
             size_t start = out->len;
-            err = auth_perm_plain(buf_slice(&f->perm), out);
+            err = auth_perm_canonicalize(buf_slice(&f->perm), out);
             wire_close_message(out, start, i + 1);
         }
     }
@@ -102,16 +102,16 @@ static void status_reply(struct service_call *sc)
     const struct auth_store *auth = core_auth(sc->service->core);
     wire_append_u64(&sc->response, 2, auth_is_enabled(auth));
     wire_append_u64(&sc->response, 3, auth_revision(auth));
-    service_answer(sc);
+    service_respond(sc);
 }
 
 /* Since etcd 3.7, AuthStatus needs no credentials. A linearizable read gives the same response as a
  * proposal, and anonymous callers cannot write to the log with it. */
 static bool is_anonymous_status(struct grpc_call *call, const struct auth_rpc *rpc)
 {
-    return rpc->which == WIRE_INTERNAL_AUTH_STATUS &&
-           service_rules(grpc_call_service(call))->level >= LEVEL_3_7 &&
-           service_permit(call, SERVICE_KNOWN) == ERR_RPC_USER_EMPTY;
+    return rpc->entry_field == WIRE_INTERNAL_AUTH_STATUS &&
+           service_rules(grpc_call_service(call))->compat_version >= COMPAT_3_7 &&
+           service_check_access(call, SERVICE_ANY_USER) == ERR_RPC_USER_EMPTY;
 }
 
 static void auth_on_message(struct grpc_call *call, struct slice msg)
@@ -124,14 +124,14 @@ static void auth_on_message(struct grpc_call *call, struct slice msg)
         err = fields_encode(rpc, &f, &body);
     }
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
     } else if (is_anonymous_status(call, rpc)) {
         service_call_submit(
             service_call_begin(grpc_call_service(call), call, CORE_BARRIER, status_reply));
     } else {
         struct service_call *sc =
-            service_call_begin(grpc_call_service(call), call, CORE_PROPOSE, service_answer);
-        sc->proposal.which = rpc->which;
+            service_call_begin(grpc_call_service(call), call, CORE_PROPOSE, service_respond);
+        sc->proposal.which = rpc->entry_field;
         sc->proposal.body = buf_slice(&body);
         service_call_propose(sc); /* copies the body */
     }
@@ -146,30 +146,30 @@ static void auth_on_message(struct grpc_call *call, struct slice msg)
         .service = "etcdserverpb.Auth", .name = n, .kind = GRPC_KIND_UNARY,                        \
         .on_start = service_on_start, .on_message = message, .on_cancel = cancel                   \
     }
-#define PLAIN(n) UNARY(n, auth_on_message, service_on_cancel)
+#define PROPOSED(n) UNARY(n, auth_on_message, service_on_cancel)
 
 static const struct grpc_method auth_methods[] = {
-    PLAIN("AuthEnable"),
-    PLAIN("AuthDisable"),
-    PLAIN("AuthStatus"),
+    PROPOSED("AuthEnable"),
+    PROPOSED("AuthDisable"),
+    PROPOSED("AuthStatus"),
     {.service = "etcdserverpb.Auth", /* any token is ignored */
      .name = "Authenticate",
      .kind = GRPC_KIND_UNARY,
      .on_message = authenticate_on_message,
      .on_cancel = login_on_cancel},
     UNARY("UserAdd", user_add_on_message, login_on_cancel),
-    PLAIN("UserGet"),
-    PLAIN("UserList"),
-    PLAIN("UserDelete"),
+    PROPOSED("UserGet"),
+    PROPOSED("UserList"),
+    PROPOSED("UserDelete"),
     UNARY("UserChangePassword", change_password_on_message, login_on_cancel),
-    PLAIN("UserGrantRole"),
-    PLAIN("UserRevokeRole"),
-    PLAIN("RoleAdd"),
-    PLAIN("RoleGet"),
-    PLAIN("RoleList"),
-    PLAIN("RoleDelete"),
-    PLAIN("RoleGrantPermission"),
-    PLAIN("RoleRevokePermission"),
+    PROPOSED("UserGrantRole"),
+    PROPOSED("UserRevokeRole"),
+    PROPOSED("RoleAdd"),
+    PROPOSED("RoleGet"),
+    PROPOSED("RoleList"),
+    PROPOSED("RoleDelete"),
+    PROPOSED("RoleGrantPermission"),
+    PROPOSED("RoleRevokePermission"),
 };
 
 void auth_register(struct service *s, struct grpc_server *server)

@@ -30,39 +30,39 @@ static void reject(struct service_call *sc, int err)
     sc->req.on_reply(&sc->req);
 }
 
-static int permit(const struct service_call *sc, const struct auth_who *who)
+static int check_permissions(const struct service_call *sc, const struct auth_info *identity)
 {
     const struct core_proposal *p = &sc->proposal;
     struct core *core = sc->service->core;
     if (!auth_is_enabled(core_auth(core))) {
         return 0;
     }
-    return apply_permit_request(core_apply(core), who, p->which, p->body, &sc->txn);
+    return apply_authorize_request(core_apply(core), identity, p->which, p->body, &sc->txn);
 }
 
-static void submit(struct service_call *sc, const struct auth_who *who)
+static void submit(struct service_call *sc, const struct auth_info *identity)
 {
     struct core_proposal *p = &sc->proposal;
-    if (p->refusal == 0 && sc->check_cost != NULL) {
-        p->refusal = sc->check_cost(sc, who);
+    if (p->reject_err == 0 && sc->check_cost != NULL) {
+        p->reject_err = sc->check_cost(sc, identity);
     }
     if (sc->has_arena) {
         service_call_arena_reset(sc);
     }
-    p->username = who->user;
-    p->auth_revision = who->revision;
+    p->username = identity->user;
+    p->auth_revision = identity->revision;
     service_call_submit(sc);
     p->username = SLICE_NULL; /* borrowed from the token table */
 }
 
-static int permit_again(struct service_call *sc, struct auth_who *out_who)
+static int recheck_permissions(struct service_call *sc, struct auth_info *out_identity)
 {
-    int err = service_identify(sc->call, out_who);
+    int err = service_identify(sc->call, out_identity);
     if (err == 0 && sc->proposal.which == WIRE_INTERNAL_TXN &&
         wire_txn_req_decode(sc->proposal.body, &sc->arena, &sc->txn) != 0) {
         err = ERR_RPC_TOO_MANY_REQUESTS; /* it was decoded before, so memory is short */
     }
-    return err != 0 ? err : permit(sc, out_who);
+    return err != 0 ? err : check_permissions(sc, out_identity);
 }
 
 /* One ReadIndex releases many requests in one loop iteration. Those of anonymous callers are not decoded
@@ -78,23 +78,23 @@ static void on_read_index(struct core_request *r)
 {
     struct service_call *sc = container_of(r, struct service_call, req);
     struct parked *parked = r->user;
-    struct auth_who who;
+    struct auth_info identity;
     int err = sc->call == NULL ? ERR_RPC_CONTEXT_CANCELED : r->err;
     sc->proposal = parked->proposal;
     list_node_init(&sc->req.node);
     if (err == 0 && is_verdict_final(sc, parked)) {
         err = parked->verdict;
     }
-    err = err != 0 ? err : permit_again(sc, &who);
+    err = err != 0 ? err : recheck_permissions(sc, &identity);
     if (err == 0) {
-        submit(sc, &who);
+        submit(sc, &identity);
     } else {
         reject(sc, err);
     }
     mem_free(parked);
 }
 
-COLD static void confirm(struct service_call *sc, int verdict)
+COLD static void confirm_with_read_index(struct service_call *sc, int verdict)
 {
     struct slice body = sc->proposal.body;
     struct parked *parked = mem_alloc(sizeof(*parked) + body.len);
@@ -108,7 +108,7 @@ COLD static void confirm(struct service_call *sc, int verdict)
     if (sc->has_arena) {
         service_call_arena_reset(sc);
     }
-    service_call_becomes(sc, CORE_BARRIER);
+    service_call_set_kind(sc, CORE_BARRIER);
     sc->req.on_reply = on_read_index;
     sc->req.user = parked;
     service_call_submit(sc);
@@ -116,21 +116,21 @@ COLD static void confirm(struct service_call *sc, int verdict)
 
 void service_call_propose(struct service_call *sc)
 {
-    struct auth_who who;
-    int refusal = sc->proposal.refusal;
-    int err = service_identify(sc->call, &who);
+    struct auth_info identity;
+    int rejection = sc->proposal.reject_err;
+    int err = service_identify(sc->call, &identity);
     if (err != 0) {
-        reject(sc, refusal != 0 ? refusal : err);
+        reject(sc, rejection != 0 ? rejection : err);
         return;
     }
-    err = permit(sc, &who);
+    err = check_permissions(sc, &identity);
     if (err == 0) {
-        submit(sc, &who);
-    } else if (refusal != 0) {
-        reject(sc, refusal); /* as in etcd, validation comes before authorization */
+        submit(sc, &identity);
+    } else if (rejection != 0) {
+        reject(sc, rejection); /* as in etcd, validation comes before authorization */
     } else if (sc->proposal.body.len > sc->service->o.request_bytes_max) {
         reject(sc, ERR_RPC_REQUEST_TOO_LARGE);
     } else {
-        confirm(sc, err);
+        confirm_with_read_index(sc, err);
     }
 }

@@ -5,12 +5,12 @@
  */
 #include "service/internal.h"
 
-static void answer(struct grpc_call *call, uint64_t requests, int64_t now_rev)
+static void respond(struct grpc_call *call, uint64_t requests, int64_t now_rev)
 {
     struct service *s = grpc_call_service(call);
     struct buf *out = service_scratch(s);
     if (s->o.backup == NULL || !s->o.backup(s->o.backup_arg, requests, out)) {
-        service_refuse(call, ERR_RPC_NO_BACKUP);
+        service_reject(call, ERR_RPC_NO_BACKUP);
         return;
     }
     wire_append_u64(out, 8, (uint64_t)now_rev);
@@ -20,9 +20,9 @@ static void answer(struct grpc_call *call, uint64_t requests, int64_t now_rev)
 static void on_read(struct service_call *sc)
 {
     if (sc->req.err != 0) {
-        service_refuse(sc->call, sc->req.err);
+        service_reject(sc->call, sc->req.err);
     } else {
-        answer(sc->call, 0, core_rev(sc->service->core));
+        respond(sc->call, 0, core_rev(sc->service->core));
     }
     service_call_end(sc);
 }
@@ -32,16 +32,16 @@ static void on_message(struct grpc_call *call, struct slice msg)
     struct service *s = grpc_call_service(call);
     uint64_t wants_revision;
     uint64_t requests = 0;
-    int err = service_number_of(msg, 1, &wants_revision);
-    err = err != 0 ? err : service_number_of(msg, 2, &requests);
+    int err = service_varint_field(msg, 1, &wants_revision);
+    err = err != 0 ? err : service_varint_field(msg, 2, &requests);
     if (err != 0) {
-        service_malformed(call, err);
-    } else if (!service_permitted(call, SERVICE_KNOWN)) {
+        service_reject_malformed(call, err);
+    } else if (!service_authorize(call, SERVICE_ANY_USER)) {
         return;
     } else if (wants_revision != 0) {
         service_call_submit(service_call_begin(s, call, CORE_BARRIER, on_read));
     } else {
-        answer(call, requests, 0);
+        respond(call, requests, 0);
     }
 }
 

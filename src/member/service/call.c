@@ -3,7 +3,7 @@
  * State and responses of one in-flight call, shared by all gRPC handlers.
  */
 #include "base/pool.h"
-#include "http/share.h"
+#include "http/client_quota.h"
 #include "service/internal.h"
 
 /* ---- calls ---- */
@@ -12,7 +12,7 @@ static void call_free(struct service_call *sc)
 {
     buf_deinit(&sc->response);
     buf_deinit(&sc->credentials);
-    strs_deinit(&sc->urls);
+    strv_deinit(&sc->urls);
     if (sc->has_arena) {
         arena_deinit(&sc->arena);
     }
@@ -21,17 +21,17 @@ static void call_free(struct service_call *sc)
 
 void calls_destroy(struct service *s)
 {
-    while (s->free != NULL) {
-        struct service_call *sc = s->free;
-        s->free = sc->next_free;
+    while (s->free_calls != NULL) {
+        struct service_call *sc = s->free_calls;
+        s->free_calls = sc->next_free;
         call_free(sc);
     }
 }
 
-static void ended_maybe(struct service *s)
+static void notify_if_drained(struct service *s)
 {
     void (*on_ended)(void *arg) = s->on_ended;
-    if (on_ended != NULL && s->jobs == 0 && s->open_calls == 0) {
+    if (on_ended != NULL && s->jobs_in_flight == 0 && s->open_calls == 0) {
         s->on_ended = NULL;
         on_ended(s->ended_arg);
     }
@@ -53,7 +53,7 @@ static void on_core_reply(struct core_request *r)
     service_call_end(sc);
 }
 
-void service_call_becomes(struct service_call *sc, enum core_kind kind)
+void service_call_set_kind(struct service_call *sc, enum core_kind kind)
 {
     core_request_init(&sc->req, kind);
     sc->req.on_reply = on_core_reply;
@@ -68,17 +68,17 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
                                         enum core_kind kind,
                                         void (*on_reply)(struct service_call *sc))
 {
-    struct service_call *sc = s->free;
-    s->calls++;
+    struct service_call *sc = s->free_calls;
+    s->calls_started++;
     s->open_calls++;
     if (sc != NULL) {
-        s->free = sc->next_free;
+        s->free_calls = sc->next_free;
         s->free_count--;
     } else {
         sc = pool_zalloc(s->pool, sizeof(*sc));
         ensure(sc != NULL);
     }
-    service_call_becomes(sc, kind);
+    service_call_set_kind(sc, kind);
     sc->service = s;
     sc->call = call;
     sc->msg = NULL;
@@ -86,7 +86,7 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
     sc->check_cost = NULL;
     sc->is_canceled = false;
     sc->owner = NULL;
-    sc->number = 0;
+    sc->method_data = 0;
     buf_clear(&sc->response);
     if (call != NULL) {
         *(struct service_call **)grpc_call_user(call) = sc;
@@ -94,7 +94,7 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
     return sc;
 }
 
-static void call_put(struct service *s, struct service_call *sc)
+static void call_recycle(struct service *s, struct service_call *sc)
 {
     if (s->free_count >= SERVICE_POOL_MAX) {
         call_free(sc);
@@ -106,8 +106,8 @@ static void call_put(struct service *s, struct service_call *sc)
     if (sc->credentials.cap > SERVICE_BUF_KEEP_BYTES) {
         buf_deinit(&sc->credentials);
     }
-    sc->next_free = s->free;
-    s->free = sc;
+    sc->next_free = s->free_calls;
+    s->free_calls = sc;
     s->free_count++;
 }
 
@@ -122,23 +122,25 @@ void service_call_arena_reset(struct service_call *sc)
 
 bool service_exceeds_share(const struct grpc_call *call, size_t used, size_t bound)
 {
-    return used >= bound && http_share_has_most(grpc_call_share(call), HTTP_SHARE_STREAMS, bound);
+    return used >= bound &&
+           client_quota_exceeds_fair_share(grpc_call_quota(call), CLIENT_QUOTA_STREAMS, bound);
 }
 
 bool service_is_anonymous_burst(struct grpc_call *call)
 {
     const struct service *s = grpc_call_service(call);
-    const struct http_share *share = grpc_call_share(call);
-    return share != NULL && !share->is_user && share->used[HTTP_SHARE_STREAMS] > 1 &&
+    const struct client_quota *share = grpc_call_quota(call);
+    return share != NULL && !share->is_user && share->used[CLIENT_QUOTA_STREAMS] > 1 &&
            auth_is_enabled(core_auth(s->core)) && service_user(call).len == 0;
 }
 
 /* Fair shares alone do not keep the reserve free: each new connection or address brings a share. */
 bool service_exceeds_queue_share(const struct service *s, struct grpc_call *call)
 {
-    return call != NULL && core_is_crowded(s->core) &&
+    return call != NULL && core_is_overloaded(s->core) &&
            (service_is_anonymous_burst(call) ||
-            http_share_has_most(grpc_call_share(call), HTTP_SHARE_STREAMS, CORE_CROWD));
+            client_quota_exceeds_fair_share(grpc_call_quota(call), CLIENT_QUOTA_STREAMS,
+                                            CORE_FAIR_SHARE_THRESHOLD));
 }
 
 void service_call_end(struct service_call *sc)
@@ -147,16 +149,16 @@ void service_call_end(struct service_call *sc)
     ensure(s->open_calls > 0);
     rcbuf_unref(sc->msg);
     sc->msg = NULL;
-    strs_deinit(&sc->urls);
+    strv_deinit(&sc->urls);
     if (sc->has_arena) {
         service_call_arena_reset(sc);
     }
-    call_put(s, sc);
+    call_recycle(s, sc);
     s->open_calls--;
-    ended_maybe(s);
+    notify_if_drained(s);
 }
 
-struct slice service_call_keep(struct service_call *sc, struct slice msg)
+struct slice service_call_retain_message(struct service_call *sc, struct slice msg)
 {
     (void)msg;
     sc->msg = grpc_call_take_message(sc->call);
@@ -166,32 +168,32 @@ struct slice service_call_keep(struct service_call *sc, struct slice msg)
 void service_job_start(struct service *s, struct env_job *job)
 {
     struct env_exec *exec = driver_env(s->driver)->exec;
-    s->jobs++;
-    exec->ops->submit(exec, ENV_LANE_WORK, job);
+    s->jobs_in_flight++;
+    exec->ops->submit(exec, ENV_THREAD_WORKER, job);
 }
 
-void service_job_over(struct service *s)
+void service_job_end(struct service *s)
 {
-    s->jobs--;
-    ended_maybe(s);
+    s->jobs_in_flight--;
+    notify_if_drained(s);
 }
 
-void service_end(struct service *s, void (*on_ended)(void *arg), void *arg)
+void service_drain(struct service *s, void (*on_ended)(void *arg), void *arg)
 {
     s->on_ended = on_ended;
     s->ended_arg = arg;
-    ended_maybe(s);
+    notify_if_drained(s);
 }
 
 static void report_proposal(struct grpc_call *call, const struct core_request *r, uint64_t id)
 {
     const struct service_options *o = &((const struct service *)grpc_call_service(call))->o;
     if (o->on_proposal != NULL && (r->kind == CORE_PROPOSE || r->kind == CORE_CONF_CHANGE)) {
-        o->on_proposal(o->on_range_arg, call, id);
+        o->on_proposal(o->observer_arg, call, id);
     }
 }
 
-void service_proposed(struct grpc_call *call, const struct core_request *r)
+void service_report_proposal(struct grpc_call *call, const struct core_request *r)
 {
     if (call != NULL && r->id != 0 && r->err == 0) {
         report_proposal(call, r, r->id);
@@ -200,13 +202,13 @@ void service_proposed(struct grpc_call *call, const struct core_request *r)
 
 void service_call_submit(struct service_call *sc)
 {
-    const struct http_share *share = sc->call != NULL ? grpc_call_share(sc->call) : NULL;
+    const struct client_quota *share = sc->call != NULL ? grpc_call_quota(sc->call) : NULL;
     sc->req.client = (uintptr_t)share;
-    if (core_is_crowded(sc->service->core)) {
-        sc->req.has_most = service_exceeds_queue_share(sc->service, sc->call);
+    if (core_is_overloaded(sc->service->core)) {
+        sc->req.is_over_fair_share = service_exceeds_queue_share(sc->service, sc->call);
     }
     driver_submit(sc->service->driver, &sc->req);
-    service_proposed(sc->call, &sc->req);
+    service_report_proposal(sc->call, &sc->req);
 }
 
 void service_on_cancel(struct grpc_call *call, int err)
@@ -215,7 +217,7 @@ void service_on_cancel(struct grpc_call *call, int err)
     struct service_call *sc = *(struct service_call **)grpc_call_user(call);
     service_token_wait_end(call);
     if (sc != NULL) {
-        if (sc->req.given_term == 0) {
+        if (sc->req.proposed_term == 0) {
             report_proposal(call, &sc->req, 0);
         }
         sc->call = NULL;
@@ -237,20 +239,22 @@ bool service_outcome(struct grpc_call *call, struct service_outcome *out)
     if (sc == NULL || sc->req.header_rev == 0) {
         return false;
     }
-    bool is_kept = grpc_call_brief(call)->answer_len <= SERVICE_BUF_KEEP_BYTES; /* answer_large */
+    bool has_response =
+        grpc_call_summary(call)->response_len <= SERVICE_BUF_KEEP_BYTES; /* respond_large */
     bool is_txn = strcmp(grpc_call_method(call)->name, "Txn") == 0;
-    int err = is_txn ? service_number_of(buf_slice(&sc->response), 2, &is_success) : 0;
+    int err = is_txn ? service_varint_field(buf_slice(&sc->response), 2, &is_success) : 0;
     *out = (struct service_outcome){.revision = sc->req.header_rev,
-                                    .has_branch = is_txn && is_kept && err == 0,
+                                    .has_branch = is_txn && has_response && err == 0,
                                     .is_success = is_success != 0};
     return true;
 }
 
-void service_ranged(struct grpc_call *call, struct slice key, struct slice end, const char *refusal)
+void service_report_range(struct grpc_call *call, struct slice key, struct slice end,
+                          const char *rejection)
 {
     const struct service_options *o = &((const struct service *)grpc_call_service(call))->o;
     if (o->on_range != NULL) {
-        o->on_range(o->on_range_arg, call, key, end, refusal);
+        o->on_range(o->observer_arg, call, key, end, rejection);
     }
 }
 
@@ -261,22 +265,22 @@ static bool is_unavailable_in_3_5(int err)
            err == ERR_RPC_DOWNGRADE_NO_CLUSTER_VERSION;
 }
 
-void service_refuse_at(enum level level, struct grpc_call *call, int err)
+void service_reject_at_version(enum compat_version level, struct grpc_call *call, int err)
 {
-    if (is_unavailable_in_3_5(err) && level == LEVEL_3_5) {
+    if (is_unavailable_in_3_5(err) && level == COMPAT_3_5) {
         grpc_call_fail_code(call, GRPC_UNAVAILABLE, err_text(err));
     } else {
         grpc_call_fail(call, err, NULL);
     }
 }
 
-void service_refuse(struct grpc_call *call, int err)
+void service_reject(struct grpc_call *call, int err)
 {
     const struct service *s = grpc_call_service(call);
-    service_refuse_at(core_level(s->core), call, err);
+    service_reject_at_version(core_compat_version(s->core), call, err);
 }
 
-void service_malformed(struct grpc_call *call, int err)
+void service_reject_malformed(struct grpc_call *call, int err)
 {
     (void)err;
     /* The tail of Go's text names its decoder's place; clients look at the code. */
@@ -285,7 +289,7 @@ void service_malformed(struct grpc_call *call, int err)
         "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data");
 }
 
-int service_number_of(struct slice msg, uint32_t field, uint64_t *out)
+int service_varint_field(struct slice msg, uint32_t field, uint64_t *out)
 {
     struct wire_scan s;
     uint64_t n = 0;
@@ -300,7 +304,7 @@ int service_number_of(struct slice msg, uint32_t field, uint64_t *out)
     return s.err;
 }
 
-int service_text_of(struct slice msg, uint32_t field, struct slice *out)
+int service_bytes_field(struct slice msg, uint32_t field, struct slice *out)
 {
     struct wire_scan s;
     struct slice text = SLICE_LIT("");
@@ -330,16 +334,16 @@ struct wire_header service_header(const struct service *s, int64_t rev)
 struct slice service_storage_version(const struct service *s, char text[SEMVER_TEXT_MAX])
 {
     struct semver v = core_storage_version(s->core);
-    if (semver_is_none(v) || v.minor < LEVEL_3_6) {
+    if (semver_is_none(v) || v.minor < COMPAT_3_6) {
         return SLICE_NULL;
     }
     semver_format(v, text);
     return slice_cstr(text);
 }
 
-const struct level_rules *service_rules(const struct service *s)
+const struct compat_rules *service_rules(const struct service *s)
 {
-    return level_rules(core_level(s->core));
+    return compat_rules(core_compat_version(s->core));
 }
 
 struct buf *service_scratch(struct service *s)
@@ -352,24 +356,24 @@ struct buf *service_scratch(struct service *s)
 }
 
 /* By reference, so that gigabytes are not there three times. */
-static void answer_large(struct service_call *sc, struct slice header)
+static void respond_large(struct service_call *sc, struct slice header)
 {
-    struct rcbuf *whole = rcbuf_create(header.len + sc->response.len);
-    memcpy(whole->data, header.data, header.len);
-    memcpy(whole->data + header.len, sc->response.data, sc->response.len);
-    whole->len = header.len + sc->response.len;
+    struct rcbuf *message = rcbuf_create(header.len + sc->response.len);
+    memcpy(message->data, header.data, header.len);
+    memcpy(message->data + header.len, sc->response.data, sc->response.len);
+    message->len = header.len + sc->response.len;
     buf_deinit(&sc->response);
-    grpc_call_finish_unary_rc(sc->call, whole);
+    grpc_call_finish_unary_rc(sc->call, message);
 }
 
-void service_answer_rc(struct grpc_call *call, const struct buf *head, struct rcbuf *rest)
+void service_respond_rc(struct grpc_call *call, const struct buf *head, struct rcbuf *rest)
 {
     if (rest == NULL) {
         grpc_call_finish_unary(call, buf_slice(head));
         return;
     }
-    if (rest->len > GRPC_ANSWER_SMALL && grpc_answers_wait(call)) {
-        service_refuse(call, ERR_RPC_TOO_MANY_REQUESTS);
+    if (rest->len > GRPC_RESPONSE_SMALL && grpc_call_is_over_response_quota(call)) {
+        service_reject(call, ERR_RPC_TOO_MANY_REQUESTS);
         return;
     }
     const struct grpc_part parts[] = {{buf_slice(head), NULL},
@@ -378,17 +382,17 @@ void service_answer_rc(struct grpc_call *call, const struct buf *head, struct rc
     grpc_call_finish(call);
 }
 
-void service_answer(struct service_call *sc)
+void service_respond(struct service_call *sc)
 {
     struct service *s = sc->service;
     if (sc->req.err != 0) {
-        service_refuse(sc->call, sc->req.err);
+        service_reject(sc->call, sc->req.err);
     } else {
         struct wire_header h = service_header(s, sc->req.header_rev);
         struct buf *out = service_scratch(s);
         wire_append_header(out, &h);
         if (sc->response.len > SERVICE_BUF_KEEP_BYTES) {
-            answer_large(sc, buf_slice(out));
+            respond_large(sc, buf_slice(out));
         } else {
             buf_append_slice(out, buf_slice(&sc->response));
             grpc_call_finish_unary(sc->call, buf_slice(out));
@@ -397,10 +401,10 @@ void service_answer(struct service_call *sc)
     service_call_end(sc);
 }
 
-void service_answer_empty(struct service_call *sc)
+void service_respond_empty(struct service_call *sc)
 {
     if (sc->req.err != 0) {
-        service_refuse(sc->call, sc->req.err);
+        service_reject(sc->call, sc->req.err);
     } else {
         grpc_call_finish_unary(sc->call, SLICE_NULL);
     }

@@ -44,7 +44,7 @@ static void list_reply(struct service_call *sc)
         service_append_members(&sc->response, LIST_MEMBERS, core_members(sc->service->core));
         sc->req.header_rev = 0;
     }
-    service_answer(sc);
+    service_respond(sc);
 }
 
 static void add_reply(struct service_call *sc)
@@ -58,40 +58,40 @@ static void add_reply(struct service_call *sc)
         service_append_members(&sc->response, ADD_MEMBERS, core_members(sc->service->core));
         sc->req.header_rev = 0;
     }
-    service_answer(sc);
+    service_respond(sc);
 }
 
 /* ---- requests ---- */
 
-struct change {
+struct member_change {
     uint64_t id;
-    struct strs urls; /* as given */
+    struct strv urls; /* as given */
     bool is_learner;
 };
 
 /* Texts are kept with a NUL behind them: one inside makes it no URL at all. */
-static struct slice without_nul(struct slice url)
+static struct slice empty_if_nul(struct slice url)
 {
     return url.len > 0 && memchr(url.data, 0, url.len) != NULL ? SLICE_LIT("") : url;
 }
 
 /* Field numbers differ: add has {1: urls, 2: learner}, the others {1: id, 2: urls}. */
 static int change_decode(struct slice msg, uint32_t id, uint32_t urls, uint32_t learner,
-                         struct change *out)
+                         struct member_change *out)
 {
     struct wire_scan s;
-    struct change c = {.id = 0};
+    struct member_change c = {.id = 0};
     for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
         if (s.type == WIRE_VARINT && s.field == id) {
             c.id = s.number;
         } else if (s.type == WIRE_VARINT && s.field == learner) {
             c.is_learner = s.number != 0;
         } else if (s.type == WIRE_LEN && s.field == urls && c.urls.count <= MEMBER_URLS_MAX) {
-            strs_add(&c.urls, without_nul(s.bytes));
+            strv_add(&c.urls, empty_if_nul(s.bytes));
         }
     }
     if (s.err != 0) {
-        strs_deinit(&c.urls);
+        strv_deinit(&c.urls);
         return s.err;
     }
     *out = c;
@@ -99,7 +99,7 @@ static int change_decode(struct slice msg, uint32_t id, uint32_t urls, uint32_t 
 }
 
 /* Every URL made uniform, in the given order.  0 or ERR_RPC_MEMBER_BAD_URLS. */
-static int check_urls(const struct strs *in, struct strs *out)
+static int check_urls(const struct strv *in, struct strv *out)
 {
     if (in->count == 0 || in->count > MEMBER_URLS_MAX) {
         return ERR_RPC_MEMBER_BAD_URLS;
@@ -109,30 +109,30 @@ static int check_urls(const struct strs *in, struct strs *out)
         struct buf url = BUF_INIT;
         err = url_check(slice_cstr(in->items[i]), &url, NULL);
         if (err == 0) {
-            strs_add(out, buf_slice(&url));
+            strv_add(out, buf_slice(&url));
         }
         buf_deinit(&url);
     }
     if (err != 0) {
-        strs_deinit(out);
+        strv_deinit(out);
     }
     return err == 0 ? 0 : ERR_RPC_MEMBER_BAD_URLS;
 }
 
 static void change_start(struct grpc_call *call, enum core_member_op op, uint64_t id,
-                         struct strs *urls)
+                         struct strv *urls)
 {
     struct service *s = service_of(call);
     bool is_add = op == CORE_MEMBER_ADD || op == CORE_MEMBER_ADD_LEARNER;
-    if (!service_permitted(call, SERVICE_ROOT)) {
-        strs_deinit(urls);
+    if (!service_authorize(call, SERVICE_ROOT)) {
+        strv_deinit(urls);
         return;
     }
     struct service_call *sc =
         service_call_begin(s, call, CORE_CONF_CHANGE, is_add ? add_reply : list_reply);
     struct env_clock *clock = driver_env(s->driver)->clock;
     sc->urls = *urls;
-    *urls = (struct strs){NULL, 0};
+    *urls = (struct strv){NULL, 0};
     sc->change.op = op;
     sc->change.member_id = id;
     sc->change.peer_urls = &sc->urls;
@@ -141,20 +141,20 @@ static void change_start(struct grpc_call *call, enum core_member_op op, uint64_
 }
 
 /* False: answered.  Else c->urls are the checked ones, for change_start. */
-static bool change_take(struct grpc_call *call, struct slice msg, uint32_t id, uint32_t urls,
-                        uint32_t learner, struct change *c)
+static bool change_parse(struct grpc_call *call, struct slice msg, uint32_t id, uint32_t urls,
+                         uint32_t learner, struct member_change *c)
 {
-    struct strs given, checked = {NULL, 0};
+    struct strv given, checked = {NULL, 0};
     int err = change_decode(msg, id, urls, learner, c);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return false;
     }
     given = c->urls;
     err = check_urls(&given, &checked);
-    strs_deinit(&given);
+    strv_deinit(&given);
     if (err != 0) {
-        service_refuse(call, err);
+        service_reject(call, err);
         return false;
     }
     c->urls = checked;
@@ -163,9 +163,9 @@ static bool change_take(struct grpc_call *call, struct slice msg, uint32_t id, u
 
 static void add_on_message(struct grpc_call *call, struct slice msg)
 {
-    struct change c;
-    if (change_take(call, msg, UINT32_MAX, 1, 2, &c)) {
-        strs_sort(&c.urls); /* as etcd keeps the URLs of a new member */
+    struct member_change c;
+    if (change_parse(call, msg, UINT32_MAX, 1, 2, &c)) {
+        strv_sort(&c.urls); /* as etcd keeps the URLs of a new member */
         change_start(call, c.is_learner ? CORE_MEMBER_ADD_LEARNER : CORE_MEMBER_ADD, 0, &c.urls);
     }
 }
@@ -173,19 +173,19 @@ static void add_on_message(struct grpc_call *call, struct slice msg)
 /* etcd commits any text here, and then every other member dies of it (client-api 8.1). */
 static void update_on_message(struct grpc_call *call, struct slice msg)
 {
-    struct change c;
-    if (change_take(call, msg, 1, 2, UINT32_MAX, &c)) {
+    struct member_change c;
+    if (change_parse(call, msg, 1, 2, UINT32_MAX, &c)) {
         change_start(call, CORE_MEMBER_UPDATE, c.id, &c.urls);
     }
 }
 
 static void remove_on_message(struct grpc_call *call, struct slice msg)
 {
-    struct strs none = {NULL, 0};
+    struct strv none = {NULL, 0};
     uint64_t id;
-    int err = service_number_of(msg, 1, &id);
+    int err = service_varint_field(msg, 1, &id);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
     } else {
         change_start(call, CORE_MEMBER_REMOVE, id, &none);
     }
@@ -194,14 +194,14 @@ static void remove_on_message(struct grpc_call *call, struct slice msg)
 static void list_on_message(struct grpc_call *call, struct slice msg)
 {
     uint64_t is_linearizable;
-    int err = service_number_of(msg, 1, &is_linearizable);
+    int err = service_varint_field(msg, 1, &is_linearizable);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
     /* The core of a fenced member takes no reads, but `doctor` needs the members. */
     bool is_direct = service_of(call)->is_fenced && is_linearizable == 0;
-    if (is_direct && !service_permitted(call, SERVICE_KNOWN)) {
+    if (is_direct && !service_authorize(call, SERVICE_ANY_USER)) {
         return;
     }
     struct service_call *sc = service_call_begin(service_of(call), call, CORE_BARRIER, list_reply);
@@ -210,7 +210,7 @@ static void list_on_message(struct grpc_call *call, struct slice msg)
         return;
     }
     sc->read.is_serializable = is_linearizable == 0;
-    service_call_ask(sc);
+    service_call_read(sc);
 }
 
 /* ---- promote: here, or at the leader ---- */
@@ -225,7 +225,7 @@ static void on_promoted(void *user, int err, const struct membership *members)
     struct grpc_call *call = user;
     struct service *s = service_of(call);
     if (err != 0) {
-        service_refuse(call, err);
+        service_reject(call, err);
         return;
     }
     struct wire_header h = service_header(s, 0);
@@ -239,15 +239,15 @@ static void promote_on_message(struct grpc_call *call, struct slice msg)
 {
     struct promote_call *pc = grpc_call_user(call);
     uint64_t id;
-    int err = service_number_of(msg, 1, &id);
+    int err = service_varint_field(msg, 1, &id);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    if (!service_permitted(call, SERVICE_ROOT)) {
+    if (!service_authorize(call, SERVICE_ROOT)) {
         return;
     }
-    struct auth_caller caller;
+    struct auth_credentials caller;
     service_caller_of(call, &caller);
     pc->promotion = promotion_start(service_of(call), id, caller.token, on_promoted, call);
 }

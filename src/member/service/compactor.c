@@ -13,7 +13,7 @@ struct compactor {
     struct core_proposal proposal;
     struct buf body;
     int64_t rev; /* of the compaction under way */
-    uint64_t begun_ns;
+    uint64_t started_ns;
     bool is_stopped;
 };
 
@@ -29,8 +29,9 @@ static uint64_t now_ms(const struct compactor *c)
 
 static void begin_round(struct compactor *c)
 {
-    struct env_exec *x = env_of(c)->exec;
-    x->ops->timer_start(x, &c->timer, retention_wait(&c->retention, core_rev(c->service->core)));
+    struct env_exec *exec = env_of(c)->exec;
+    exec->ops->timer_start(exec, &c->timer,
+                           retention_wait(&c->retention, core_rev(c->service->core)));
 }
 
 /* ---- etcd's lines ---- */
@@ -42,7 +43,7 @@ static bool is_periodic(const struct compactor *c)
 
 static void log_starting(const struct compactor *c)
 {
-    int64_t keep = c->service->o.compaction_keep;
+    int64_t keep = c->service->o.compaction_retention;
     if (is_periodic(c)) {
         log_info("starting auto periodic compaction", LOG_I64("revision", c->rev),
                  LOG_NS("compact-period", keep));
@@ -54,7 +55,7 @@ static void log_starting(const struct compactor *c)
 
 static void log_completed(const struct compactor *c, uint64_t took_ns)
 {
-    int64_t keep = c->service->o.compaction_keep;
+    int64_t keep = c->service->o.compaction_retention;
     if (is_periodic(c)) {
         log_info("completed auto periodic compaction", LOG_I64("revision", c->rev),
                  LOG_NS("compact-period", keep), LOG_NS("took", took_ns));
@@ -66,7 +67,7 @@ static void log_completed(const struct compactor *c, uint64_t took_ns)
 
 static void log_failed(const struct compactor *c, int err)
 {
-    int64_t keep = c->service->o.compaction_keep;
+    int64_t keep = c->service->o.compaction_retention;
     if (is_periodic(c)) {
         uint64_t tenth_ms = keep > 3600000000000 ? 360000 : (uint64_t)keep / 10000000;
         log_warn("failed auto periodic compaction", LOG_I64("revision", c->rev),
@@ -85,7 +86,7 @@ static void on_reply(struct core_request *r)
 {
     struct compactor *c = container_of(r, struct compactor, proposal.req);
     if (r->err == 0 || r->err == ERR_RPC_COMPACTED) {
-        log_completed(c, env_of(c)->clock->ops->mono_ns(env_of(c)->clock) - c->begun_ns);
+        log_completed(c, env_of(c)->clock->ops->mono_ns(env_of(c)->clock) - c->started_ns);
         retention_done(&c->retention, now_ms(c), c->rev);
     } else {
         log_failed(c, r->err);
@@ -97,7 +98,7 @@ static void on_reply(struct core_request *r)
 
 static void compact(struct compactor *c)
 {
-    c->begun_ns = env_of(c)->clock->ops->mono_ns(env_of(c)->clock);
+    c->started_ns = env_of(c)->clock->ops->mono_ns(env_of(c)->clock);
     log_starting(c);
     const struct wire_compaction_req req = {.revision = c->rev};
     buf_clear(&c->body);
@@ -140,7 +141,7 @@ void compactor_start(struct service *s)
 {
     struct compactor *c = s->compactor;
     if (c != NULL) {
-        retention_init(&c->retention, s->o.compaction, s->o.compaction_keep, now_ms(c));
+        retention_init(&c->retention, s->o.compaction, s->o.compaction_retention, now_ms(c));
         begin_round(c);
     }
 }
@@ -149,9 +150,9 @@ void compactor_stop(struct service *s)
 {
     struct compactor *c = s->compactor;
     if (c != NULL) {
-        struct env_exec *x = env_of(c)->exec;
+        struct env_exec *exec = env_of(c)->exec;
         c->is_stopped = true;
-        x->ops->timer_stop(x, &c->timer);
+        exec->ops->timer_stop(exec, &c->timer);
     }
 }
 

@@ -18,15 +18,15 @@ void service_conditions(const struct service *s, struct condition_set *out)
 
 static void append_condition(struct buf *out, const struct condition *c, const char *detail)
 {
-    struct buf one = BUF_INIT;
-    wire_append_bytes(&one, 1, slice_cstr(c->name));
-    wire_append_u64(&one, 2, c->severity);
-    wire_append_bytes(&one, 3, slice_cstr(c->summary));
-    wire_append_bytes(&one, 4, slice_cstr(detail));
-    wire_append_bytes(&one, 5, slice_cstr(c->action));
-    wire_append_u64(&one, 6, c->is_cluster_wide);
-    wire_append_message(out, 1, buf_slice(&one));
-    buf_deinit(&one);
+    struct buf row = BUF_INIT;
+    wire_append_bytes(&row, 1, slice_cstr(c->name));
+    wire_append_u64(&row, 2, c->severity);
+    wire_append_bytes(&row, 3, slice_cstr(c->summary));
+    wire_append_bytes(&row, 4, slice_cstr(detail));
+    wire_append_bytes(&row, 5, slice_cstr(c->action));
+    wire_append_u64(&row, 6, c->is_cluster_wide);
+    wire_append_message(out, 1, buf_slice(&row));
+    buf_deinit(&row);
 }
 
 static void on_message(struct grpc_call *call, struct slice msg)
@@ -34,7 +34,7 @@ static void on_message(struct grpc_call *call, struct slice msg)
     struct service *s = grpc_call_service(call);
     struct condition_set set;
     (void)msg;
-    if (!service_permitted(call, SERVICE_KNOWN)) {
+    if (!service_authorize(call, SERVICE_ANY_USER)) {
         return;
     }
     service_conditions(s, &set);

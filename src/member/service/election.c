@@ -6,153 +6,153 @@
 #include "service/election_req.h"
 #include "service/session.h"
 
-static void answer_header(struct session *x, const struct session_answer *a)
+static void respond_header(struct session *session, const struct session_result *result)
 {
-    struct wire_header h = service_header(x->service, a->rev);
-    struct buf *out = service_scratch(x->service);
+    struct wire_header h = service_header(session->service, result->rev);
+    struct buf *out = service_scratch(session->service);
     wire_append_header(out, &h);
-    grpc_call_finish_unary(x->call, buf_slice(out));
-    session_end(x);
+    grpc_call_finish_unary(session->call, buf_slice(out));
+    session_end(session);
 }
 
 /* ---- Unlock ---- */
 
-static void unlocked(struct session *x, const struct session_answer *a)
+static void on_unlock_result(struct session *session, const struct session_result *result)
 {
-    if (a->err != 0) {
-        session_fail(x, a->err);
+    if (result->err != 0) {
+        session_fail(session, result->err);
     } else {
-        answer_header(x, a);
+        respond_header(session, result);
     }
 }
 
-static const struct session_ops unlock_ops = {.on_answer = unlocked};
+static const struct session_ops unlock_ops = {.on_result = on_unlock_result};
 
 static void unlock_on_message(struct grpc_call *call, struct slice msg)
 {
     struct slice key;
-    struct session *x = session_begin(call, &unlock_ops, &msg);
-    if (x == NULL) {
+    struct session *session = session_begin(call, &unlock_ops, &msg);
+    if (session == NULL) {
         return;
     }
-    int err = service_text_of(msg, 1, &key);
+    int err = service_bytes_field(msg, 1, &key);
     if (err != 0) {
-        session_malformed(x, err);
+        session_malformed(session, err);
     } else {
-        session_delete(x, key);
+        session_delete(session, key);
     }
 }
 
 /* ---- Proclaim and Resign: only if the key is still the leader's own ---- */
 
-enum { LEAD_GRANT, LEAD_CHANGE };
+enum { STEP_GRANT, STEP_UPDATE };
 
 static const struct session_ops proclaim_ops;
 
-static void change(struct session *x)
+static void update_leader_key(struct session *session)
 {
-    x->step = LEAD_CHANGE;
-    struct session_txn *t = session_txn_new(x);
-    struct wire_op op = {.kind = WIRE_OP_DELETE, .del = {.key = buf_slice(&x->key)}};
-    if (x->ops == &proclaim_ops) {
-        op = session_op_put(x);
+    session->step = STEP_UPDATE;
+    struct session_txn *t = session_txn_new(session);
+    struct wire_op op = {.kind = WIRE_OP_DELETE, .del = {.key = buf_slice(&session->key)}};
+    if (session->ops == &proclaim_ops) {
+        op = session_op_put(session);
     }
-    session_txn_if(t, buf_slice(&x->key), x->rev);
+    session_txn_if(t, buf_slice(&session->key), session->rev);
     session_txn_then(t, &op);
-    session_txn(x, t);
+    session_txn(session, t);
 }
 
-static void changed(struct session *x, const struct session_answer *a)
+static void on_update_result(struct session *session, const struct session_result *result)
 {
-    if (a->err != 0) {
-        session_fail(x, a->err);
-    } else if (x->step == LEAD_GRANT) {
-        change(x);
-    } else if (x->ops == &proclaim_ops && !a->txn->succeeded) {
-        session_fail_text(x, "election: not leader");
+    if (result->err != 0) {
+        session_fail(session, result->err);
+    } else if (session->step == STEP_GRANT) {
+        update_leader_key(session);
+    } else if (session->ops == &proclaim_ops && !result->txn->succeeded) {
+        session_fail_text(session, "election: not leader");
     } else {
-        answer_header(x, a);
+        respond_header(session, result);
     }
 }
 
-static const struct session_ops proclaim_ops = {.on_answer = changed};
-static const struct session_ops resign_ops = {.on_answer = changed};
+static const struct session_ops proclaim_ops = {.on_result = on_update_result};
+static const struct session_ops resign_ops = {.on_result = on_update_result};
 
-static void lead(struct grpc_call *call, const struct session_ops *ops)
+static void update_start(struct grpc_call *call, const struct session_ops *ops)
 {
     struct slice msg;
     struct leader_req r;
-    struct session *x = session_begin(call, ops, &msg);
-    if (x == NULL) {
+    struct session *session = session_begin(call, ops, &msg);
+    if (session == NULL) {
         return;
     }
     int err = leader_req_decode(msg, &r);
     if (err != 0) {
-        session_malformed(x, err);
+        session_malformed(session, err);
         return;
     }
     if (!r.has_leader) {
-        session_fail_text(x, "\"leader\" field must be provided");
+        session_fail_text(session, "\"leader\" field must be provided");
         return;
     }
-    buf_append_slice(&x->key, r.key);
-    x->value = r.value;
-    x->lease = r.lease;
-    x->rev = r.rev;
-    x->step = LEAD_GRANT;
-    if (!session_grant(x)) {
-        change(x);
+    buf_append_slice(&session->key, r.key);
+    session->value = r.value;
+    session->lease = r.lease;
+    session->rev = r.rev;
+    session->step = STEP_GRANT;
+    if (!session_grant(session)) {
+        update_leader_key(session);
     }
 }
 
 static void proclaim_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
-    lead(call, &proclaim_ops);
+    update_start(call, &proclaim_ops);
 }
 
 static void resign_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
-    lead(call, &resign_ops);
+    update_start(call, &resign_ops);
 }
 
 /* ---- Leader ---- */
 
-static void leader_found(struct session *x, const struct session_answer *a)
+static void on_leader_result(struct session *session, const struct session_result *result)
 {
-    if (a->err != 0) {
-        session_fail(x, a->err);
+    if (result->err != 0) {
+        session_fail(session, result->err);
         return;
     }
-    ensure(a->txn->response_count == 1 && a->txn->responses[0].kind == WIRE_OP_RANGE);
-    const struct wire_range_resp *first = &a->txn->responses[0].range;
+    ensure(result->txn->response_count == 1 && result->txn->responses[0].kind == WIRE_OP_RANGE);
+    const struct wire_range_resp *first = &result->txn->responses[0].range;
     if (first->kv_count == 0) {
-        session_fail_text(x, "election: no leader");
+        session_fail_text(session, "election: no leader");
         return;
     }
-    struct wire_header h = service_header(x->service, a->rev);
-    struct buf *out = service_scratch(x->service);
+    struct wire_header h = service_header(session->service, result->rev);
+    struct buf *out = service_scratch(session->service);
     wire_append_header(out, &h);
     wire_append_kv(out, 2, &first->kvs[0]);
-    grpc_call_finish_unary(x->call, buf_slice(out));
-    session_end(x);
+    grpc_call_finish_unary(session->call, buf_slice(out));
+    session_end(session);
 }
 
-static const struct session_ops leader_ops = {.on_answer = leader_found};
+static const struct session_ops leader_ops = {.on_result = on_leader_result};
 
 static void leader_on_message(struct grpc_call *call, struct slice msg)
 {
-    struct contest_req r;
+    struct campaign_req r;
     (void)msg;
-    struct session *x = session_begin_contest(call, &leader_ops, &r);
-    if (x == NULL) {
+    struct session *session = session_begin_named(call, &leader_ops, &r);
+    if (session == NULL) {
         return;
     }
-    struct session_txn *t = session_txn_new(x);
-    struct wire_op first = session_op_first(x);
+    struct session_txn *t = session_txn_new(session);
+    struct wire_op first = session_op_first(session);
     session_txn_then(t, &first);
-    session_txn(x, t);
+    session_txn(session, t);
 }
 
 #define LOCK "v3lockpb.Lock"

@@ -3,9 +3,9 @@
 
 #include "base/err.h"
 
-int contest_req_decode(struct slice msg, struct contest_req *out)
+int campaign_req_decode(struct slice msg, struct campaign_req *out)
 {
-    struct contest_req r = {.name = SLICE_LIT(""), .value = SLICE_LIT("")};
+    struct campaign_req r = {.name = SLICE_LIT(""), .value = SLICE_LIT("")};
     struct wire_scan s;
     for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
         if (s.field == 1 && s.type == WIRE_LEN) {
@@ -23,7 +23,7 @@ int contest_req_decode(struct slice msg, struct contest_req *out)
 }
 
 /* One that comes twice is merged. */
-static int leader_key_take(struct slice in, struct leader_req *r)
+static int leader_key_merge(struct slice in, struct leader_req *r)
 {
     struct wire_scan s;
     for (wire_scan_init(&s, in); wire_scan_next(&s);) {
@@ -46,7 +46,7 @@ int leader_req_decode(struct slice msg, struct leader_req *out)
     for (wire_scan_init(&s, msg); err == 0 && wire_scan_next(&s);) {
         if (s.field == 1 && s.type == WIRE_LEN) {
             r.has_leader = true;
-            err = leader_key_take(s.bytes, &r);
+            err = leader_key_merge(s.bytes, &r);
         } else if (s.field == 2 && s.type == WIRE_LEN) {
             r.value = s.bytes;
         }

@@ -13,7 +13,7 @@
 
 /* LockRequest, CampaignRequest, LeaderRequest{1: name, 2: lease, 3: value}; what a message has not
  * got is empty. */
-struct contest_req {
+struct campaign_req {
     struct slice name;
     int64_t lease;
     struct slice value;
@@ -28,7 +28,7 @@ struct leader_req {
     struct slice value;
 };
 
-MUST_USE int contest_req_decode(struct slice msg, struct contest_req *out);
+MUST_USE int campaign_req_decode(struct slice msg, struct campaign_req *out);
 MUST_USE int leader_req_decode(struct slice msg, struct leader_req *out);
 
 #endif

@@ -14,10 +14,10 @@ struct health_watch {
     struct grpc_call *call;
 };
 
-static int status_now(const struct service *s)
+static int current_status(const struct service *s)
 {
-    return s->is_fenced || (s->o.stops_on_defrag && s->defrags > 0) ? HEALTH_NOT_SERVING
-                                                                    : HEALTH_SERVING;
+    return s->is_fenced || (s->o.stops_on_defrag && s->defrags_in_flight > 0) ? HEALTH_NOT_SERVING
+                                                                              : HEALTH_SERVING;
 }
 
 static void append_status(struct buf *out, int status)
@@ -29,8 +29,8 @@ static void check_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = grpc_call_service(call);
     struct slice name;
-    if (service_text_of(msg, 1, &name) != 0) {
-        service_malformed(call, ERR_MALFORMED);
+    if (service_bytes_field(msg, 1, &name) != 0) {
+        service_reject_malformed(call, ERR_MALFORMED);
         return;
     }
     if (name.len != 0) {
@@ -38,7 +38,7 @@ static void check_on_message(struct grpc_call *call, struct slice msg)
         return;
     }
     struct buf *out = service_scratch(s);
-    append_status(out, status_now(s));
+    append_status(out, current_status(s));
     grpc_call_finish_unary(call, buf_slice(out));
 }
 
@@ -47,12 +47,12 @@ static void watch_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = grpc_call_service(call);
     struct slice name;
-    if (service_text_of(msg, 1, &name) != 0) {
-        service_malformed(call, ERR_MALFORMED);
+    if (service_bytes_field(msg, 1, &name) != 0) {
+        service_reject_malformed(call, ERR_MALFORMED);
         return;
     }
     struct buf *out = service_scratch(s);
-    append_status(out, name.len == 0 ? status_now(s) : HEALTH_SERVICE_UNKNOWN);
+    append_status(out, name.len == 0 ? current_status(s) : HEALTH_SERVICE_UNKNOWN);
     grpc_call_send(call, buf_slice(out));
     if (name.len == 0) {
         struct health_watch *w = grpc_call_user(call);
@@ -70,27 +70,27 @@ static void watch_on_cancel(struct grpc_call *call, int err)
     }
 }
 
-static void tell_watches(struct service *s)
+static void notify_watches(struct service *s)
 {
     LIST_FOREACH (&s->health_watches, n) {
         struct buf *out = service_scratch(s);
-        append_status(out, status_now(s));
+        append_status(out, current_status(s));
         grpc_call_send(LIST_ENTRY(n, struct health_watch, node)->call, buf_slice(out));
     }
 }
 
-void health_defrag(struct service *s, bool begins)
+void health_on_defrag(struct service *s, bool is_starting)
 {
-    int before = status_now(s);
-    s->defrags += begins ? 1 : (unsigned)-1;
-    int now = status_now(s);
+    int before = current_status(s);
+    s->defrags_in_flight += is_starting ? 1 : (unsigned)-1;
+    int now = current_status(s);
     if (now != before) {
-        tell_watches(s);
+        notify_watches(s);
     }
-    if (now != before && begins) {
+    if (now != before && is_starting) {
         log_warn("grpc service status changed", LOG_STR("service", ""),
                  LOG_STR("status", "NOT_SERVING"), LOG_STR("reason", "defrag is active"));
-    } else if (!begins && now == HEALTH_SERVING) {
+    } else if (!is_starting && now == HEALTH_SERVING) {
         log_info("grpc service status changed", LOG_STR("service", ""),
                  LOG_STR("status", "SERVING"));
     }
@@ -99,7 +99,7 @@ void health_defrag(struct service *s, bool begins)
 void service_fence(struct service *s)
 {
     s->is_fenced = true;
-    tell_watches(s);
+    notify_watches(s);
     service_stop(s);
     logins_start(s); /* `snapshot save` may need a token */
 }
@@ -110,7 +110,7 @@ static void list_on_message(struct grpc_call *call, struct slice msg)
     (void)msg;
     struct service *s = grpc_call_service(call);
     struct buf *out = service_scratch(s);
-    const uint8_t entry[] = {0x0a, 0x00, 0x12, 0x02, 0x08, (uint8_t)status_now(s)};
+    const uint8_t entry[] = {0x0a, 0x00, 0x12, 0x02, 0x08, (uint8_t)current_status(s)};
     wire_append_message(out, 1, slice_make(entry, sizeof(entry)));
     grpc_call_finish_unary(call, buf_slice(out));
 }

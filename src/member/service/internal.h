@@ -7,7 +7,7 @@
 
 #include "apply/apply.h"
 #include "base/arena.h"
-#include "membership/corrupt.h"
+#include "membership/corrupt_check.h"
 #include "service/service.h"
 #include "usage/key.h"
 #include "usage/usage.h"
@@ -33,7 +33,7 @@ struct service_call {
         struct core_read read;
         struct core_hash hash;
         struct core_view view;
-        struct core_change change;
+        struct core_member_change change;
         struct core_quota_set quota;
         struct core_transfer transfer;
     };
@@ -44,25 +44,25 @@ struct service_call {
     void (*on_reply)(struct service_call *sc);
     /* Of a proposal, or NULL: checks that depend on stored data. Runs once the caller is authorized.
      * Returns 0 or the error for the client. */
-    int (*check_cost)(struct service_call *sc, const struct auth_who *who);
+    int (*check_cost)(struct service_call *sc, const struct auth_info *identity);
     union {
         struct wire_range_req range;
         struct wire_txn_req txn;
     };
     struct mvcc_plan plan;
     struct arena arena;
-    struct auth_caller caller; /* its bytes are in credentials */
+    struct auth_credentials caller; /* its bytes are in credentials */
     struct buf credentials;
     bool has_arena;
     bool is_canceled;
-    void *owner;      /* told of the reply also when the client has gone; or NULL */
-    uint64_t number;  /* of the method's own */
-    struct strs urls; /* MemberAdd, MemberUpdate */
+    void *owner;          /* told of the reply also when the client has gone; or NULL */
+    uint64_t method_data; /* of the method's own */
+    struct strv urls;     /* MemberAdd, MemberUpdate */
     struct service_call *next_free;
 };
 
 /* What the requests of a method say of keys. */
-struct service_key {
+struct service_key_info {
     enum usage_form form;
     bool deletes; /* the answer says how many */
 };
@@ -73,43 +73,43 @@ struct service {
     struct core *core;
     struct buf scratch; /* of the answer being written */
     struct pool *pool;  /* of calls */
-    struct service_call *free;
+    struct service_call *free_calls;
     size_t free_count;
-    uint64_t calls;           /* begun, ever */
-    struct list promotions;   /* that go to the leader */
-    uint64_t promotions_done; /* by this member as the leader */
-    struct list lease_asks;   /* renewals and looks under way */
-    size_t lease_asks_open;   /* questions to the leader */
+    uint64_t calls_started;          /* begun, ever */
+    struct list promotions;          /* that go to the leader */
+    uint64_t promotions_done;        /* by this member as the leader */
+    struct list lease_forwards;      /* renewals and looks under way */
+    size_t lease_forwards_in_flight; /* questions to the leader */
     struct lease_lists *lease_lists;
     struct logins *logins;
     struct token_waits *token_waits;
-    struct monitor *monitor;
+    struct corruption_checker *checker;
     struct watches *watches;
     struct sessions *sessions;
     struct list health_watches; /* of "" */
-    unsigned defrags;
+    unsigned defrags_in_flight;
     bool is_fenced;              /* service_fence */
-    size_t jobs;                 /* of the work lane, that read for calls */
+    size_t jobs_in_flight;       /* of the work lane, that read for calls */
     size_t open_calls;           /* begun, not ended */
-    void (*on_ended)(void *arg); /* service_end has been called */
+    void (*on_ended)(void *arg); /* service_drain has been called */
     void *ended_arg;
     struct compactor *compactor; /* NULL: off */
     struct usage *usage;
-    struct service_key key_forms[USAGE_METHODS_MAX]; /* by number of the method */
-    const struct grpc_server *server;                /* where it is registered */
-    uint64_t start_id;                               /* of this life of the member */
+    struct service_key_info key_info[USAGE_METHODS_MAX]; /* by number of the method */
+    const struct grpc_server *server;                    /* where it is registered */
+    uint64_t start_id;                                   /* of this life of the member */
     struct {
-        struct list wishes;     /* streams that want a leader */
-        struct env_timer timer; /* runs while there are any */
-        unsigned leaderless;    /* looks in a row that saw none */
+        struct list streams;        /* streams that want a leader */
+        struct env_timer timer;     /* runs while there are any */
+        unsigned leaderless_checks; /* looks in a row that saw none */
     } leader;
 };
 
 /* Part of a stream's own state, zeroed or added. */
-struct leader_wish {
+struct require_leader {
     struct list_node node;
-    bool is_waiting;
-    void (*on_lost)(struct leader_wish *w); /* dropped already; ends the stream */
+    bool is_registered;
+    void (*on_lost)(struct require_leader *w); /* dropped already; ends the stream */
 };
 
 /* ---- calls ---- */
@@ -118,13 +118,13 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
                                         enum core_kind kind,
                                         void (*on_reply)(struct service_call *sc));
 /* Another kind than it was begun as; what was filled in of the request is gone. */
-void service_call_becomes(struct service_call *sc, enum core_kind kind);
+void service_call_set_kind(struct service_call *sc, enum core_kind kind);
 void service_call_end(struct service_call *sc);
 /* Keeps the message alive until the call ends; slices decoded from the result stay valid. */
-struct slice service_call_keep(struct service_call *sc, struct slice msg);
+struct slice service_call_retain_message(struct service_call *sc, struct slice msg);
 void service_call_submit(struct service_call *sc);
 /* The same for a read, in the name of who makes the call: the core asks whether he may. */
-void service_call_ask(struct service_call *sc);
+void service_call_read(struct service_call *sc);
 /* Authorizes a proposal and submits it in the caller's name (authorize.c). Copies the body. For a
  * valid Txn, sc->txn is the decoded body. A rejection arrives through on_reply, possibly before this
  * function returns. */
@@ -137,63 +137,63 @@ bool service_exceeds_share(const struct grpc_call *call, size_t used, size_t bou
 /* Returns true if authentication is on, no user has used the call's connection, and the connection
  * has other open streams. A single call is exempt, so that a new client can log in. */
 bool service_is_anonymous_burst(struct grpc_call *call);
-/* Returns true if the core's queue has reached CORE_CROWD and this call may not use the reserve
+/* Returns true if the core's queue has reached CORE_FAIR_SHARE_THRESHOLD and this call may not use the reserve
  * above it. False if call is NULL. */
 bool service_exceeds_queue_share(const struct service *s, struct grpc_call *call);
-/* To the work lane; its done ends with service_job_over: until then the service is there. */
+/* To the work lane; its done ends with service_job_end: until then the service is there. */
 void service_job_start(struct service *s, struct env_job *job);
-void service_job_over(struct service *s);
+void service_job_end(struct service *s);
 /* on_cancel of every method that uses service_call. */
 void service_on_cancel(struct grpc_call *call, int err);
 /* Of a call of such a method, which the core has seen; else NULL. */
 const struct service_call *service_call_of(struct grpc_call *call);
 /* service_options.on_proposal, if r is a proposal that driver_submit has just accepted.  call may be
  * NULL. */
-void service_proposed(struct grpc_call *call, const struct core_request *r);
+void service_report_proposal(struct grpc_call *call, const struct core_request *r);
 /* service_options.on_range */
-void service_ranged(struct grpc_call *call, struct slice key, struct slice end,
-                    const char *refusal);
+void service_report_range(struct grpc_call *call, struct slice key, struct slice end,
+                          const char *rejection);
 /* Answers err without a service_call, with the code of this member's level. */
-COLD void service_refuse(struct grpc_call *call, int err);
+COLD void service_reject(struct grpc_call *call, int err);
 /* The same for a call of whatever service. */
-void service_refuse_at(enum level level, struct grpc_call *call, int err);
+void service_reject_at_version(enum compat_version level, struct grpc_call *call, int err);
 /* A message that is no message: etcd's words. */
-COLD void service_malformed(struct grpc_call *call, int err);
+COLD void service_reject_malformed(struct grpc_call *call, int err);
 
-/* ---- who makes a call (caller.c) ---- */
+/* ---- who makes a call (auth_info.c) ---- */
 
-enum service_right {
-    SERVICE_KNOWN, /* any user */
-    SERVICE_ROOT,  /* one with the role root */
+enum service_access {
+    SERVICE_ANY_USER, /* any user */
+    SERVICE_ROOT,     /* one with the role root */
 };
 
 /* That the call came with; data NULL: none. */
 struct slice service_token(const struct grpc_call *call);
 /* Borrowed of the call. */
-void service_caller_of(struct grpc_call *call, struct auth_caller *out);
+void service_caller_of(struct grpc_call *call, struct auth_credentials *out);
 /* Out: borrowed until tokens change. ERR_RPC_INVALID_AUTH_TOKEN. */
-MUST_USE int service_identify(struct grpc_call *call, struct auth_who *out);
+MUST_USE int service_identify(struct grpc_call *call, struct auth_info *out);
 /* 0, or why not. */
-MUST_USE int service_permit(struct grpc_call *call, enum service_right right);
+MUST_USE int service_check_access(struct grpc_call *call, enum service_access access);
 /* False: refused, the call is over. */
-MUST_USE bool service_permitted(struct grpc_call *call, enum service_right right);
+MUST_USE bool service_authorize(struct grpc_call *call, enum service_access access);
 
 /* As SERVICE_ROOT, for the methods where 3.5 forgot to translate its errors. */
-MUST_USE bool service_permitted_raw(struct grpc_call *call);
+MUST_USE bool service_authorize_root_raw(struct grpc_call *call);
 
 /* ---- answers ---- */
 
 struct wire_header service_header(const struct service *s, int64_t rev);
 /* Header + sc->response, status OK; or the error of the reply.  Ends sc. */
-void service_answer(struct service_call *sc);
+void service_respond(struct service_call *sc);
 /* One message, of which the rest (or NULL) goes by reference; or the refusal of a large one. */
-void service_answer_rc(struct grpc_call *call, const struct buf *head, struct rcbuf *rest);
+void service_respond_rc(struct grpc_call *call, const struct buf *head, struct rcbuf *rest);
 /* The same without header or body. */
-void service_answer_empty(struct service_call *sc);
+void service_respond_empty(struct service_call *sc);
 /* "3.7.0", or empty where this level has none. */
 struct slice service_storage_version(const struct service *s, char text[SEMVER_TEXT_MAX]);
 /* Of the level that the member has now. */
-const struct level_rules *service_rules(const struct service *s);
+const struct compat_rules *service_rules(const struct service *s);
 /* scratch, empty. */
 struct buf *service_scratch(struct service *s);
 
@@ -206,7 +206,7 @@ void cluster_register(struct service *s, struct grpc_server *server);
 void auth_register(struct service *s, struct grpc_server *server);
 void health_register(struct service *s, struct grpc_server *server);
 /* A defragmentation begins or ends. */
-void health_defrag(struct service *s, bool begins);
+void health_on_defrag(struct service *s, bool is_starting);
 void downgrade_on_message(struct grpc_call *call, struct slice msg);
 void move_leader_on_message(struct grpc_call *call, struct slice msg);
 void watch_register(struct service *s, struct grpc_server *server);
@@ -217,13 +217,13 @@ void space_register(struct service *s, struct grpc_server *server);
 void conditions_register(struct service *s, struct grpc_server *server);
 void top_register(struct service *s, struct grpc_server *server);
 
-/* The heaviest prefixes (mvcc_heavy_prefixes) as field `field`: space.c, and TopSize of api/. */
+/* The heaviest prefixes (mvcc_largest_prefixes) as field `field`: space.c, and TopSize of api/. */
 void service_append_prefixes(const struct service *s, struct buf *out, uint32_t field, size_t max);
 /* Members as field `field` of a response. */
 void service_append_members(struct buf *out, uint32_t field, const struct membership *ms);
 /* The one integer, or text, of a small request. */
-MUST_USE int service_number_of(struct slice msg, uint32_t field, uint64_t *out);
-MUST_USE int service_text_of(struct slice msg, uint32_t field, struct slice *out);
+MUST_USE int service_varint_field(struct slice msg, uint32_t field, uint64_t *out);
+MUST_USE int service_bytes_field(struct slice msg, uint32_t field, struct slice *out);
 
 /* promote.c: CORE_MEMBER_PROMOTE, here or at the leader.  on_done once, later; members are borrowed
  * and NULL when err is not 0. */
@@ -235,14 +235,14 @@ promotion_start(struct service *s, uint64_t id, struct slice token,
 void promotion_cancel(struct promotion *p);
 /* Ends those that wait for the leader. */
 void promotions_stop(struct service *s);
-/* leader_wish.c: `hasleader`. */
-void leader_wishes_init(struct service *s);
-void leader_wishes_stop(struct service *s);
-bool service_wants_leader(struct grpc_call *call);
+/* require_leader.c: `hasleader`. */
+void require_leader_init(struct service *s);
+void require_leader_stop(struct service *s);
+bool service_requires_leader(struct grpc_call *call);
 /* Waits for the loss when the client asked for that. */
-void leader_wish_add(struct service *s, struct grpc_call *call, struct leader_wish *w,
-                     void (*on_lost)(struct leader_wish *w));
-void leader_wish_drop(struct leader_wish *w);
+void require_leader_add(struct service *s, struct grpc_call *call, struct require_leader *w,
+                        void (*on_lost)(struct require_leader *w));
+void require_leader_remove(struct require_leader *w);
 /* token_wait.c: on_start of every method that looks at a token: waits until it can be judged.  The
  * last eight bytes of the call's own are hold's. */
 void service_on_start(struct grpc_call *call);
@@ -263,11 +263,11 @@ void authenticate_on_message(struct grpc_call *call, struct slice msg);
 void user_add_on_message(struct grpc_call *call, struct slice msg);
 void change_password_on_message(struct grpc_call *call, struct slice msg);
 void login_on_cancel(struct grpc_call *call, int err);
-/* monitor.c */
-void monitor_create(struct service *s);
-void monitor_destroy(struct service *s);
-void monitor_start(struct service *s);
-void monitor_stop(struct service *s);
+/* corruption_checker.c */
+void corruption_checker_create(struct service *s);
+void corruption_checker_destroy(struct service *s);
+void corruption_checker_start(struct service *s);
+void corruption_checker_stop(struct service *s);
 
 /* Frees the pooled calls. */
 void calls_destroy(struct service *s);
@@ -287,15 +287,15 @@ void compactor_start(struct service *s);
 void compactor_stop(struct service *s);
 void compactor_destroy(struct service *s);
 /* lease.c: a new lease's id, as a server chooses it. */
-int64_t service_lease_id(struct service *s);
+int64_t service_new_lease_id(struct service *s);
 /* range.c: the reply of a CORE_RANGE request, unary and streamed. */
-void range_answer(struct service_call *sc);
-void range_stream_answer(struct service_call *sc);
-void range_stream_writable(struct grpc_call *call);
-void range_stream_cancel(struct grpc_call *call, int err);
+void range_respond(struct service_call *sc);
+void range_stream_respond(struct service_call *sc);
+void range_stream_on_writable(struct grpc_call *call);
+void range_stream_on_cancel(struct grpc_call *call, int err);
 /* usage.c: the methods are registered. */
-void usages_create(struct service *s, const struct grpc_server *server);
-void usages_destroy(struct service *s);
+void service_usage_create(struct service *s, const struct grpc_server *server);
+void service_usage_destroy(struct service *s);
 /* snapshot.c */
 void snapshot_on_message(struct grpc_call *call, struct slice msg);
 void snapshot_on_writable(struct grpc_call *call);

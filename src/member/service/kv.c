@@ -21,33 +21,38 @@ static struct service *service_of(struct grpc_call *call)
 
 /* An answer of so many bytes, judged before its request has changed anything: afterwards it could
  * only be lost. */
-static int answer_check(const struct grpc_call *call, uint64_t bytes)
+static int check_response_size(const struct grpc_call *call, uint64_t bytes)
 {
     if (bytes > LIMIT_RESPONSE_BYTES) {
         return ERR_RPC_RESPONSE_TOO_LARGE;
     }
-    uint64_t always = grpc_answers_lag(call) ? GRPC_ANSWER_TINY : GRPC_ANSWER_SMALL;
-    return bytes > always && grpc_answers_wait(call) ? ERR_RPC_TOO_MANY_REQUESTS : 0;
+    uint64_t always_allowed =
+        grpc_call_has_response_backlog(call) ? GRPC_RESPONSE_TINY : GRPC_RESPONSE_SMALL;
+    return bytes > always_allowed && grpc_call_is_over_response_quota(call)
+               ? ERR_RPC_TOO_MANY_REQUESTS
+               : 0;
 }
 
 static struct service_call *proposal_begin(struct grpc_call *call, uint32_t which,
                                            struct slice body)
 {
     struct service_call *sc =
-        service_call_begin(service_of(call), call, CORE_PROPOSE, service_answer);
+        service_call_begin(service_of(call), call, CORE_PROPOSE, service_respond);
     sc->proposal.which = which;
     sc->proposal.body = body;
     return sc;
 }
 
-static int put_check_cost(struct service_call *sc, const struct auth_who *who)
+static int put_check_cost(struct service_call *sc, const struct auth_info *identity)
 {
-    (void)who;
+    (void)identity;
     struct wire_put_req put;
-    if (!grpc_answers_wait(sc->call) || wire_put_req_decode(sc->proposal.body, &put) != 0) {
+    if (!grpc_call_is_over_response_quota(sc->call) ||
+        wire_put_req_decode(sc->proposal.body, &put) != 0) {
         return 0;
     }
-    return answer_check(sc->call, mvcc_put_answer_bytes(core_store(sc->service->core), &put));
+    return check_response_size(sc->call,
+                               mvcc_put_response_bytes(core_store(sc->service->core), &put));
 }
 
 static void put_on_message(struct grpc_call *call, struct slice msg)
@@ -55,30 +60,31 @@ static void put_on_message(struct grpc_call *call, struct slice msg)
     struct wire_put_req put;
     int err = wire_put_req_decode(msg, &put);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    struct buf plain = BUF_INIT;
+    struct buf canonical = BUF_INIT;
     if (wire_put_req_size_min(&put) != msg.len) {
-        wire_put_req_encode(&plain, &put);
-        msg = buf_slice(&plain);
+        wire_put_req_encode(&canonical, &put);
+        msg = buf_slice(&canonical);
     }
     struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_PUT, msg);
     sc->proposal.quota_cost = apply_put_cost(&put);
-    sc->proposal.refusal = mvcc_put_validate(&put);
+    sc->proposal.reject_err = mvcc_put_validate(&put);
     sc->check_cost = put.prev_kv ? put_check_cost : NULL;
     service_call_propose(sc);
-    buf_deinit(&plain);
+    buf_deinit(&canonical);
 }
 
-static int delete_check_cost(struct service_call *sc, const struct auth_who *who)
+static int delete_check_cost(struct service_call *sc, const struct auth_info *identity)
 {
-    (void)who;
+    (void)identity;
     struct wire_delete_req del;
     if (wire_delete_req_decode(sc->proposal.body, &del) != 0) {
         return 0;
     }
-    return answer_check(sc->call, mvcc_delete_answer_bytes(core_store(sc->service->core), &del));
+    return check_response_size(sc->call,
+                               mvcc_delete_response_bytes(core_store(sc->service->core), &del));
 }
 
 static void delete_on_message(struct grpc_call *call, struct slice msg)
@@ -86,23 +92,23 @@ static void delete_on_message(struct grpc_call *call, struct slice msg)
     struct wire_delete_req del;
     int err = wire_delete_req_decode(msg, &del);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
     err = mvcc_delete_validate(&del);
     if (err != 0) {
-        service_refuse(call, err);
+        service_reject(call, err);
         return;
     }
-    struct buf plain = BUF_INIT;
+    struct buf canonical = BUF_INIT;
     if (wire_delete_req_size_min(&del) != msg.len) {
-        wire_delete_req_encode(&plain, &del);
-        msg = buf_slice(&plain);
+        wire_delete_req_encode(&canonical, &del);
+        msg = buf_slice(&canonical);
     }
     struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_DELETE_RANGE, msg);
     sc->check_cost = del.prev_kv ? delete_check_cost : NULL;
     service_call_propose(sc);
-    buf_deinit(&plain);
+    buf_deinit(&canonical);
 }
 
 static void compact_on_message(struct grpc_call *call, struct slice msg)
@@ -110,28 +116,28 @@ static void compact_on_message(struct grpc_call *call, struct slice msg)
     struct wire_compaction_req c;
     int err = wire_compaction_req_decode(msg, &c);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    if (!service_permitted(call, SERVICE_ROOT)) {
+    if (!service_authorize(call, SERVICE_ROOT)) {
         return;
     }
-    struct buf plain = BUF_INIT;
+    struct buf canonical = BUF_INIT;
     if (wire_compaction_req_size_min(&c) != msg.len) {
-        wire_compaction_req_encode(&plain, &c);
-        msg = buf_slice(&plain);
+        wire_compaction_req_encode(&canonical, &c);
+        msg = buf_slice(&canonical);
     }
     struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_COMPACTION, msg);
     sc->proposal.wants_physical = c.physical;
     service_call_propose(sc);
-    buf_deinit(&plain);
+    buf_deinit(&canonical);
 }
 
 /* ---- reads that do not go through the log: etcd up to 3.6 sees the client's form ---- */
 
 static void open_empty_end(const struct service_call *sc, struct slice *range_end)
 {
-    if (wire_came_empty(*range_end) && service_rules(sc->service)->empty_end_is_open) {
+    if (wire_is_present_but_empty(*range_end) && service_rules(sc->service)->empty_end_is_open) {
         *range_end = slice_make("", 1); /* one zero byte */
     }
 }
@@ -175,30 +181,30 @@ static bool is_txn_wide(const struct wire_txn_req *t)
 
 /* A Txn that goes through the log blocks every member while it is applied, so its work is limited.
  * Its response is built in memory as a whole, so the client is charged for it in advance. */
-static int txn_check_cost(struct service_call *sc, const struct auth_who *who)
+static int txn_check_cost(struct service_call *sc, const struct auth_info *identity)
 {
     const struct wire_txn_req *t = &sc->txn;
     struct core *core = sc->service->core;
     struct mvcc_store *store = core_store(core);
     bool is_wide = is_txn_wide(t);
-    if (!is_wide && !grpc_answers_wait(sc->call)) {
+    if (!is_wide && !grpc_call_is_over_response_quota(sc->call)) {
         return 0;
     }
-    int err = answer_check(sc->call, mvcc_txn_answer_bytes(store, t));
+    int err = check_response_size(sc->call, mvcc_txn_response_bytes(store, t));
     if (err != 0 || !is_wide) {
         return err;
     }
     struct mvcc_txn_cost cost =
-        mvcc_txn_cost(store, t, apply_writes_unreadable(core_apply(core), who, t));
+        mvcc_txn_cost(store, t, apply_writes_unreadable(core_apply(core), identity, t));
     if (sc->req.kind == CORE_PROPOSE && cost.work > LIMIT_TXN_KEYS) {
         return ERR_RPC_TXN_TOO_LONG;
     }
-    if (cost.response_bytes <= GRPC_ANSWER_SMALL) {
+    if (cost.response_bytes <= GRPC_RESPONSE_SMALL) {
         return 0;
     }
-    bool has_room =
-        !grpc_answers_wait(sc->call) && grpc_call_reserve(sc->call, cost.response_bytes);
-    return has_room ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
+    bool is_reserved = !grpc_call_is_over_response_quota(sc->call) &&
+                       grpc_call_reserve(sc->call, cost.response_bytes);
+    return is_reserved ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
 }
 
 /* The core authorizes a read at its read index. A caller that the applied state does not permit gets
@@ -206,13 +212,13 @@ static int txn_check_cost(struct service_call *sc, const struct auth_who *who)
 static int txn_read_check_cost(struct service_call *sc)
 {
     struct core *core = sc->service->core;
-    struct auth_who who = {.user = SLICE_NULL};
-    if (!is_txn_wide(&sc->txn) && !grpc_answers_wait(sc->call)) {
+    struct auth_info identity = {.user = SLICE_NULL};
+    if (!is_txn_wide(&sc->txn) && !grpc_call_is_over_response_quota(sc->call)) {
         return 0;
     }
-    bool is_permitted = service_identify(sc->call, &who) == 0 &&
-                        apply_permit_txn(core_apply(core), &who, &sc->txn) == 0;
-    return is_permitted ? txn_check_cost(sc, &who) : 0;
+    bool is_permitted = service_identify(sc->call, &identity) == 0 &&
+                        apply_authorize_txn(core_apply(core), &identity, &sc->txn) == 0;
+    return is_permitted ? txn_check_cost(sc, &identity) : 0;
 }
 
 static void txn_read(struct service_call *sc)
@@ -222,39 +228,39 @@ static void txn_read(struct service_call *sc)
     }
     open_empty_ends(sc, sc->txn.success, sc->txn.success_count);
     open_empty_ends(sc, sc->txn.failure, sc->txn.failure_count);
-    service_call_becomes(sc, CORE_TXN_READ);
+    service_call_set_kind(sc, CORE_TXN_READ);
     bool is_large = sc->arena.used > SERVICE_ARENA_BYTES; /* stays decoded until the response */
     int err = is_large && !grpc_call_reserve(sc->call, sc->arena.used) ? ERR_RPC_TOO_MANY_REQUESTS
                                                                        : txn_read_check_cost(sc);
     if (err != 0) {
-        service_refuse(sc->call, err);
+        service_reject(sc->call, err);
         service_call_end(sc);
         return;
     }
     sc->read.txn = &sc->txn;
     sc->read.is_serializable = mvcc_txn_is_serializable(&sc->txn);
-    service_call_ask(sc);
+    service_call_read(sc);
 }
 
 /* refusal: the result of validation. */
-static void txn_write(struct service_call *sc, struct slice msg, int refusal)
+static void txn_write(struct service_call *sc, struct slice msg, int rejection)
 {
-    struct buf plain = BUF_INIT;
-    if (refusal == 0 && wire_txn_req_size_min(&sc->txn) != msg.len) {
-        wire_txn_req_encode(&plain, &sc->txn);
-        msg = buf_slice(&plain);
+    struct buf canonical = BUF_INIT;
+    if (rejection == 0 && wire_txn_req_size_min(&sc->txn) != msg.len) {
+        wire_txn_req_encode(&canonical, &sc->txn);
+        msg = buf_slice(&canonical);
     }
     sc->proposal.which = WIRE_INTERNAL_TXN;
     sc->proposal.body = msg;
     sc->proposal.quota_cost = apply_txn_cost(&sc->txn);
-    sc->proposal.refusal = refusal;
+    sc->proposal.reject_err = rejection;
     sc->check_cost = txn_check_cost;
     service_call_propose(sc);
-    buf_deinit(&plain);
+    buf_deinit(&canonical);
 }
 
 /* Decoded, an operation of two bytes has a hundred: hundreds of thousands of them are counted first. */
-static bool is_too_wide(const struct service *s, struct slice msg)
+static bool has_too_many_ops(const struct service *s, struct slice msg)
 {
     enum { FIELDS = 4 };
     size_t counts[FIELDS] = {0};
@@ -279,7 +285,7 @@ static void txn_start(struct service_call *sc)
     }
     int err = wire_txn_req_decode(msg, &sc->arena, &sc->txn);
     if (err != 0) {
-        service_malformed(sc->call, err);
+        service_reject_malformed(sc->call, err);
         service_call_end(sc);
         return;
     }
@@ -293,33 +299,33 @@ static void txn_start(struct service_call *sc)
 
 static void txn_on_caller_confirmed(struct service_call *sc)
 {
-    sc->on_reply = service_answer;
+    sc->on_reply = service_respond;
     if (sc->req.err != 0) {
-        service_answer(sc);
+        service_respond(sc);
         return;
     }
-    service_call_becomes(sc, CORE_PROPOSE);
+    service_call_set_kind(sc, CORE_PROPOSE);
     txn_start(sc);
 }
 
 static void txn_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = service_of(call);
-    if (is_too_wide(s, msg)) {
-        service_refuse(call, ERR_RPC_TOO_MANY_OPS);
+    if (has_too_many_ops(s, msg)) {
+        service_reject(call, ERR_RPC_TOO_MANY_OPS);
         return;
     }
-    struct service_call *sc = service_call_begin(s, call, CORE_PROPOSE, service_answer);
-    (void)service_call_keep(sc, msg);
-    if (msg.len < TXN_LARGE_BYTES || service_permit(call, SERVICE_KNOWN) == 0) {
+    struct service_call *sc = service_call_begin(s, call, CORE_PROPOSE, service_respond);
+    (void)service_call_retain_message(sc, msg);
+    if (msg.len < TXN_LARGE_BYTES || service_check_access(call, SERVICE_ANY_USER) == 0) {
         txn_start(sc);
         return;
     }
     /* 2 KiB of gzip can hold a Txn that takes 100 ms to decode. The barrier rejects an unknown caller
      * at a read index, before that. */
-    service_call_becomes(sc, CORE_BARRIER);
+    service_call_set_kind(sc, CORE_BARRIER);
     sc->on_reply = txn_on_caller_confirmed;
-    service_call_ask(sc);
+    service_call_read(sc);
 }
 
 /* ---- ranges ---- */
@@ -328,21 +334,22 @@ static void range_start(struct grpc_call *call, struct slice msg, bool is_stream
                         void (*on_reply)(struct service_call *sc))
 {
     struct service_call *sc = service_call_begin(service_of(call), call, CORE_RANGE, on_reply);
-    int err = wire_range_req_decode(service_call_keep(sc, msg), &sc->range);
+    int err = wire_range_req_decode(service_call_retain_message(sc, msg), &sc->range);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         service_call_end(sc);
         return;
     }
     if (is_stream) {
-        service_ranged(call, sc->range.key, sc->range.range_end, NULL);
+        service_report_range(call, sc->range.key, sc->range.range_end, NULL);
     }
     err = mvcc_range_validate(&sc->range, service_rules(sc->service), is_stream);
-    if (err == 0 && grpc_answers_lag(call) && grpc_answers_wait(call)) {
+    if (err == 0 && grpc_call_has_response_backlog(call) &&
+        grpc_call_is_over_response_quota(call)) {
         err = ERR_RPC_TOO_MANY_REQUESTS;
     }
     if (err != 0) {
-        service_refuse(call, err);
+        service_reject(call, err);
         service_call_end(sc);
         return;
     }
@@ -354,17 +361,17 @@ static void range_start(struct grpc_call *call, struct slice msg, bool is_stream
     sc->read.range = &sc->range;
     sc->read.plan = &sc->plan;
     sc->read.is_serializable = sc->range.serializable;
-    service_call_ask(sc);
+    service_call_read(sc);
 }
 
 static void range_on_message(struct grpc_call *call, struct slice msg)
 {
-    range_start(call, msg, false, range_answer);
+    range_start(call, msg, false, range_respond);
 }
 
 static void range_stream_on_message(struct grpc_call *call, struct slice msg)
 {
-    range_start(call, msg, true, range_stream_answer);
+    range_start(call, msg, true, range_stream_respond);
 }
 
 static const struct grpc_method kv_methods[] = {
@@ -379,8 +386,8 @@ static const struct grpc_method kv_methods[] = {
      .kind = GRPC_KIND_SERVER_STREAM,
      .on_start = service_on_start,
      .on_message = range_stream_on_message,
-     .on_writable = range_stream_writable,
-     .on_cancel = range_stream_cancel},
+     .on_writable = range_stream_on_writable,
+     .on_cancel = range_stream_on_cancel},
     {.service = "etcdserverpb.KV",
      .name = "Put",
      .kind = GRPC_KIND_UNARY,

@@ -8,7 +8,7 @@
 #include "base/failpoint.h"
 #include "lease/lessor.h"
 #include "service/internal.h"
-#include "service/lease_ask.h"
+#include "service/lease_forward.h"
 #include "service/lease_list.h"
 
 static struct service *service_of(struct grpc_call *call)
@@ -19,7 +19,7 @@ static struct service *service_of(struct grpc_call *call)
 static void propose(struct grpc_call *call, uint32_t which, const struct buf *body, uint64_t cost)
 {
     struct service_call *sc =
-        service_call_begin(service_of(call), call, CORE_PROPOSE, service_answer);
+        service_call_begin(service_of(call), call, CORE_PROPOSE, service_respond);
     sc->proposal.which = which;
     sc->proposal.body = buf_slice(body);
     sc->proposal.quota_cost = cost;
@@ -27,16 +27,16 @@ static void propose(struct grpc_call *call, uint32_t which, const struct buf *bo
 }
 
 /* Fields 1 and 2 of all requests here. */
-static int two_numbers(struct slice msg, uint64_t *one, uint64_t *two)
+static int decode_two_varints(struct slice msg, uint64_t *one, uint64_t *two)
 {
-    int err = service_number_of(msg, 1, one);
-    return err == 0 ? service_number_of(msg, 2, two) : err;
+    int err = service_varint_field(msg, 1, one);
+    return err == 0 ? service_varint_field(msg, 2, two) : err;
 }
 
 /* ---- through the log ---- */
 
 /* Positive, and not 0: that means none. */
-int64_t service_lease_id(struct service *s)
+int64_t service_new_lease_id(struct service *s)
 {
     uint64_t id = 0;
     while (id == 0) {
@@ -48,17 +48,17 @@ int64_t service_lease_id(struct service *s)
 static void grant_on_message(struct grpc_call *call, struct slice msg)
 {
     uint64_t ttl, id;
-    int err = two_numbers(msg, &ttl, &id);
+    int err = decode_two_varints(msg, &ttl, &id);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    if (!service_permitted(call, SERVICE_KNOWN)) {
+    if (!service_authorize(call, SERVICE_ANY_USER)) {
         return;
     }
     struct buf body = BUF_INIT;
     wire_append_u64(&body, 1, ttl);
-    wire_append_u64(&body, 2, id != 0 ? id : (uint64_t)service_lease_id(service_of(call)));
+    wire_append_u64(&body, 2, id != 0 ? id : (uint64_t)service_new_lease_id(service_of(call)));
     propose(call, WIRE_INTERNAL_LEASE_GRANT, &body, APPLY_GRANT_COST);
     buf_deinit(&body);
 }
@@ -66,12 +66,12 @@ static void grant_on_message(struct grpc_call *call, struct slice msg)
 static void revoke_on_message(struct grpc_call *call, struct slice msg)
 {
     uint64_t id;
-    int err = service_number_of(msg, 1, &id);
+    int err = service_varint_field(msg, 1, &id);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    if (!service_permitted(call, SERVICE_KNOWN)) {
+    if (!service_authorize(call, SERVICE_ANY_USER)) {
         return;
     }
     struct buf body = BUF_INIT;
@@ -82,55 +82,57 @@ static void revoke_on_message(struct grpc_call *call, struct slice msg)
 
 /* ---- LeaseTimeToLive ---- */
 
-struct look {
+struct ttl_call {
     struct grpc_call *call;
-    struct lease_ask *ask;
+    struct lease_forward *forward;
     int64_t id;
     uint64_t auth_revision; /* when it was permitted */
     bool wants_keys;
 };
 
-static struct look **look_of(struct grpc_call *call)
+static struct ttl_call **ttl_call_of(struct grpc_call *call)
 {
     return grpc_call_user(call);
 }
 
-int service_leases_permit(struct grpc_call *call, const struct lease_time *leases, size_t count)
+int service_check_lease_access(struct grpc_call *call, const struct lease_time *leases,
+                               size_t count)
 {
     struct service *s = service_of(call);
-    struct auth_who who;
+    struct auth_info identity;
     if (!auth_is_enabled(core_auth(s->core))) {
         return 0;
     }
-    int err = service_identify(call, &who);
+    int err = service_identify(call, &identity);
     if (err == 0) {
-        err = auth_check_known(core_auth(s->core), &who);
+        err = auth_check_authenticated(core_auth(s->core), &identity);
     }
     for (size_t i = 0; err == 0 && i < count; i++) {
-        err = apply_permit_lease_read(core_apply(s->core), &who, leases[i].id);
+        err = apply_authorize_lease_read(core_apply(s->core), &identity, leases[i].id);
     }
     return err;
 }
 
 /* What was permitted before the leader was asked may not be any more. */
-static int look_permit_again(struct service *s, const struct look *k)
+static int ttl_recheck_auth(struct service *s, const struct ttl_call *k)
 {
     struct auth_store *auth = core_auth(s->core);
-    bool is_old = k->wants_keys && auth_is_enabled(auth) && k->auth_revision != auth_revision(auth);
-    return is_old ? ERR_RPC_AUTH_OLD_REVISION : 0;
+    bool is_stale =
+        k->wants_keys && auth_is_enabled(auth) && k->auth_revision != auth_revision(auth);
+    return is_stale ? ERR_RPC_AUTH_OLD_REVISION : 0;
 }
 
-static void look_done(void *user, int err, const struct service_lease *l)
+static void ttl_on_done(void *user, int err, const struct service_lease *l)
 {
-    struct look *k = user;
+    struct ttl_call *k = user;
     struct service *s = service_of(k->call);
-    if (err == 0 && (err = look_permit_again(s, k)) != 0) {
+    if (err == 0 && (err = ttl_recheck_auth(s, k)) != 0) {
         l = NULL;
     }
-    const struct service_lease gone = {.ttl_s = -1};
-    l = err == ERR_RPC_LEASE_NOT_FOUND ? &gone : l;
+    const struct service_lease not_found = {.ttl_s = -1};
+    l = err == ERR_RPC_LEASE_NOT_FOUND ? &not_found : l;
     if (l == NULL) {
-        service_refuse(k->call, err);
+        service_reject(k->call, err);
         mem_free(k);
         return;
     }
@@ -140,40 +142,41 @@ static void look_done(void *user, int err, const struct service_lease *l)
     wire_append_u64(out, 2, (uint64_t)k->id);
     wire_append_u64(out, 3, (uint64_t)l->ttl_s);
     wire_append_u64(out, 4, (uint64_t)l->granted_ttl_s);
-    service_answer_rc(k->call, out, l->keys);
+    service_respond_rc(k->call, out, l->keys);
     mem_free(k);
 }
 
-static void look_on_message(struct grpc_call *call, struct slice msg)
+static void ttl_on_message(struct grpc_call *call, struct slice msg)
 {
     uint64_t id, wants_keys;
-    int err = two_numbers(msg, &id, &wants_keys);
+    int err = decode_two_varints(msg, &id, &wants_keys);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    struct look *k = mem_alloc(sizeof(*k));
-    *k = (struct look){.call = call, .id = (int64_t)id, .wants_keys = wants_keys != 0};
+    struct ttl_call *k = mem_alloc(sizeof(*k));
+    *k = (struct ttl_call){.call = call, .id = (int64_t)id, .wants_keys = wants_keys != 0};
     k->auth_revision = auth_revision(core_auth(service_of(call)->core));
-    err = service_leases_permit(call, &(struct lease_time){.id = k->id}, k->wants_keys ? 1 : 0);
+    err =
+        service_check_lease_access(call, &(struct lease_time){.id = k->id}, k->wants_keys ? 1 : 0);
     if (err != 0) {
         mem_free(k);
-        service_refuse(call, err);
+        service_reject(call, err);
         return;
     }
-    *look_of(call) = k;
+    *ttl_call_of(call) = k;
     FAILPOINT(beforeLookupWhenLeaseTimeToLive);
-    const struct lease_question q = {.id = k->id, .wants_keys = wants_keys != 0, .call = call};
-    k->ask = lease_ask_start(service_of(call), &q, look_done, k);
+    const struct lease_query q = {.id = k->id, .wants_keys = wants_keys != 0, .call = call};
+    k->forward = lease_forward_start(service_of(call), &q, ttl_on_done, k);
 }
 
-static void look_on_cancel(struct grpc_call *call, int err)
+static void ttl_on_cancel(struct grpc_call *call, int err)
 {
-    struct look *k = *look_of(call);
+    struct ttl_call *k = *ttl_call_of(call);
     (void)err;
     service_token_wait_end(call);
     if (k != NULL) {
-        lease_ask_cancel(k->ask);
+        lease_forward_cancel(k->forward);
         mem_free(k);
     }
 }
@@ -182,10 +185,10 @@ static void look_on_cancel(struct grpc_call *call, int err)
 
 struct keep_alive {
     struct grpc_call *call;
-    struct lease_ask *ask; /* NULL: none under way */
-    struct leader_wish leader;
+    struct lease_forward *forward; /* NULL: none under way */
+    struct require_leader leader;
     struct wire_header header;
-    struct auth_caller caller; /* its bytes are the call's */
+    struct auth_credentials caller; /* its bytes are the call's */
     int64_t id;
     bool is_half_closed;
 };
@@ -198,17 +201,17 @@ static struct keep_alive *keep_alive_of(struct grpc_call *call)
 /* The stream is over: so is the question under way. */
 static void keep_alive_end(struct keep_alive *k)
 {
-    leader_wish_drop(&k->leader);
-    if (k->ask != NULL) {
-        lease_ask_cancel(k->ask);
+    require_leader_remove(&k->leader);
+    if (k->forward != NULL) {
+        lease_forward_cancel(k->forward);
     }
     mem_free(k);
 }
 
-static void keep_alive_on_leader_lost(struct leader_wish *w)
+static void keep_alive_on_leader_lost(struct require_leader *w)
 {
     struct keep_alive *k = container_of(w, struct keep_alive, leader);
-    service_refuse(k->call, ERR_RPC_NO_LEADER);
+    service_reject(k->call, ERR_RPC_NO_LEADER);
     keep_alive_end(k);
 }
 
@@ -216,7 +219,7 @@ static void keep_alive_on_start(struct grpc_call *call)
 {
     struct keep_alive *k = mem_zalloc(sizeof(*k));
     k->call = call;
-    leader_wish_add(service_of(call), call, &k->leader, keep_alive_on_leader_lost);
+    require_leader_add(service_of(call), call, &k->leader, keep_alive_on_leader_lost);
     *(struct keep_alive **)grpc_call_user(call) = k;
     service_on_start(call);
 }
@@ -224,7 +227,7 @@ static void keep_alive_on_start(struct grpc_call *call)
 /* The next message may be delivered from inside, and end the call. */
 static void keep_alive_next(struct keep_alive *k)
 {
-    if (k->ask != NULL || !grpc_call_can_send(k->call)) {
+    if (k->forward != NULL || !grpc_call_can_send(k->call)) {
         return;
     }
     if (k->is_half_closed) {
@@ -235,12 +238,12 @@ static void keep_alive_next(struct keep_alive *k)
     grpc_call_unpause(k->call);
 }
 
-static void renewed(void *user, int err, const struct service_lease *l)
+static void on_renewed(void *user, int err, const struct service_lease *l)
 {
     struct keep_alive *k = user;
-    k->ask = NULL;
+    k->forward = NULL;
     if (err != 0 && err != ERR_RPC_LEASE_NOT_FOUND) {
-        service_refuse(k->call, err);
+        service_reject(k->call, err);
         keep_alive_end(k);
         return;
     }
@@ -257,9 +260,9 @@ static void keep_alive_on_message(struct grpc_call *call, struct slice msg)
     struct keep_alive *k = keep_alive_of(call);
     struct service *s = service_of(call);
     uint64_t id;
-    int err = service_number_of(msg, 1, &id);
+    int err = service_varint_field(msg, 1, &id);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         keep_alive_end(k);
         return;
     }
@@ -267,9 +270,9 @@ static void keep_alive_on_message(struct grpc_call *call, struct slice msg)
     k->id = (int64_t)id;
     k->header = service_header(s, core_rev(s->core)); /* not above the renewal's own revision */
     service_caller_of(call, &k->caller);
-    const struct lease_question q = {
+    const struct lease_query q = {
         .id = k->id, .is_renewal = true, .caller = &k->caller, .call = call};
-    k->ask = lease_ask_start(s, &q, renewed, k);
+    k->forward = lease_forward_start(s, &q, on_renewed, k);
 }
 
 static void keep_alive_on_half_close(struct grpc_call *call)
@@ -294,28 +297,28 @@ static void keep_alive_on_cancel(struct grpc_call *call, int err)
 
 /* ---- pages ---- */
 
-struct lease_page {
+struct peer_lease_request {
     struct core_renewal renewal;
     struct service *service;
-    struct lease_question q;
+    struct lease_query q;
     void (*on_done)(void *arg, int err, const struct service_lease *l);
     void *arg;
 };
 
-static void on_page_reply(struct core_request *r)
+static void on_peer_lease_reply(struct core_request *r)
 {
-    struct lease_page *p = container_of(r, struct lease_page, renewal.req);
+    struct peer_lease_request *p = container_of(r, struct peer_lease_request, renewal.req);
     if (r->err == 0 && !p->q.is_renewal) {
-        lease_look(p->service, &p->q, ERR_RPC_NOT_PRIMARY_LESSOR, p->on_done, p->arg);
+        lease_ttl_lookup(p->service, &p->q, ERR_RPC_NOT_PRIMARY_LESSOR, p->on_done, p->arg);
     } else {
         const struct service_lease l = {.ttl_s = p->renewal.ttl_s};
-        bool is_late = r->err == ERR_RPC_TIMEOUT_WAIT_APPLIED;
-        p->on_done(p->arg, is_late ? ERR_TIMED_OUT : r->err, &l);
+        bool is_timeout = r->err == ERR_RPC_TIMEOUT_WAIT_APPLIED;
+        p->on_done(p->arg, is_timeout ? ERR_TIMED_OUT : r->err, &l);
     }
     mem_free(p); /* a look has what it needs */
 }
 
-void service_page_lease(struct service *s, int64_t id, bool is_renewal, bool wants_keys,
+void service_peer_lease(struct service *s, int64_t id, bool is_renewal, bool wants_keys,
                         void (*on_done)(void *arg, int err, const struct service_lease *l),
                         void *arg)
 {
@@ -324,13 +327,13 @@ void service_page_lease(struct service *s, int64_t id, bool is_renewal, bool wan
     } else {
         FAILPOINT(beforeLookupWhenForwardLeaseTimeToLive);
     }
-    struct lease_page *p = mem_zalloc(sizeof(*p));
+    struct peer_lease_request *p = mem_zalloc(sizeof(*p));
     core_request_init(&p->renewal.req, is_renewal ? CORE_LEASE_RENEW : CORE_CATCH_UP);
     p->renewal.lease_id = id;
     p->renewal.is_from_peer = true;
-    p->renewal.req.on_reply = on_page_reply;
+    p->renewal.req.on_reply = on_peer_lease_reply;
     p->service = s;
-    p->q = (struct lease_question){.id = id, .is_renewal = is_renewal, .wants_keys = wants_keys};
+    p->q = (struct lease_query){.id = id, .is_renewal = is_renewal, .wants_keys = wants_keys};
     p->on_done = on_done;
     p->arg = arg;
     driver_submit(s->driver, &p->renewal.req);
@@ -363,8 +366,8 @@ static const struct grpc_method lease_methods[] = {
      .name = "LeaseTimeToLive",
      .kind = GRPC_KIND_UNARY,
      .on_start = service_on_start,
-     .on_message = look_on_message,
-     .on_cancel = look_on_cancel},
+     .on_message = ttl_on_message,
+     .on_cancel = ttl_on_cancel},
     {.service = "etcdserverpb.Lease",
      .name = "LeaseLeases",
      .kind = GRPC_KIND_UNARY,

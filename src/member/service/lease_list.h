@@ -6,7 +6,7 @@
  * Design      A few are answered at once.  Else they are copied, and the work lane makes one answer
  *             for all who ask by then; who comes later is in the next one.
  * Ownership   The service owns the lists.
- * Limits      One such job at a time; an answer is refused as other large ones are (grpc_answers_wait).
+ * Limits      One such job at a time; an answer is refused as other large ones are (grpc_call_is_over_response_quota).
  */
 #ifndef SERVICE_LEASE_LIST_H
 #define SERVICE_LEASE_LIST_H
@@ -25,6 +25,7 @@ void lease_list_on_message(struct grpc_call *call, struct slice msg);
 void lease_list_on_cancel(struct grpc_call *call, int err);
 
 /* Somebody, who may read every key of these leases (lease.c). */
-int service_leases_permit(struct grpc_call *call, const struct lease_time *leases, size_t count);
+int service_check_lease_access(struct grpc_call *call, const struct lease_time *leases,
+                               size_t count);
 
 #endif

@@ -20,256 +20,258 @@ enum lock_step {
     STEP_ACQUIRE,
     STEP_PROCLAIM,
     STEP_RESIGN, /* err is why */
-    STEP_BEFORE,
+    STEP_FIND_PREDECESSOR,
     STEP_WAIT,
-    STEP_OWN,
+    STEP_VERIFY,
 };
 
 static const struct session_ops lock_ops;
 
-static bool is_lock(const struct session *x)
+static bool is_lock(const struct session *session)
 {
-    return x->ops == &lock_ops;
+    return session->ops == &lock_ops;
 }
 
 /* ---- answers ---- */
 
-static void answer(struct session *x)
+static void respond(struct session *session)
 {
-    struct wire_header h = service_header(x->service, x->header_rev);
-    struct buf *out = service_scratch(x->service);
+    struct wire_header h = service_header(session->service, session->header_rev);
+    struct buf *out = service_scratch(session->service);
     wire_append_header(out, &h);
     size_t start = out->len;
-    if (is_lock(x)) {
-        wire_append_bytes(out, 2, buf_slice(&x->key));
+    if (is_lock(session)) {
+        wire_append_bytes(out, 2, buf_slice(&session->key));
     } else {
-        wire_append_bytes(out, 1, x->name);
-        wire_append_bytes(out, 2, buf_slice(&x->key));
-        wire_append_u64(out, 3, (uint64_t)x->rev);
-        wire_append_u64(out, 4, (uint64_t)x->lease);
+        wire_append_bytes(out, 1, session->name);
+        wire_append_bytes(out, 2, buf_slice(&session->key));
+        wire_append_u64(out, 3, (uint64_t)session->rev);
+        wire_append_u64(out, 4, (uint64_t)session->lease);
         wire_close_message(out, start, 2);
     }
-    grpc_call_finish_unary(x->call, buf_slice(out));
-    session_end(x);
+    grpc_call_finish_unary(session->call, buf_slice(out));
+    session_end(session);
 }
 
-static void release(struct session *x, struct service_call *sc)
+static void release(struct session *session, struct service_call *sc)
 {
-    if (is_lock(x)) {
-        session_release_delete(sc, x);
+    if (is_lock(session)) {
+        session_release_delete(sc, session);
     } else {
-        session_release_resign(sc, x);
+        session_release_resign(sc, session);
     }
 }
 
 /* A candidate whose wait fails keeps its key, as in etcd. */
-static void wait_failed(struct session *x, int err)
+static void wait_failed(struct session *session, int err)
 {
-    if (is_lock(x)) {
-        release(x, session_release_begin(x));
+    if (is_lock(session)) {
+        release(session, session_release_begin(session));
     }
-    session_fail(x, err);
+    session_fail(session, err);
 }
 
 /* ---- steps ---- */
 
-static void acquire(struct session *x)
+static void acquire(struct session *session)
 {
-    uint64_t id = (uint64_t)x->lease;
-    x->step = STEP_ACQUIRE;
-    buf_append_slice(&x->key, x->name);
-    buf_printf(&x->key, "/%s%" PRIx64, x->lease < 0 ? "-" : "", x->lease < 0 ? 0 - id : id);
-    struct session_txn *t = session_txn_new(x);
-    struct wire_op put = session_op_put(x), own = session_op_get(x, buf_slice(&x->key));
-    session_txn_if(t, buf_slice(&x->key), 0);
+    uint64_t id = (uint64_t)session->lease;
+    session->step = STEP_ACQUIRE;
+    buf_append_slice(&session->key, session->name);
+    buf_printf(&session->key, "/%s%" PRIx64, session->lease < 0 ? "-" : "",
+               session->lease < 0 ? 0 - id : id);
+    struct session_txn *t = session_txn_new(session);
+    struct wire_op put = session_op_put(session),
+                   get_own = session_op_get(session, buf_slice(&session->key));
+    session_txn_if(t, buf_slice(&session->key), 0);
     session_txn_then(t, &put);
-    session_txn_else(t, &own);
-    if (is_lock(x)) {
-        struct wire_op first = session_op_first(x);
+    session_txn_else(t, &get_own);
+    if (is_lock(session)) {
+        struct wire_op first = session_op_first(session);
         session_txn_then(t, &first);
         session_txn_else(t, &first);
     }
-    session_txn(x, t);
+    session_txn(session, t);
 }
 
-static void ask_before(struct session *x)
+static void find_predecessor(struct session *session)
 {
-    x->step = STEP_BEFORE;
-    struct session_txn *t = session_txn_new(x);
-    struct wire_op op = session_op_last(x, x->rev - 1);
+    session->step = STEP_FIND_PREDECESSOR;
+    struct session_txn *t = session_txn_new(session);
+    struct wire_op op = session_op_last(session, session->rev - 1);
     session_txn_then(t, &op);
-    session_txn(x, t);
+    session_txn(session, t);
 }
 
-static void ask_own(struct session *x)
+static void verify_own_key(struct session *session)
 {
-    x->step = STEP_OWN;
-    struct session_txn *t = session_txn_new(x);
-    struct wire_op op = session_op_get(x, buf_slice(&x->key));
+    session->step = STEP_VERIFY;
+    struct session_txn *t = session_txn_new(session);
+    struct wire_op op = session_op_get(session, buf_slice(&session->key));
     session_txn_then(t, &op);
-    session_txn(x, t);
+    session_txn(session, t);
 }
 
-static void proclaim(struct session *x)
+static void proclaim(struct session *session)
 {
-    x->step = STEP_PROCLAIM;
-    struct session_txn *t = session_txn_new(x);
-    struct wire_op put = session_op_put(x);
-    session_txn_if(t, buf_slice(&x->key), x->rev);
+    session->step = STEP_PROCLAIM;
+    struct session_txn *t = session_txn_new(session);
+    struct wire_op put = session_op_put(session);
+    session_txn_if(t, buf_slice(&session->key), session->rev);
     session_txn_then(t, &put);
-    session_txn(x, t);
+    session_txn(session, t);
 }
 
-static void resign(struct session *x, int err)
+static void resign(struct session *session, int err)
 {
-    x->step = STEP_RESIGN;
-    x->err = err;
-    struct session_txn *t = session_txn_new(x);
-    struct wire_op del = {.kind = WIRE_OP_DELETE, .del = {.key = buf_slice(&x->key)}};
-    session_txn_if(t, buf_slice(&x->key), x->rev);
+    session->step = STEP_RESIGN;
+    session->err = err;
+    struct session_txn *t = session_txn_new(session);
+    struct wire_op del = {.kind = WIRE_OP_DELETE, .del = {.key = buf_slice(&session->key)}};
+    session_txn_if(t, buf_slice(&session->key), session->rev);
     session_txn_then(t, &del);
-    session_txn(x, t);
+    session_txn(session, t);
 }
 
 /* ---- what comes of them ---- */
 
-static const struct wire_range_resp *range_at(const struct session_answer *a, size_t i)
+static const struct wire_range_resp *range_at(const struct session_result *result, size_t i)
 {
-    ensure(i < a->txn->response_count && a->txn->responses[i].kind == WIRE_OP_RANGE);
-    return &a->txn->responses[i].range;
+    ensure(i < result->txn->response_count && result->txn->responses[i].kind == WIRE_OP_RANGE);
+    return &result->txn->responses[i].range;
 }
 
-static void acquired_lock(struct session *x, const struct session_answer *a)
+static void on_lock_acquire_result(struct session *session, const struct session_result *result)
 {
-    const struct wire_range_resp *first = range_at(a, 1);
-    if (first->kv_count == 0 || first->kvs[0].create_revision == x->rev) {
-        answer(x);
+    const struct wire_range_resp *first = range_at(result, 1);
+    if (first->kv_count == 0 || first->kvs[0].create_revision == session->rev) {
+        respond(session);
     } else {
-        ask_before(x);
+        find_predecessor(session);
     }
 }
 
-static void acquired(struct session *x, const struct session_answer *a)
+static void on_acquire_result(struct session *session, const struct session_result *result)
 {
-    const struct wire_range_resp *own = a->txn->succeeded ? NULL : range_at(a, 0);
-    ensure(own == NULL || own->kv_count == 1);
-    x->header_rev = a->rev;
-    x->rev = own == NULL ? a->rev : own->kvs[0].create_revision;
-    if (x->call == NULL) {
-        if (own == NULL) {
-            release(x, x->release);
-            x->release = NULL;
+    const struct wire_range_resp *existing = result->txn->succeeded ? NULL : range_at(result, 0);
+    ensure(existing == NULL || existing->kv_count == 1);
+    session->header_rev = result->rev;
+    session->rev = existing == NULL ? result->rev : existing->kvs[0].create_revision;
+    if (session->call == NULL) {
+        if (existing == NULL) {
+            release(session, session->release);
+            session->release = NULL;
         }
-        session_end(x);
-    } else if (is_lock(x)) {
-        acquired_lock(x, a);
-    } else if (own != NULL && !slice_equal(own->kvs[0].value, x->value)) {
-        proclaim(x);
+        session_end(session);
+    } else if (is_lock(session)) {
+        on_lock_acquire_result(session, result);
+    } else if (existing != NULL && !slice_equal(existing->kvs[0].value, session->value)) {
+        proclaim(session);
     } else {
-        ask_before(x);
+        find_predecessor(session);
     }
 }
 
-static void before(struct session *x, const struct session_answer *a)
+static void on_predecessor_result(struct session *session, const struct session_result *result)
 {
-    const struct wire_range_resp *last = range_at(a, 0);
+    const struct wire_range_resp *last = range_at(result, 0);
     if (last->kv_count > 0) {
-        x->step = STEP_WAIT;
-        session_watch(x, last->kvs[0].key, SLICE_LIT(""), a->rev, SESSION_DELETES);
-    } else if (is_lock(x)) {
-        ask_own(x);
+        session->step = STEP_WAIT;
+        session_watch(session, last->kvs[0].key, SLICE_LIT(""), result->rev, SESSION_DELETES);
+    } else if (is_lock(session)) {
+        verify_own_key(session);
     } else {
-        answer(x);
+        respond(session);
     }
 }
 
-static void own(struct session *x, const struct session_answer *a)
+static void on_verify_result(struct session *session, const struct session_result *result)
 {
-    if (range_at(a, 0)->kv_count == 0) {
-        session_fail_text(x, "mutex: session is expired");
+    if (range_at(result, 0)->kv_count == 0) {
+        session_fail_text(session, "mutex: session is expired");
     } else {
-        x->header_rev = a->rev;
-        answer(x);
+        session->header_rev = result->rev;
+        respond(session);
     }
 }
 
-static void failed(struct session *x, int err)
+static void on_op_failed(struct session *session, int err)
 {
-    if (x->call == NULL) {
-        session_end(x);
-    } else if (x->step == STEP_PROCLAIM) {
-        resign(x, err);
-    } else if (x->step == STEP_RESIGN) {
-        session_fail(x, x->err);
-    } else if (x->step == STEP_BEFORE || x->step == STEP_OWN) {
-        wait_failed(x, err);
+    if (session->call == NULL) {
+        session_end(session);
+    } else if (session->step == STEP_PROCLAIM) {
+        resign(session, err);
+    } else if (session->step == STEP_RESIGN) {
+        session_fail(session, session->err);
+    } else if (session->step == STEP_FIND_PREDECESSOR || session->step == STEP_VERIFY) {
+        wait_failed(session, err);
     } else {
-        session_fail(x, err);
+        session_fail(session, err);
     }
 }
 
-static void on_answer(struct session *x, const struct session_answer *a)
+static void on_result(struct session *session, const struct session_result *result)
 {
-    if (a->err != 0) {
-        failed(x, a->err);
+    if (result->err != 0) {
+        on_op_failed(session, result->err);
         return;
     }
-    switch ((enum lock_step)x->step) {
-    case STEP_GRANT: acquire(x); break;
-    case STEP_ACQUIRE: acquired(x, a); break;
+    switch ((enum lock_step)session->step) {
+    case STEP_GRANT: acquire(session); break;
+    case STEP_ACQUIRE: on_acquire_result(session, result); break;
     case STEP_PROCLAIM:
-        if (a->txn->succeeded) {
-            ask_before(x);
+        if (result->txn->succeeded) {
+            find_predecessor(session);
         } else {
-            session_fail_text(x, "election: not leader");
+            session_fail_text(session, "election: not leader");
         }
         break;
-    case STEP_RESIGN: session_fail(x, x->err); break;
-    case STEP_BEFORE: before(x, a); break;
-    case STEP_OWN: own(x, a); break;
+    case STEP_RESIGN: session_fail(session, session->err); break;
+    case STEP_FIND_PREDECESSOR: on_predecessor_result(session, result); break;
+    case STEP_VERIFY: on_verify_result(session, result); break;
     case STEP_WAIT: break;
     }
 }
 
-static void on_wake(struct session *x, int err)
+static void on_wake(struct session *session, int err)
 {
     if (err != 0) {
-        wait_failed(x, err);
+        wait_failed(session, err);
     } else {
-        ask_before(x);
+        find_predecessor(session);
     }
 }
 
-static bool on_gone(struct session *x)
+static bool on_disconnect(struct session *session)
 {
-    if (x->step == STEP_ACQUIRE) {
-        x->release = session_release_begin(x);
-        x->release->call = NULL;
+    if (session->step == STEP_ACQUIRE) {
+        session->release = session_release_begin(session);
+        session->release->call = NULL;
         return true;
     }
-    if (x->step >= STEP_BEFORE) {
-        release(x, session_release_begin(x));
+    if (session->step >= STEP_FIND_PREDECESSOR) {
+        release(session, session_release_begin(session));
     }
     return false;
 }
 
 static const struct session_ops lock_ops = {
-    .on_answer = on_answer, .on_wake = on_wake, .on_gone = on_gone};
+    .on_result = on_result, .on_wake = on_wake, .on_disconnect = on_disconnect};
 static const struct session_ops campaign_ops = {
-    .on_answer = on_answer, .on_wake = on_wake, .on_gone = on_gone};
+    .on_result = on_result, .on_wake = on_wake, .on_disconnect = on_disconnect};
 
 static void start(struct grpc_call *call, const struct session_ops *ops)
 {
-    struct contest_req r;
-    struct session *x = session_begin_contest(call, ops, &r);
-    if (x == NULL) {
+    struct campaign_req r;
+    struct session *session = session_begin_named(call, ops, &r);
+    if (session == NULL) {
         return;
     }
-    x->value = is_lock(x) ? SLICE_LIT("") : r.value;
-    x->lease = r.lease;
-    x->step = STEP_GRANT;
-    if (!session_grant(x)) {
-        acquire(x);
+    session->value = is_lock(session) ? SLICE_LIT("") : r.value;
+    session->lease = r.lease;
+    session->step = STEP_GRANT;
+    if (!session_grant(session)) {
+        acquire(session);
     }
 }
 

@@ -23,10 +23,10 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/utf8.h"
-#include "http/share.h"
+#include "http/client_quota.h"
 #include "service/internal.h"
 #include "service/login_queue.h"
-#include "service/verified.h"
+#include "service/password_cache.h"
 
 enum { LOGIN_JOBS_MAX = 2 };
 
@@ -35,7 +35,7 @@ enum login_work { LOGIN_VERIFY, LOGIN_HASH, LOGIN_SIGN };
 struct logins {
     struct service *service;
     struct env_timer tick; /* of the tokens */
-    struct verified verified;
+    struct password_cache cache;
     struct login_queue queue;
     struct env_timer retry; /* runs while logins wait for their rate limit */
     size_t jobs;
@@ -60,16 +60,16 @@ struct login {
     struct buf options; /* UserAdd: as they will stand in the entry */
     bool has_options;
     bool needs_hash;
-    uint32_t which;    /* of the proposal */
-    uint64_t revision; /* of auth, when the password was looked at */
-    struct buf hash;   /* of the user, to be compared with; made, to be stored */
-    struct buf given;  /* in place of a hash: as the client has encoded it */
+    uint32_t entry_field;   /* of the proposal */
+    uint64_t auth_revision; /* of auth, when the password was looked at */
+    struct buf hash;        /* of the user, to be compared with; made, to be stored */
+    struct buf client_hash; /* in place of a hash: as the client has encoded it */
     uint8_t salt[AUTH_SALT_BYTES];
     unsigned cost;
     const struct auth_tokens *tokens;
     int64_t wall_ms;
     struct buf response;
-    bool is_right;
+    bool is_password_valid;
     int err; /* of the job */
 };
 
@@ -96,7 +96,7 @@ static void login_free(struct login *l)
     wipe(&l->password);
     buf_deinit(&l->options);
     buf_deinit(&l->hash);
-    buf_deinit(&l->given);
+    buf_deinit(&l->client_hash);
     buf_deinit(&l->response);
     mem_free(l);
 }
@@ -112,9 +112,9 @@ static struct login *login_begin(struct grpc_call *call)
     return l;
 }
 
-static void finish_err(struct login *l, int err)
+static void finish_with_error(struct login *l, int err)
 {
-    service_refuse(l->call, err);
+    service_reject(l->call, err);
     login_free(l);
 }
 
@@ -136,9 +136,9 @@ static struct env *env_of(const struct login *l)
 
 /* ---- jobs: a few at a time ---- */
 
-static void job_over(struct login *l);
+static void handle_job_result(struct login *l);
 static void propose_login(struct login *l);
-static struct verified_login verified_of(const struct login *l);
+static struct password_cache_entry cache_entry_of(const struct login *l);
 
 static void job_run(struct env_job *job)
 {
@@ -146,7 +146,7 @@ static void job_run(struct env_job *job)
     char hash[AUTH_HASH_LEN];
     switch (l->work) {
     case LOGIN_VERIFY:
-        l->is_right = auth_password_verify(buf_slice(&l->hash), buf_slice(&l->password));
+        l->is_password_valid = auth_password_verify(buf_slice(&l->hash), buf_slice(&l->password));
         l->err = 0;
         break;
     case LOGIN_HASH:
@@ -156,62 +156,63 @@ static void job_run(struct env_job *job)
         }
         break;
     case LOGIN_SIGN:
-        l->err =
-            auth_tokens_sign(l->tokens, buf_slice(&l->name), l->revision, l->wall_ms, &l->response);
+        l->err = auth_tokens_sign(l->tokens, buf_slice(&l->name), l->auth_revision, l->wall_ms,
+                                  &l->response);
         break;
     }
 }
 
-static void jobs_start(struct logins *all);
+static void jobs_start(struct logins *logins);
 
 static void job_done(struct env_job *job)
 {
     struct login *l = container_of(job, struct login, job);
     struct service *s = l->service;
-    struct http_share *share = l->call != NULL ? grpc_call_share(l->call) : NULL;
+    struct client_quota *share = l->call != NULL ? grpc_call_quota(l->call) : NULL;
     s->logins->jobs--;
-    l->source.has_failed = l->work == LOGIN_VERIFY && !l->is_right;
+    l->source.has_failed = l->work == LOGIN_VERIFY && !l->is_password_valid;
     if (share != NULL && l->work == LOGIN_VERIFY) {
-        share->has_failed_login = !l->is_right;
+        share->has_failed_login = !l->is_password_valid;
     }
     login_queue_done(&l->queued, l->source, env_mono_ms(env_of(l)));
     if (l->call == NULL) {
         login_free(l);
     } else {
-        job_over(l);
+        handle_job_result(l);
     }
     jobs_start(s->logins);
-    service_job_over(s);
+    service_job_end(s);
 }
 
 /* The cache of verified passwords is consulted only when a login leaves the queue. Otherwise a client
  * could test passwords at line rate: the right one would return at once, wrong ones would queue. */
 static void job_start(struct login *l, uint64_t now_ms)
 {
-    struct logins *all = l->service->logins;
-    const struct verified_login v = verified_of(l);
-    if (l->work == LOGIN_VERIFY && verified_has(&all->verified, &v)) {
+    struct logins *logins = l->service->logins;
+    const struct password_cache_entry v = cache_entry_of(l);
+    if (l->work == LOGIN_VERIFY && password_cache_contains(&logins->cache, &v)) {
         l->source.has_failed = false;
         login_queue_done(&l->queued, l->source, now_ms);
         propose_login(l);
         return;
     }
-    all->jobs++;
+    logins->jobs++;
     l->job.run = job_run;
     l->job.done = job_done;
     service_job_start(l->service, &l->job);
 }
 
-static void jobs_start(struct logins *all)
+static void jobs_start(struct logins *logins)
 {
-    struct env *env = driver_env(all->service->driver);
+    struct env *env = driver_env(logins->service->driver);
     uint64_t now_ms = env_mono_ms(env);
     struct login_job *next;
-    while (all->jobs < LOGIN_JOBS_MAX && (next = login_queue_pop(&all->queue, now_ms)) != NULL) {
+    while (logins->jobs < LOGIN_JOBS_MAX &&
+           (next = login_queue_pop(&logins->queue, now_ms)) != NULL) {
         job_start(container_of(next, struct login, queued), now_ms);
     }
-    if (all->queue.count > 0 && !all->retry.is_active) {
-        env->exec->ops->timer_start(env->exec, &all->retry, LOGIN_RETRY_MS);
+    if (logins->queue.count > 0 && !logins->retry.is_active) {
+        env->exec->ops->timer_start(env->exec, &logins->retry, LOGIN_RETRY_MS);
     }
 }
 
@@ -220,46 +221,46 @@ static void on_retry(struct env_timer *t)
     jobs_start(container_of(t, struct logins, retry));
 }
 
-static void work(struct login *l, enum login_work what)
+static void enqueue_job(struct login *l, enum login_work kind)
 {
-    struct logins *all = l->service->logins;
-    const struct http_share *share = grpc_call_share(l->call);
-    if (all->is_stopped) {
-        finish_err(l, ERR_RPC_STOPPED);
+    struct logins *logins = l->service->logins;
+    const struct client_quota *share = grpc_call_quota(l->call);
+    if (logins->is_stopped) {
+        finish_with_error(l, ERR_RPC_STOPPED);
         return;
     }
-    l->work = what;
-    l->source = (struct login_source){.client = http_share_client_id(share),
+    l->work = kind;
+    l->source = (struct login_source){.client = client_quota_client_id(share),
                                       .conn = (uintptr_t)share,
                                       .has_failed = share != NULL && share->has_failed_login};
-    if (what == LOGIN_VERIFY) {
+    if (kind == LOGIN_VERIFY) {
         l->source.account = crc32c(0, buf_cstr(&l->name), l->name.len) | 1;
     }
-    struct login_job *evicted = login_queue_push(&all->queue, &l->queued, l->source);
+    struct login_job *evicted = login_queue_push(&logins->queue, &l->queued, l->source);
     if (evicted != NULL) {
-        finish_err(container_of(evicted, struct login, queued), ERR_RPC_TOO_MANY_REQUESTS);
+        finish_with_error(container_of(evicted, struct login, queued), ERR_RPC_TOO_MANY_REQUESTS);
     }
-    jobs_start(all);
+    jobs_start(logins);
 }
 
 /* ---- the core ---- */
 
-static void to_core(struct login *l, enum core_kind kind)
+static void core_request_begin(struct login *l, enum core_kind kind)
 {
     core_request_init(&l->req, kind);
     l->req.on_reply = on_core_reply;
-    l->req.has_most = service_exceeds_queue_share(l->service, l->call);
+    l->req.is_over_fair_share = service_exceeds_queue_share(l->service, l->call);
     l->is_in_core = true;
 }
 
-static void login_finish(struct login *l);
+static void issue_token(struct login *l);
 
 /* A fenced member cannot propose, but `snapshot save` needs a token. Only this member knows the token. */
 static void login_locally(struct login *l, struct slice prefix)
 {
     struct core *core = l->service->core;
     struct buf token = BUF_INIT;
-    int err = auth_revision(core_auth(core)) != l->revision
+    int err = auth_revision(core_auth(core)) != l->auth_revision
                   ? ERR_RPC_AUTH_OLD_REVISION
                   : auth_login(core_auth(core), buf_slice(&l->name), prefix,
                                core_applied_index(core) - 1, env_mono_ms(env_of(l)), &token);
@@ -267,9 +268,9 @@ static void login_locally(struct login *l, struct slice prefix)
     buf_deinit(&token);
     l->req.header_rev = core_rev(core);
     if (err != 0) {
-        finish_err(l, err);
+        finish_with_error(l, err);
     } else {
-        login_finish(l);
+        issue_token(l);
     }
 }
 
@@ -289,7 +290,7 @@ static void propose_login(struct login *l)
     }
     wire_append_bytes(&body, 1, buf_slice(&l->name));
     wire_append_bytes(&body, 3, buf_slice(&prefix));
-    to_core(l, CORE_PROPOSE);
+    core_request_begin(l, CORE_PROPOSE);
     l->proposal.which = WIRE_INTERNAL_AUTHENTICATE;
     l->proposal.body = buf_slice(&body);
     l->proposal.response = &l->response;
@@ -303,40 +304,40 @@ static void propose_login(struct login *l)
 static void propose_password(struct login *l)
 {
     struct buf body = BUF_INIT, text = BUF_INIT;
-    struct auth_who who;
-    int err = service_identify(l->call, &who);
+    struct auth_info identity;
+    int err = service_identify(l->call, &identity);
     if (err != 0) {
-        finish_err(l, err);
+        finish_with_error(l, err);
         return;
     }
-    bool is_add = l->which == WIRE_INTERNAL_AUTH_USER_ADD;
-    base64_put(&text, buf_slice(&l->hash), BASE64_STD);
-    buf_append_slice(&text, buf_slice(&l->given)); /* one of the two is empty */
+    bool is_add = l->entry_field == WIRE_INTERNAL_AUTH_USER_ADD;
+    base64_encode(&text, buf_slice(&l->hash), BASE64_STD);
+    buf_append_slice(&text, buf_slice(&l->client_hash)); /* one of the two is empty */
     wire_append_bytes(&body, 1, buf_slice(&l->name));
     if (l->has_options) {
         wire_append_message(&body, 3, buf_slice(&l->options));
     }
     wire_append_bytes(&body, is_add ? 4 : 3, buf_slice(&text));
-    to_core(l, CORE_PROPOSE);
-    l->proposal.which = l->which;
+    core_request_begin(l, CORE_PROPOSE);
+    l->proposal.which = l->entry_field;
     l->proposal.body = buf_slice(&body);
     l->proposal.response = &l->response;
-    l->proposal.username = who.user;
-    l->proposal.auth_revision = who.revision;
+    l->proposal.username = identity.user;
+    l->proposal.auth_revision = identity.revision;
     driver_submit(l->service->driver, &l->req); /* copies body and name */
-    service_proposed(l->call, &l->req);
+    service_report_proposal(l->call, &l->req);
     buf_deinit(&body);
     buf_deinit(&text);
 }
 
 /* ---- Authenticate ---- */
 
-static struct verified_login verified_of(const struct login *l)
+static struct password_cache_entry cache_entry_of(const struct login *l)
 {
-    return (struct verified_login){.user = buf_slice(&l->name),
-                                   .hash = buf_slice(&l->hash),
-                                   .password = buf_slice(&l->password),
-                                   .revision = l->revision};
+    return (struct password_cache_entry){.user = buf_slice(&l->name),
+                                         .hash = buf_slice(&l->hash),
+                                         .password = buf_slice(&l->password),
+                                         .revision = l->auth_revision};
 }
 
 static void check_password(struct login *l)
@@ -344,19 +345,19 @@ static void check_password(struct login *l)
     struct service *s = l->service;
     struct auth_store *auth = core_auth(s->core);
     struct slice hash;
-    l->revision = auth_revision(auth);
-    int err = auth_password_of(auth, buf_slice(&l->name), &hash);
+    l->auth_revision = auth_revision(auth);
+    int err = auth_get_password_hash(auth, buf_slice(&l->name), &hash);
     if (err != 0) {
-        finish_err(l, err);
+        finish_with_error(l, err);
         return;
     }
     buf_clear(&l->hash);
     buf_append_slice(&l->hash, hash);
-    work(l, LOGIN_VERIFY);
+    enqueue_job(l, LOGIN_VERIFY);
 }
 
 /* Responds with the simple token, or signs a JWT first. */
-static void login_finish(struct login *l)
+static void issue_token(struct login *l)
 {
     struct env_clock *clock = env_of(l)->clock;
     l->tokens = auth_store_tokens(core_auth(l->service->core));
@@ -365,15 +366,15 @@ static void login_finish(struct login *l)
         return;
     }
     l->wall_ms = clock->ops->wall_ns(clock) / 1000000;
-    work(l, LOGIN_SIGN);
+    enqueue_job(l, LOGIN_SIGN);
 }
 
 static void login_applied(struct login *l)
 {
-    if (auth_revision(core_auth(l->service->core)) != l->revision) {
+    if (auth_revision(core_auth(l->service->core)) != l->auth_revision) {
         check_password(l); /* the user may have another password by now, or be gone */
     } else {
-        login_finish(l);
+        issue_token(l);
     }
 }
 
@@ -388,21 +389,21 @@ static void token_signed(struct login *l)
     finish(l);
 }
 
-static void job_over(struct login *l)
+static void handle_job_result(struct login *l)
 {
     if (l->err != 0) {
-        finish_err(l, l->err);
+        finish_with_error(l, l->err);
     } else if (l->work == LOGIN_HASH) {
         propose_password(l);
     } else if (l->work == LOGIN_SIGN) {
         token_signed(l);
-    } else if (l->is_right) {
-        const struct verified_login v = verified_of(l);
-        verified_add(&l->service->logins->verified, &v);
+    } else if (l->is_password_valid) {
+        const struct password_cache_entry v = cache_entry_of(l);
+        password_cache_add(&l->service->logins->cache, &v);
         propose_login(l);
     } else {
         log_info("invalid password", LOG_SLICE("user-name", buf_slice(&l->name)));
-        finish_err(l, ERR_RPC_AUTH_FAILED);
+        finish_with_error(l, ERR_RPC_AUTH_FAILED);
     }
 }
 
@@ -415,8 +416,8 @@ static void on_core_reply(struct core_request *r)
     if (l->call == NULL) {
         login_free(l);
     } else if (r->err != 0) {
-        finish_err(l, r->err);
-    } else if (r->kind == CORE_BARRIER && l->which != 0) {
+        finish_with_error(l, r->err);
+    } else if (r->kind == CORE_BARRIER && l->entry_field != 0) {
         set_password(l, true);
     } else if (r->kind == CORE_BARRIER) {
         check_password(l);
@@ -452,7 +453,7 @@ struct password_req {
     bool has_options;
 };
 
-static int options_take(struct password_req *r, struct slice in)
+static int options_decode(struct password_req *r, struct slice in)
 {
     struct wire_scan s;
     r->has_options = true;
@@ -475,7 +476,7 @@ static int req_decode(struct slice msg, uint32_t options_field, struct password_
             continue;
         }
         if (s.field == options_field) {
-            err = options_take(&r, s.bytes);
+            err = options_decode(&r, s.bytes);
         } else if (!utf8_valid(s.bytes.data, s.bytes.len)) {
             err = ERR_MALFORMED;
         } else {
@@ -494,7 +495,7 @@ void authenticate_on_message(struct grpc_call *call, struct slice msg)
     struct password_req r;
     int err = req_decode(msg, 0, &r);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
     struct login *l = login_begin(call);
@@ -504,7 +505,7 @@ void authenticate_on_message(struct grpc_call *call, struct slice msg)
         check_password(l);
         return;
     }
-    to_core(l, CORE_BARRIER);
+    core_request_begin(l, CORE_BARRIER);
     driver_submit(l->service->driver, &l->req);
 }
 
@@ -514,7 +515,7 @@ static void hash(struct login *l)
     unsigned cost = l->service->o.bcrypt_cost;
     rand->ops->fill(rand, l->salt, sizeof(l->salt));
     l->cost = cost == 0 ? AUTH_BCRYPT_COST_DEFAULT : cost;
-    work(l, LOGIN_HASH);
+    enqueue_job(l, LOGIN_HASH);
 }
 
 /* Only root may make this member hash a password or propose one. As in authorize.c, a rejection is
@@ -522,16 +523,16 @@ static void hash(struct login *l)
 static void set_password(struct login *l, bool is_confirmed)
 {
     int err = l->password.len > AUTH_PASSWORD_MAX ? ERR_RPC_PASSWORD_TOO_LONG
-                                                  : service_permit(l->call, SERVICE_ROOT);
+                                                  : service_check_access(l->call, SERVICE_ROOT);
     if (err == 0 && l->needs_hash) {
         hash(l);
     } else if (err == 0) {
         propose_password(l);
     } else if (is_confirmed || err == ERR_RPC_PASSWORD_TOO_LONG ||
                err == ERR_RPC_INVALID_AUTH_TOKEN) {
-        finish_err(l, err);
+        finish_with_error(l, err);
     } else {
-        to_core(l, CORE_BARRIER);
+        core_request_begin(l, CORE_BARRIER);
         driver_submit(l->service->driver, &l->req);
     }
 }
@@ -541,11 +542,11 @@ void user_add_on_message(struct grpc_call *call, struct slice msg)
     struct password_req r;
     int err = req_decode(msg, 3, &r);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
     struct login *l = login_begin(call);
-    l->which = WIRE_INTERNAL_AUTH_USER_ADD;
+    l->entry_field = WIRE_INTERNAL_AUTH_USER_ADD;
     l->has_options = r.has_options;
     wire_append_u64(&l->options, 1, r.no_password);
     buf_append_slice(&l->name, r.text[1]);
@@ -562,17 +563,17 @@ void change_password_on_message(struct grpc_call *call, struct slice msg)
     struct password_req r;
     int err = req_decode(msg, 0, &r);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
     struct login *l = login_begin(call);
-    l->which = WIRE_INTERNAL_AUTH_USER_CHANGE_PASSWORD;
+    l->entry_field = WIRE_INTERNAL_AUTH_USER_CHANGE_PASSWORD;
     buf_append_slice(&l->name, r.text[1]);
     l->needs_hash = r.text[2].len > 0;
     if (l->needs_hash) {
         buf_append_slice(&l->password, r.text[2]);
     } else {
-        buf_append_slice(&l->given, r.text[3]);
+        buf_append_slice(&l->client_hash, r.text[3]);
     }
     set_password(l, false);
 }
@@ -581,14 +582,14 @@ void change_password_on_message(struct grpc_call *call, struct slice msg)
 
 static void on_tick(struct env_timer *t)
 {
-    struct logins *all = container_of(t, struct logins, tick);
-    struct env *env = driver_env(all->service->driver);
-    struct auth_tokens *tokens = auth_store_tokens(core_auth(all->service->core));
+    struct logins *logins = container_of(t, struct logins, tick);
+    struct env *env = driver_env(logins->service->driver);
+    struct auth_tokens *tokens = auth_store_tokens(core_auth(logins->service->core));
     if (tokens != NULL) {
         const struct auth_now now = {.mono_ms = env_mono_ms(env),
                                      .wall_ms = env->clock->ops->wall_ns(env->clock) / 1000000};
         auth_tokens_tick(tokens, now);
-        env->exec->ops->timer_start(env->exec, &all->tick, AUTH_TOKEN_TICK_MS);
+        env->exec->ops->timer_start(env->exec, &logins->tick, AUTH_TOKEN_TICK_MS);
     }
 }
 
@@ -606,7 +607,7 @@ void logins_create(struct service *s)
     s->logins->tick.fire = on_tick;
     s->logins->retry.fire = on_retry;
     login_queue_init(&s->logins->queue);
-    rand->ops->fill(rand, s->logins->verified.key, sizeof(s->logins->verified.key));
+    rand->ops->fill(rand, s->logins->cache.key, sizeof(s->logins->cache.key));
 }
 
 void logins_stop(struct service *s)
@@ -617,7 +618,7 @@ void logins_stop(struct service *s)
     s->logins->is_stopped = true;
     for (struct login_job *job; (job = login_queue_any(&s->logins->queue)) != NULL;) {
         login_queue_remove(&s->logins->queue, job);
-        finish_err(container_of(job, struct login, queued), ERR_RPC_STOPPED);
+        finish_with_error(container_of(job, struct login, queued), ERR_RPC_STOPPED);
     }
 }
 

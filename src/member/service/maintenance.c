@@ -66,7 +66,7 @@ static void status_errors(struct service *s, const struct core_status *st, struc
     for (size_t i = 0; i < apply_alarm_count(a); i++) {
         struct buf text = BUF_INIT;
         alarm_text(apply_alarm_at(a, i), &text);
-        if (st->level >= LEVEL_3_7 && text.len > 0) {
+        if (st->level >= COMPAT_3_7 && text.len > 0) {
             text.len--; /* each release writes a message in its own way */
         }
         wire_append_bytes(out, STATUS_ERRORS, buf_slice(&text));
@@ -90,7 +90,7 @@ static void status_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = service_of(call);
     (void)msg;
-    if (!service_permitted(call, SERVICE_KNOWN)) {
+    if (!service_authorize(call, SERVICE_ANY_USER)) {
         return;
     }
     struct core_status st;
@@ -98,7 +98,7 @@ static void status_on_message(struct grpc_call *call, struct slice msg)
     struct wire_header h = service_header(s, st.rev);
     struct buf *out = service_scratch(s);
     wire_append_header(out, &h);
-    const struct level_rules *rules = service_rules(s);
+    const struct compat_rules *rules = service_rules(s);
     wire_append_bytes(out, STATUS_VERSION, slice_cstr(rules->server_version));
     wire_append_u64(out, STATUS_DB_SIZE, st.db_size);
     wire_append_u64(out, STATUS_LEADER, st.leader);
@@ -129,13 +129,13 @@ static void hash_reply(struct service_call *sc)
             }
         }
     }
-    service_answer(sc);
+    service_respond(sc);
 }
 
 static void hash_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
-    if (service_permitted_raw(call)) {
+    if (service_authorize_root_raw(call)) {
         service_call_submit(service_call_begin(service_of(call), call, CORE_HASH, hash_reply));
     }
 }
@@ -143,12 +143,12 @@ static void hash_on_message(struct grpc_call *call, struct slice msg)
 static void hash_kv_on_message(struct grpc_call *call, struct slice msg)
 {
     uint64_t rev;
-    int err = service_number_of(msg, 1, &rev);
+    int err = service_varint_field(msg, 1, &rev);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    if (!service_permitted_raw(call)) {
+    if (!service_authorize_root_raw(call)) {
         return;
     }
     struct service_call *sc = service_call_begin(service_of(call), call, CORE_HASH_KV, hash_reply);
@@ -168,14 +168,14 @@ struct alarm_req {
 };
 
 /* Unknown actions end etcd, unknown types end 3.5 (client-api 8.1): refused here. */
-static int alarm_take(const struct service *s, struct slice msg, struct alarm_req *a)
+static int alarm_parse(const struct service *s, struct slice msg, struct alarm_req *a)
 {
-    int err = service_number_of(msg, 1, &a->action);
+    int err = service_varint_field(msg, 1, &a->action);
     if (err == 0) {
-        err = service_number_of(msg, 2, &a->member_id);
+        err = service_varint_field(msg, 2, &a->member_id);
     }
     if (err == 0) {
-        err = service_number_of(msg, 3, &a->type);
+        err = service_varint_field(msg, 3, &a->type);
     }
     if (err != 0) {
         return err;
@@ -186,25 +186,27 @@ static int alarm_take(const struct service *s, struct slice msg, struct alarm_re
     }
     bool is_known = (uint32_t)a->type <= SCHEMA_ALARM_CORRUPT;
     /* The cluster's version: below 3.6 other members may be of 3.5. */
-    bool takes_any = service_rules(s)->takes_any_alarm &&
-                     semver_compare(core_cluster_version(s->core), (struct semver){3, 6, 0}) >= 0;
-    return (uint32_t)a->action == ALARM_ACTIVATE && !is_known && !takes_any ? ERR_RPC_ALARM_TYPE
-                                                                            : 0;
+    bool accepts_any_type =
+        service_rules(s)->accepts_unknown_alarm &&
+        semver_compare(core_cluster_version(s->core), (struct semver){3, 6, 0}) >= 0;
+    return (uint32_t)a->action == ALARM_ACTIVATE && !is_known && !accepts_any_type
+               ? ERR_RPC_ALARM_TYPE
+               : 0;
 }
 
 static void alarm_on_message(struct grpc_call *call, struct slice msg)
 {
     struct alarm_req a;
-    int err = alarm_take(service_of(call), msg, &a);
+    int err = alarm_parse(service_of(call), msg, &a);
     if (err_is_rpc(err)) {
-        service_refuse(call, err);
+        service_reject(call, err);
         return;
     }
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    if (!service_permitted(call, a.action == ALARM_GET ? SERVICE_KNOWN : SERVICE_ROOT)) {
+    if (!service_authorize(call, a.action == ALARM_GET ? SERVICE_ANY_USER : SERVICE_ROOT)) {
         return;
     }
     /* Encoded anew, as etcd does: see kv.c. */
@@ -213,7 +215,7 @@ static void alarm_on_message(struct grpc_call *call, struct slice msg)
     wire_append_u64(&body, 2, a.member_id);
     wire_append_u64(&body, 3, a.type);
     struct service_call *sc =
-        service_call_begin(service_of(call), call, CORE_PROPOSE, service_answer);
+        service_call_begin(service_of(call), call, CORE_PROPOSE, service_respond);
     sc->proposal.which = WIRE_INTERNAL_ALARM;
     sc->proposal.body = buf_slice(&body);
     service_call_propose(sc); /* copies the body */
@@ -224,9 +226,9 @@ static void alarm_on_message(struct grpc_call *call, struct slice msg)
 
 static void defrag_done(struct service_call *sc)
 {
-    health_defrag(sc->service, false);
+    health_on_defrag(sc->service, false);
     if (sc->call != NULL) {
-        service_answer_empty(sc);
+        service_respond_empty(sc);
     } else {
         service_call_end(sc);
     }
@@ -235,13 +237,13 @@ static void defrag_done(struct service_call *sc)
 static void defrag_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
-    if (!service_permitted_raw(call)) {
+    if (!service_authorize_root_raw(call)) {
         return;
     }
     /* No header, as etcd. */
     struct service_call *sc = service_call_begin(service_of(call), call, CORE_DEFRAG, defrag_done);
     sc->owner = sc->service; /* Health is told also when the client has gone */
-    health_defrag(sc->service, true);
+    health_on_defrag(sc->service, true);
     service_call_submit(sc);
 }
 

@@ -17,81 +17,82 @@ enum observe_step { OBSERVE_FIRST, OBSERVE_NEXT, OBSERVE_KEY };
 enum { EVENT_TYPE = 1, EVENT_KV = 2 };
 
 /* LeaderResponse{1: header, 2: kv} */
-static void say(struct session *x, int64_t rev, struct slice kv)
+static void send_leader(struct session *session, int64_t rev, struct slice kv)
 {
-    struct wire_header h = service_header(x->service, rev);
-    struct buf *out = service_scratch(x->service);
+    struct wire_header h = service_header(session->service, rev);
+    struct buf *out = service_scratch(session->service);
     wire_append_header(out, &h);
     wire_append_message(out, 2, kv);
-    grpc_call_send(x->call, buf_slice(out));
+    grpc_call_send(session->call, buf_slice(out));
 }
 
-static void ask_first(struct session *x)
+static void read_leader(struct session *session)
 {
-    x->step = OBSERVE_FIRST;
-    struct session_txn *t = session_txn_new(x);
-    struct wire_op first = session_op_first(x);
+    session->step = OBSERVE_FIRST;
+    struct session_txn *t = session_txn_new(session);
+    struct wire_op first = session_op_first(session);
     session_txn_then(t, &first);
-    session_txn(x, t);
+    session_txn(session, t);
 }
 
-static void watch_key(struct session *x)
+static void watch_key(struct session *session)
 {
-    x->step = OBSERVE_KEY;
-    session_watch(x, buf_slice(&x->key), SLICE_LIT(""), x->rev + 1, SESSION_PUTS | SESSION_DELETES);
+    session->step = OBSERVE_KEY;
+    session_watch(session, buf_slice(&session->key), SLICE_LIT(""), session->rev + 1,
+                  SESSION_PUTS | SESSION_DELETES);
 }
 
-static void watch_prefix(struct session *x, int64_t rev)
+static void watch_prefix(struct session *session, int64_t rev)
 {
     struct buf prefix = BUF_INIT;
-    uint8_t *end = mem_alloc(x->name.len + 1);
-    x->step = OBSERVE_NEXT;
-    buf_append_slice(&prefix, x->name);
+    uint8_t *end = mem_alloc(session->name.len + 1);
+    session->step = OBSERVE_NEXT;
+    buf_append_slice(&prefix, session->name);
     buf_append_byte(&prefix, '/');
-    session_watch(x, buf_slice(&prefix), wire_prefix_end(buf_slice(&prefix), end), rev,
+    session_watch(session, buf_slice(&prefix), wire_prefix_end(buf_slice(&prefix), end), rev,
                   SESSION_PUTS);
     buf_deinit(&prefix);
     mem_free(end);
 }
 
-static void on_answer(struct session *x, const struct session_answer *a)
+static void on_result(struct session *session, const struct session_result *result)
 {
-    if (a->err != 0) {
-        grpc_call_finish(x->call);
-        session_end(x);
+    if (result->err != 0) {
+        grpc_call_finish(session->call);
+        session_end(session);
         return;
     }
-    ensure(a->txn->response_count == 1 && a->txn->responses[0].kind == WIRE_OP_RANGE);
-    const struct wire_range_resp *first = &a->txn->responses[0].range;
+    ensure(result->txn->response_count == 1 && result->txn->responses[0].kind == WIRE_OP_RANGE);
+    const struct wire_range_resp *first = &result->txn->responses[0].range;
     if (first->kv_count == 0) {
-        watch_prefix(x, a->rev);
+        watch_prefix(session, result->rev);
         return;
     }
     struct buf kv = BUF_INIT;
     uint8_t *bytes = buf_extend(&kv, wire_kv_size(&first->kvs[0]));
     wire_kv_encode(&first->kvs[0], bytes);
-    say(x, a->rev, buf_slice(&kv));
+    send_leader(session, result->rev, buf_slice(&kv));
     buf_deinit(&kv);
-    buf_clear(&x->key);
-    buf_append_slice(&x->key, first->kvs[0].key);
-    x->rev = a->rev;
-    watch_key(x);
+    buf_clear(&session->key);
+    buf_append_slice(&session->key, first->kvs[0].key);
+    session->rev = result->rev;
+    watch_key(session);
 }
 
-static void on_wake(struct session *x, int err)
+static void on_wake(struct session *session, int err)
 {
     if (err != 0) {
-        grpc_call_finish(x->call);
-        session_end(x);
-    } else if (x->step == OBSERVE_NEXT) {
-        watch_key(x);
+        grpc_call_finish(session->call);
+        session_end(session);
+    } else if (session->step == OBSERVE_NEXT) {
+        watch_key(session);
     } else {
-        ask_first(x);
+        read_leader(session);
     }
 }
 
 /* The Event behind its tag and length, as the hub shares it: true for a put. */
-static bool event_open(const struct rcbuf *event, struct slice *kv)
+static bool event_decode(const struct rcbuf *event, struct slice *kv)
 {
     struct wire_scan outer, s;
     bool is_put = true;
@@ -108,23 +109,23 @@ static bool event_open(const struct rcbuf *event, struct slice *kv)
     return is_put;
 }
 
-static bool on_events(struct session *x, const struct watch_delivery *d)
+static bool on_events(struct session *session, const struct watch_delivery *d)
 {
     for (size_t i = 0; i < d->count; i++) {
         struct slice bytes = SLICE_LIT("");
         struct wire_kv kv;
-        bool is_put = event_open(d->events[i], &bytes);
-        if (x->step == OBSERVE_KEY && is_put) {
-            say(x, d->header_rev, bytes);
+        bool is_put = event_decode(d->events[i], &bytes);
+        if (session->step == OBSERVE_KEY && is_put) {
+            send_leader(session, d->header_rev, bytes);
             continue;
         }
-        if (x->step == OBSERVE_NEXT) {
+        if (session->step == OBSERVE_NEXT) {
             int err = wire_kv_decode(bytes, &kv);
             ensure(err == 0);
-            say(x, kv.mod_revision, bytes);
-            buf_clear(&x->key);
-            buf_append_slice(&x->key, kv.key);
-            x->rev = kv.mod_revision;
+            send_leader(session, kv.mod_revision, bytes);
+            buf_clear(&session->key);
+            buf_append_slice(&session->key, kv.key);
+            session->rev = kv.mod_revision;
         }
         return true;
     }
@@ -132,16 +133,16 @@ static bool on_events(struct session *x, const struct watch_delivery *d)
 }
 
 static const struct session_ops observe_ops = {
-    .on_answer = on_answer, .on_wake = on_wake, .on_events = on_events};
+    .on_result = on_result, .on_wake = on_wake, .on_events = on_events};
 
 void observe_on_message(struct grpc_call *call, struct slice msg)
 {
-    struct contest_req r;
+    struct campaign_req r;
     (void)msg;
-    struct session *x = session_begin_contest(call, &observe_ops, &r);
-    if (x == NULL) {
+    struct session *session = session_begin_named(call, &observe_ops, &r);
+    if (session == NULL) {
         return;
     }
-    session_want_leader(x);
-    ask_first(x);
+    session_require_leader(session);
+    read_leader(session);
 }

@@ -13,23 +13,23 @@
 
 #include "service/internal.h"
 
-enum { PROMOTE_PAUSE_MS = 100, PROMOTE_PATH_MAX = 48 };
+enum { PROMOTE_RETRY_MS = 100, PROMOTE_PATH_MAX = 48 };
 
 struct promotion {
     struct list_node node;
-    struct core_change change;
+    struct core_member_change change;
     struct service *service;
     uint64_t id;
     struct buf token;
     uint64_t deadline_ms; /* of the asking */
     struct env_timer timer;
-    void *ask;
+    void *peer_request;
     bool is_in_core;
     void (*on_done)(void *user, int err, const struct membership *members); /* NULL: cancelled */
     void *user;
 };
 
-static void ask_leader(struct promotion *p);
+static void send_to_leader(struct promotion *p);
 
 static struct env *env_of(const struct promotion *p)
 {
@@ -50,23 +50,23 @@ static void finish(struct promotion *p, int err, const struct membership *member
 
 static void on_timer(struct env_timer *t)
 {
-    ask_leader(container_of(t, struct promotion, timer));
+    send_to_leader(container_of(t, struct promotion, timer));
 }
 
-static void ask_later(struct promotion *p)
+static void retry_later(struct promotion *p)
 {
     struct env_exec *exec = env_of(p)->exec;
-    exec->ops->timer_start(exec, &p->timer, PROMOTE_PAUSE_MS);
+    exec->ops->timer_start(exec, &p->timer, PROMOTE_RETRY_MS);
 }
 
-static void on_reply(void *user, const struct service_reply *r)
+static void on_reply(void *user, const struct service_peer_response *r)
 {
     struct promotion *p = user;
     struct membership members;
-    p->ask = NULL;
-    int err = r->err != 0 ? ERR_AGAIN : member_promote_answer(r->status, r->body, &members);
+    p->peer_request = NULL;
+    int err = r->err != 0 ? ERR_AGAIN : member_promote_response_parse(r->status, r->body, &members);
     if (err == ERR_AGAIN) {
-        ask_later(p);
+        retry_later(p);
         return;
     }
     finish(p, err, err == 0 ? &members : NULL);
@@ -77,7 +77,7 @@ static void on_reply(void *user, const struct service_reply *r)
 
 /* The leader's URLs; NULL: nobody leads, or it is this member (again): its core answers next time.
  */
-static const struct strs *leader_urls(const struct promotion *p)
+static const struct strv *leader_urls(const struct promotion *p)
 {
     struct core_status st;
     core_status(p->service->core, &st);
@@ -85,7 +85,7 @@ static const struct strs *leader_urls(const struct promotion *p)
     return m == NULL || m->id == core_member_id(p->service->core) ? NULL : &m->peer_urls;
 }
 
-static void ask_leader(struct promotion *p)
+static void send_to_leader(struct promotion *p)
 {
     const struct service_peers *peers = p->service->o.peers;
     uint64_t now = env_mono_ms(env_of(p));
@@ -93,21 +93,21 @@ static void ask_leader(struct promotion *p)
         finish(p, ERR_RPC_TIMEOUT, NULL);
         return;
     }
-    const struct strs *urls = leader_urls(p);
+    const struct strv *urls = leader_urls(p);
     if (urls == NULL || urls->count == 0) {
-        ask_later(p);
+        retry_later(p);
         return;
     }
     char path[PROMOTE_PATH_MAX];
     (void)snprintf(path, sizeof(path), "/members/promote/%" PRIu64, p->id);
-    const struct service_question q = {
+    const struct service_peer_request q = {
         .urls = urls,
         .method = "POST",
         .path = path,
         .token = buf_slice(&p->token),
         .timeout_ms = p->deadline_ms - now,
     };
-    p->ask = peers->ask(peers->arg, &q, on_reply, p);
+    p->peer_request = peers->send(peers->arg, &q, on_reply, p);
 }
 
 static void on_core_reply(struct core_request *r)
@@ -117,7 +117,7 @@ static void on_core_reply(struct core_request *r)
     p->is_in_core = false;
     if (r->err == ERR_RPC_NOT_LEADER && s->o.peers != NULL && p->on_done != NULL) {
         p->deadline_ms = env_mono_ms(env_of(p)) + s->o.request_timeout_ms;
-        ask_leader(p);
+        send_to_leader(p);
         return;
     }
     s->promotions_done += r->err == 0;
@@ -145,7 +145,7 @@ promotion_start(struct service *s, uint64_t id, struct slice token,
     return p;
 }
 
-uint64_t service_promotions(const struct service *s)
+uint64_t service_promotion_count(const struct service *s)
 {
     return s->promotions_done;
 }
@@ -158,8 +158,8 @@ void promotion_cancel(struct promotion *p)
         driver_cancel(p->service->driver, &p->change.req);
         return;
     }
-    if (p->ask != NULL) {
-        peers->cancel(peers->arg, p->ask);
+    if (p->peer_request != NULL) {
+        peers->cancel(peers->arg, p->peer_request);
     }
     finish(p, ERR_RPC_CONTEXT_CANCELED, NULL);
 }
@@ -172,8 +172,8 @@ void promotions_stop(struct service *s)
         if (p->is_in_core) {
             continue; /* answered by the core's own stop */
         }
-        if (p->ask != NULL) {
-            peers->cancel(peers->arg, p->ask);
+        if (p->peer_request != NULL) {
+            peers->cancel(peers->arg, p->peer_request);
         }
         finish(p, ERR_RPC_STOPPED, NULL);
     }

@@ -4,21 +4,21 @@
  *
  * Design      A plan knows its length before the first byte. Warm records are copied from the tail
  *             or the page cache into what HTTP/2 sends; at a cold one the next piece of the plan
- *             goes to a work thread (mvcc_slice), the stream waits, everything else goes on.
+ *             goes to a work thread (mvcc_fragment), the stream waits, everything else goes on.
  *
  *               source: [header bytes][plan_next ... ERR_COLD -> slice job -> its bytes ...]
  *
  *             RangeStream is the same source, cut into messages by mvcc_plan_chunk.  A piece with a page
  *             that the disk has lost is read again until another member has sent its records.
  * Limits      LIMIT_PLAN_CHUNK_BYTES a slice, which counts as what the client does not take
- *             (http/share.h): the first ones are small, so that very many answers of which a byte is
+ *             (http/client_quota.h): the first ones are small, so that very many answers of which a byte is
  *             taken cost little; LIMIT_PLAN_PIN_MS without progress: the stream is reset, so that a
  *             reader that sleeps cannot hold back compaction for ever.
  */
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/limits.h"
-#include "http/share.h"
+#include "http/client_quota.h"
 #include "service/internal.h"
 
 enum { SLICE_FIRST_BYTES = 64 << 10 };
@@ -28,69 +28,70 @@ struct range_source {
     struct service_call *sc;
     struct grpc_call *call; /* NULL once closed */
     struct buf head;        /* header, and what was written before a cold page was met */
-    size_t head_at;
+    size_t head_offset;
     bool is_kvs_done; /* RangeStream: this chunk's kvs are out */
-    uint8_t tail[MVCC_TRAILER_MAX];
-    size_t tail_len;
-    size_t tail_at;
-    struct mvcc_slice *slice; /* read or being read */
-    size_t slice_at;
+    uint8_t trailer[MVCC_TRAILER_MAX];
+    size_t trailer_len;
+    size_t trailer_offset;
+    struct mvcc_fragment *slice; /* read or being read */
+    size_t slice_offset;
     size_t slice_max; /* of the next one */
-    size_t counted;   /* of the slice, in the client's share */
+    size_t charged;   /* of the slice, in the client's share */
     struct backend_view *view;
     struct env_job job;
     struct env_timer pin_timer;
-    struct env_timer again;
-    unsigned tries; /* of this slice */
-    int job_err;    /* ERR_AGAIN: it is read again */
+    struct env_timer retry_timer;
+    unsigned attempts; /* of this slice */
+    int job_err;       /* ERR_AGAIN: it is read again */
     bool is_reading;
-    bool has_source; /* grpc has it, close will follow */
-    bool is_ended;   /* the plan is given back */
-    bool is_last;    /* RangeStream: the chunk under way is the last */
+    bool has_source;    /* grpc has it, close will follow */
+    bool is_plan_ended; /* the plan is given back */
+    bool is_last;       /* RangeStream: the chunk under way is the last */
 };
 
 /* ---- cold pieces ---- */
 
 /* While the call is there. */
-static void uncount(struct range_source *rs)
+static void quota_release(struct range_source *rs)
 {
-    http_share_give(grpc_call_share(rs->call), HTTP_SHARE_UNSENT, rs->counted);
-    rs->counted = 0;
+    client_quota_release(grpc_call_quota(rs->call), CLIENT_QUOTA_UNSENT_BYTES, rs->charged);
+    rs->charged = 0;
 }
 
 /* False: the client has begun more than it takes. */
-static bool count(struct range_source *rs)
+static bool quota_acquire(struct range_source *rs)
 {
-    struct http_share *share = grpc_call_share(rs->call);
-    uncount(rs);
-    enum http_share_over over = http_share_take(share, HTTP_SHARE_UNSENT, rs->slice_max);
-    rs->counted = rs->slice_max;
-    if (over != HTTP_SHARE_OK && rs->slice_max > SLICE_FIRST_BYTES) {
+    struct client_quota *share = grpc_call_quota(rs->call);
+    quota_release(rs);
+    enum client_quota_status over =
+        client_quota_acquire(share, CLIENT_QUOTA_UNSENT_BYTES, rs->slice_max);
+    rs->charged = rs->slice_max;
+    if (over != CLIENT_QUOTA_OK && rs->slice_max > SLICE_FIRST_BYTES) {
         rs->slice_max = SLICE_FIRST_BYTES;
-        return count(rs);
+        return quota_acquire(rs);
     }
-    if (over != HTTP_SHARE_OK) {
-        http_share_refused(share, HTTP_SHARE_UNSENT, over,
-                           env_mono_ms(driver_env(rs->sc->service->driver)));
+    if (over != CLIENT_QUOTA_OK) {
+        client_quota_log_rejection(share, CLIENT_QUOTA_UNSENT_BYTES, over,
+                                   env_mono_ms(driver_env(rs->sc->service->driver)));
     }
-    return over == HTTP_SHARE_OK;
+    return over == CLIENT_QUOTA_OK;
 }
 
 static void slice_run(struct env_job *job)
 {
     struct range_source *rs = container_of(job, struct range_source, job);
-    rs->job_err = mvcc_slice_read(rs->slice, rs->view);
+    rs->job_err = mvcc_fragment_read(rs->slice, rs->view);
 }
 
 static void range_source_free(struct range_source *rs)
 {
-    struct env_exec *x = driver_env(rs->sc->service->driver)->exec;
-    x->ops->timer_stop(x, &rs->pin_timer);
-    x->ops->timer_stop(x, &rs->again);
+    struct env_exec *exec = driver_env(rs->sc->service->driver)->exec;
+    exec->ops->timer_stop(exec, &rs->pin_timer);
+    exec->ops->timer_stop(exec, &rs->retry_timer);
     if (rs->slice != NULL) {
-        mvcc_slice_destroy(rs->slice);
+        mvcc_fragment_destroy(rs->slice);
     }
-    if (!rs->is_ended) {
+    if (!rs->is_plan_ended) {
         mvcc_plan_end(&rs->sc->plan);
     }
     buf_deinit(&rs->head);
@@ -108,14 +109,14 @@ static void slice_done(struct env_job *job)
     if (rs->call == NULL) {
         ensure(!rs->has_source); /* closed with the call that is gone */
         range_source_free(rs);
-    } else if (driver_waits_for_page(s->driver, rs->job_err, rs->tries++)) {
-        struct env_exec *x = driver_env(s->driver)->exec;
+    } else if (driver_waits_for_page(s->driver, rs->job_err, rs->attempts++)) {
+        struct env_exec *exec = driver_env(s->driver)->exec;
         rs->job_err = ERR_AGAIN;
-        x->ops->timer_start(x, &rs->again, DRIVER_LOST_PAUSE_MS);
+        exec->ops->timer_start(exec, &rs->retry_timer, DRIVER_REPAIR_WAIT_MS);
     } else {
         grpc_call_resume(rs->call);
     }
-    service_job_over(s);
+    service_job_end(s);
 }
 
 static void slice_submit(struct range_source *rs)
@@ -127,24 +128,24 @@ static void slice_submit(struct range_source *rs)
     service_job_start(rs->sc->service, &rs->job);
 }
 
-static void slice_again(struct env_timer *t)
+static void on_retry_timer(struct env_timer *t)
 {
-    struct range_source *rs = container_of(t, struct range_source, again);
-    if (!rs->is_ended) {
+    struct range_source *rs = container_of(t, struct range_source, retry_timer);
+    if (!rs->is_plan_ended) {
         slice_submit(rs);
     }
 }
 
 static int slice_start(struct range_source *rs)
 {
-    int err = count(rs) ? mvcc_plan_slice(&rs->sc->plan, rs->slice_max, &rs->slice)
-                        : ERR_RPC_TOO_MANY_REQUESTS;
+    int err = quota_acquire(rs) ? mvcc_plan_fragment(&rs->sc->plan, rs->slice_max, &rs->slice)
+                                : ERR_RPC_TOO_MANY_REQUESTS;
     if (err != 0) {
         return err;
     }
     rs->slice_max = rs->slice_max < LIMIT_PLAN_CHUNK_BYTES ? 2 * rs->slice_max : rs->slice_max;
-    rs->slice_at = 0;
-    rs->tries = 0;
+    rs->slice_offset = 0;
+    rs->attempts = 0;
     slice_submit(rs);
     return ERR_AGAIN;
 }
@@ -153,8 +154,8 @@ static int slice_start(struct range_source *rs)
 
 static size_t copy_some(struct mvcc_sink *out, const uint8_t *data, size_t len)
 {
-    size_t room = out->cap - out->len;
-    size_t n = len < room ? len : room;
+    size_t available = out->cap - out->len;
+    size_t n = len < available ? len : available;
     memcpy(out->data + out->len, data, n);
     out->len += n;
     return n;
@@ -162,12 +163,12 @@ static size_t copy_some(struct mvcc_sink *out, const uint8_t *data, size_t len)
 
 static void pull_slice(struct range_source *rs, struct mvcc_sink *out)
 {
-    struct slice bytes = mvcc_slice_bytes(rs->slice);
-    rs->slice_at += copy_some(out, bytes.data + rs->slice_at, bytes.len - rs->slice_at);
-    if (rs->slice_at == bytes.len) {
-        mvcc_slice_destroy(rs->slice);
+    struct slice bytes = mvcc_fragment_bytes(rs->slice);
+    rs->slice_offset += copy_some(out, bytes.data + rs->slice_offset, bytes.len - rs->slice_offset);
+    if (rs->slice_offset == bytes.len) {
+        mvcc_fragment_destroy(rs->slice);
         rs->slice = NULL;
-        uncount(rs);
+        quota_release(rs);
     }
 }
 
@@ -193,16 +194,16 @@ static int pull_plan(struct range_source *rs, struct mvcc_sink *out)
 
 static void pin_timer_restart(struct range_source *rs)
 {
-    struct env_exec *x = driver_env(rs->sc->service->driver)->exec;
-    x->ops->timer_start(x, &rs->pin_timer, LIMIT_PLAN_PIN_MS);
+    struct env_exec *exec = driver_env(rs->sc->service->driver)->exec;
+    exec->ops->timer_start(exec, &rs->pin_timer, LIMIT_PLAN_PIN_MS);
 }
 
 /* The reader was too slow: the revision is given free now, and the stream ends. */
 static void on_pin_timer(struct env_timer *t)
 {
     struct range_source *rs = container_of(t, struct range_source, pin_timer);
-    if (!rs->is_ended) {
-        rs->is_ended = true;
+    if (!rs->is_plan_ended) {
+        rs->is_plan_ended = true;
         mvcc_plan_end(&rs->sc->plan);
         if (rs->call != NULL && rs->has_source) { /* which is not pulled where there is no window */
             grpc_call_expire(rs->call);
@@ -214,14 +215,18 @@ static int source_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_t
 {
     struct range_source *rs = container_of(src, struct range_source, source);
     struct mvcc_sink out = {.data = dst, .cap = max};
-    int err = rs->is_reading ? ERR_AGAIN : rs->is_ended ? ERR_RPC_READ_PIN_EXPIRED : rs->job_err;
+    int err = rs->is_reading      ? ERR_AGAIN
+              : rs->is_plan_ended ? ERR_RPC_READ_PIN_EXPIRED
+                                  : rs->job_err;
     if (err == 0) {
         pin_timer_restart(rs);
-        rs->head_at += copy_some(&out, rs->head.data + rs->head_at, rs->head.len - rs->head_at);
+        rs->head_offset +=
+            copy_some(&out, rs->head.data + rs->head_offset, rs->head.len - rs->head_offset);
         err = pull_plan(rs, &out);
     }
     if (err == 0 && rs->is_kvs_done) {
-        rs->tail_at += copy_some(&out, rs->tail + rs->tail_at, rs->tail_len - rs->tail_at);
+        rs->trailer_offset +=
+            copy_some(&out, rs->trailer + rs->trailer_offset, rs->trailer_len - rs->trailer_offset);
     }
     *out_n = out.len;
     return err;
@@ -235,7 +240,7 @@ static struct range_source *source_new(struct service_call *sc, const struct grp
     rs->call = sc->call;
     rs->slice_max = SLICE_FIRST_BYTES;
     rs->pin_timer.fire = on_pin_timer;
-    rs->again.fire = slice_again;
+    rs->retry_timer.fire = on_retry_timer;
     return rs;
 }
 
@@ -244,7 +249,7 @@ static struct range_source *source_new(struct service_call *sc, const struct grp
 static void unary_close(struct grpc_source *src)
 {
     struct range_source *rs = container_of(src, struct range_source, source);
-    uncount(rs);
+    quota_release(rs);
     rs->call = NULL;
     rs->has_source = false;
     if (!rs->is_reading) {
@@ -255,8 +260,8 @@ static void unary_close(struct grpc_source *src)
 static const struct grpc_source_ops unary_ops = {.pull = source_pull, .close = unary_close};
 
 /* Writes as much as is warm behind the header; 0: everything. */
-static int answer_begin(struct service_call *sc, const struct wire_header *h, size_t total,
-                        struct buf *out)
+static int response_begin(struct service_call *sc, const struct wire_header *h, size_t total,
+                          struct buf *out)
 {
     wire_append_header(out, h);
     buf_reserve(out, total - out->len);
@@ -266,10 +271,10 @@ static int answer_begin(struct service_call *sc, const struct wire_header *h, si
     return err;
 }
 
-void range_answer(struct service_call *sc)
+void range_respond(struct service_call *sc)
 {
     if (sc->req.err != 0) {
-        service_refuse(sc->call, sc->req.err);
+        service_reject(sc->call, sc->req.err);
         service_call_end(sc);
         return;
     }
@@ -277,8 +282,9 @@ void range_answer(struct service_call *sc)
     uint64_t head = 1 + varint_len(wire_header_size(&h)) + wire_header_size(&h);
     uint64_t total = head + sc->plan.body_bytes;
     struct buf *out = service_scratch(sc->service);
-    bool is_small = total <= (grpc_answers_lag(sc->call) ? GRPC_ANSWER_TINY : SERVICE_INLINE_BYTES);
-    if (is_small && answer_begin(sc, &h, (size_t)total, out) == 0) {
+    bool is_small = total <= (grpc_call_has_response_backlog(sc->call) ? GRPC_RESPONSE_TINY
+                                                                       : SERVICE_INLINE_BYTES);
+    if (is_small && response_begin(sc, &h, (size_t)total, out) == 0) {
         ensure(out->len == total);
         grpc_call_finish_unary(sc->call, buf_slice(out));
         mvcc_plan_end(&sc->plan);
@@ -317,7 +323,7 @@ static const struct grpc_source_ops stream_ops = {.pull = source_pull, .close = 
 
 static void stream_free(struct range_source *rs)
 {
-    uncount(rs);
+    quota_release(rs);
     rs->call = NULL;
     stream_maybe_free(rs);
 }
@@ -332,14 +338,14 @@ static void next_chunk(struct range_source *rs)
     mvcc_plan_chunk(&rs->sc->plan, s->o.request_bytes_max, &chunk);
     struct buf inner = BUF_INIT;
     buf_clear(&rs->head);
-    rs->head_at = 0;
-    rs->tail_len = rs->tail_at = 0;
+    rs->head_offset = 0;
+    rs->trailer_len = rs->trailer_offset = 0;
     if (chunk.is_last) {
         struct wire_header h = service_header(s, rs->sc->req.header_rev);
         wire_append_header(&inner, &h);
-        rs->tail_len = mvcc_plan_trailer(&rs->sc->plan, rs->tail);
+        rs->trailer_len = mvcc_plan_trailer(&rs->sc->plan, rs->trailer);
     }
-    uint64_t inner_len = inner.len + chunk.kvs_bytes + rs->tail_len;
+    uint64_t inner_len = inner.len + chunk.kvs_bytes + rs->trailer_len;
     buf_append_byte(&rs->head, 0x0a);
     buf_append_varint(&rs->head, inner_len);
     buf_append_slice(&rs->head, buf_slice(&inner));
@@ -351,29 +357,30 @@ static void next_chunk(struct range_source *rs)
     grpc_call_send_source(rs->call, total, &rs->source);
 }
 
-void range_stream_answer(struct service_call *sc)
+void range_stream_respond(struct service_call *sc)
 {
     if (sc->req.err != 0) {
-        service_refuse(sc->call, sc->req.err);
+        service_reject(sc->call, sc->req.err);
         service_call_end(sc);
         return;
     }
     struct range_source *rs = source_new(sc, &stream_ops);
     /* From now on the call belongs to the source: cancel and writable find it here. */
-    void **user = grpc_call_user(sc->call);
-    user[0] = NULL;
-    user[1] = rs;
+    void **slots = grpc_call_user(sc->call);
+    slots[0] = NULL;
+    slots[1] = rs;
     next_chunk(rs);
 }
 
-void range_stream_writable(struct grpc_call *call)
+void range_stream_on_writable(struct grpc_call *call)
 {
     struct range_source *rs = ((void **)grpc_call_user(call))[1];
     if (rs == NULL || rs->is_reading) {
         return;
     }
-    if (rs->is_ended && !rs->is_last) { /* too slow between two chunks: there is no plan any more */
-        service_refuse(call, ERR_RPC_READ_PIN_EXPIRED);
+    if (rs->is_plan_ended &&
+        !rs->is_last) { /* too slow between two chunks: there is no plan any more */
+        service_reject(call, ERR_RPC_READ_PIN_EXPIRED);
         stream_free(rs);
         return;
     }
@@ -385,7 +392,7 @@ void range_stream_writable(struct grpc_call *call)
     stream_free(rs);
 }
 
-void range_stream_cancel(struct grpc_call *call, int err)
+void range_stream_on_cancel(struct grpc_call *call, int err)
 {
     struct range_source *rs = ((void **)grpc_call_user(call))[1];
     if (rs == NULL) {

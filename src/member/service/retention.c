@@ -3,7 +3,7 @@
 
 #include "base/array.h"
 
-enum { NS_PER_MS = 1000000, HOUR_MS = 3600 * 1000, RETRIES = 10 };
+enum { NS_PER_MS = 1000000, HOUR_MS = 3600 * 1000, ROUNDS_PER_INTERVAL = 10 };
 
 void retention_init(struct retention *r, enum service_compaction mode, int64_t keep,
                     uint64_t now_ms)
@@ -11,15 +11,15 @@ void retention_init(struct retention *r, enum service_compaction mode, int64_t k
     bool is_period = mode == SERVICE_COMPACT_PERIODIC;
     *r = (struct retention){.mode = mode, .keep = keep, .done_ms = now_ms};
     if (is_period) {
-        r->keep = keep < RETRIES * NS_PER_MS ? RETRIES : keep / NS_PER_MS;
+        r->keep = keep < ROUNDS_PER_INTERVAL * NS_PER_MS ? ROUNDS_PER_INTERVAL : keep / NS_PER_MS;
     }
-    r->base_ms = is_period ? (uint64_t)r->keep : 0;
+    r->min_interval_ms = is_period ? (uint64_t)r->keep : 0;
 }
 
 void retention_deinit(struct retention *r)
 {
-    mem_free(r->notes);
-    r->notes = NULL;
+    mem_free(r->samples);
+    r->samples = NULL;
 }
 
 static uint64_t interval_ms(const struct retention *r)
@@ -27,15 +27,15 @@ static uint64_t interval_ms(const struct retention *r)
     return r->keep > HOUR_MS ? HOUR_MS : (uint64_t)r->keep;
 }
 
-static void note(struct retention *r, int64_t rev)
+static void add_sample(struct retention *r, int64_t rev)
 {
-    size_t max = (size_t)r->keep / (interval_ms(r) / RETRIES) + 1;
-    if (r->note_count == max) {
-        memmove(r->notes, r->notes + 1, (max - 1) * sizeof(*r->notes));
-        r->note_count--;
+    size_t max = (size_t)r->keep / (interval_ms(r) / ROUNDS_PER_INTERVAL) + 1;
+    if (r->sample_count == max) {
+        memmove(r->samples, r->samples + 1, (max - 1) * sizeof(*r->samples));
+        r->sample_count--;
     }
-    ARRAY_ROOM(r->notes, r->note_count, r->note_cap, RETRIES + 1);
-    r->notes[r->note_count++] = rev;
+    ARRAY_RESERVE(r->samples, r->sample_count, r->sample_cap, ROUNDS_PER_INTERVAL + 1);
+    r->samples[r->sample_count++] = rev;
 }
 
 uint64_t retention_wait(struct retention *r, int64_t rev)
@@ -43,18 +43,18 @@ uint64_t retention_wait(struct retention *r, int64_t rev)
     if (r->mode == SERVICE_COMPACT_REVISION) {
         return RETENTION_REVISION_MS;
     }
-    note(r, rev);
-    return interval_ms(r) / RETRIES;
+    add_sample(r, rev);
+    return interval_ms(r) / ROUNDS_PER_INTERVAL;
 }
 
 static bool is_due_periodic(struct retention *r, uint64_t now_ms, int64_t *out_rev)
 {
-    int64_t to = r->notes[0];
-    if (now_ms - r->done_ms < r->base_ms || to == r->done_rev) {
+    int64_t target = r->samples[0];
+    if (now_ms - r->done_ms < r->min_interval_ms || target == r->done_rev) {
         return false;
     }
-    r->base_ms = interval_ms(r);
-    *out_rev = to;
+    r->min_interval_ms = interval_ms(r);
+    *out_rev = target;
     return true;
 }
 

@@ -29,12 +29,12 @@ enum { RETENTION_REVISION_MS = 5 * 60 * 1000 };
 struct retention {
     enum service_compaction mode;
     int64_t keep; /* ms, or revisions */
-    int64_t *notes;
-    size_t note_count;
-    size_t note_cap;
+    int64_t *samples;
+    size_t sample_count;
+    size_t sample_cap;
     int64_t done_rev;
     uint64_t done_ms;
-    uint64_t base_ms; /* after the last success */
+    uint64_t min_interval_ms; /* after the last success */
 };
 
 /* keep: nanoseconds or revisions, above 0. */

@@ -3,7 +3,7 @@
 
 #include "base/pool.h"
 #include "service/internal.h"
-#include "service/lease_ask.h"
+#include "service/lease_forward.h"
 #include "service/lease_list.h"
 
 struct service *service_create(const struct service_options *opts)
@@ -14,12 +14,12 @@ struct service *service_create(const struct service_options *opts)
     s->driver = opts->driver;
     s->core = driver_core(opts->driver);
     list_init(&s->promotions);
-    list_init(&s->lease_asks);
+    list_init(&s->lease_forwards);
     list_init(&s->health_watches);
     logins_create(s);
     token_waits_create(s);
-    monitor_create(s);
-    leader_wishes_init(s);
+    corruption_checker_create(s);
+    require_leader_init(s);
     watches_create(s);
     lease_lists_create(s);
     sessions_create(s);
@@ -29,13 +29,13 @@ struct service *service_create(const struct service_options *opts)
 
 void service_destroy(struct service *s)
 {
-    ensure(s->jobs == 0);
-    usages_destroy(s);
+    ensure(s->jobs_in_flight == 0);
+    service_usage_destroy(s);
     compactor_destroy(s);
     sessions_destroy(s);
     watches_destroy(s);
     lease_lists_destroy(s);
-    monitor_destroy(s);
+    corruption_checker_destroy(s);
     logins_destroy(s);
     token_waits_destroy(s);
     calls_destroy(s);
@@ -59,22 +59,22 @@ void service_register(struct service *s, struct grpc_server *server)
     top_register(s, server);
     health_register(s, server);
     conditions_register(s, server);
-    usages_create(s, server);
+    service_usage_create(s, server);
 }
 
 void service_start(struct service *s)
 {
-    monitor_start(s);
+    corruption_checker_start(s);
     compactor_start(s);
     logins_start(s);
 }
 
 void service_stop(struct service *s)
 {
-    monitor_stop(s);
+    corruption_checker_stop(s);
     promotions_stop(s);
-    lease_asks_stop(s);
-    leader_wishes_stop(s);
+    lease_forwards_stop(s);
+    require_leader_stop(s);
     token_waits_stop(s);
     logins_stop(s);
     watches_stop(s);
@@ -82,7 +82,7 @@ void service_stop(struct service *s)
     compactor_stop(s);
 }
 
-void service_diverged(struct service *s)
+void service_on_diverged(struct service *s)
 {
     watches_stop(s);
     sessions_stop(s);

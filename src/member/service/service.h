@@ -19,25 +19,25 @@
 #include "driver/driver.h"
 #include "grpc/grpc.h"
 #include "health/conditions.h"
-#include "schema/level.h"
+#include "schema/compat_version.h"
 
 struct service;
 
 /* ---- the other members, as the server can reach them ---- */
 
-struct service_question {
-    const struct strs *urls; /* peer URLs, tried in order */
+struct service_peer_request {
+    const struct strv *urls; /* peer URLs, tried in order */
     const char *method;      /* "GET", "POST": static */
     const char *path;        /* borrowed for the call, as body and token */
     struct slice body;       /* JSON when not empty and not is_protobuf */
     struct slice token;      /* Authorization; empty: none */
     uint64_t timeout_ms;     /* of one URL */
     bool is_protobuf;        /* body */
-    bool takes_any_status;   /* the first answer counts; else 200, 404 and 412 do */
-    bool is_repeatable;      /* may arrive twice: connections are kept for the next one */
+    bool accepts_any_status; /* the first answer counts; else 200, 404 and 412 do */
+    bool is_idempotent;      /* may arrive twice: connections are kept for the next one */
 };
 
-struct service_reply {
+struct service_peer_response {
     int err; /* 0: there is a status; else no URL answered */
     unsigned status;
     struct slice body; /* borrowed */
@@ -46,9 +46,9 @@ struct service_reply {
 /* Given by the server; a member that is alone asks nobody. */
 struct service_peers {
     /* on_reply comes once, from a call of its own, unless the ask is cancelled before. */
-    void *(*ask)(void *arg, const struct service_question *q,
-                 void (*on_reply)(void *user, const struct service_reply *r), void *user);
-    void (*cancel)(void *arg, void *ask);
+    void *(*send)(void *arg, const struct service_peer_request *request,
+                  void (*on_reply)(void *user, const struct service_peer_response *r), void *user);
+    void (*cancel)(void *arg, void *handle);
     void *arg;
 };
 
@@ -71,19 +71,19 @@ struct service_options {
     uint64_t compact_hash_check_ms;    /* --compact-hash-check-time; 0: the gate is off */
     bool stops_on_defrag;              /* Health says NOT_SERVING meanwhile */
     enum service_compaction compaction;
-    int64_t compaction_keep; /* above 0 */
-    bool client_cert_auth;   /* --client-cert-auth: a certificate's name is a user */
-    unsigned bcrypt_cost;    /* --bcrypt-cost; 0: the default */
+    int64_t compaction_retention; /* above 0 */
+    bool client_cert_auth;        /* --client-cert-auth: a certificate's name is a user */
+    unsigned bcrypt_cost;         /* --bcrypt-cost; 0: the default */
     /* Appends cairnpb.BackupStatusResponse (api/backup.proto); false, or NULL: no backup. */
     bool (*backup)(void *arg, uint64_t requests, struct buf *out);
     void *backup_arg;
     /* A stream asks for keys: a watch (refusal: why there is none) or a RangeStream; may be NULL. */
     void (*on_range)(void *arg, struct grpc_call *call, struct slice key, struct slice end,
-                     const char *refusal);
+                     const char *rejection);
     /* A call has submitted the proposal with this request ID (core_observe_applied).  ID 0: its last
      * proposal was canceled before it reached Raft, and will never be applied.  May be NULL. */
     void (*on_proposal)(void *arg, struct grpc_call *call, uint64_t id);
-    void *on_range_arg; /* of both */
+    void *observer_arg; /* of both */
     /* Raises the member's active conditions in an empty set; may be NULL. */
     void (*conditions)(void *arg, struct condition_set *set);
     void *conditions_arg;
@@ -107,10 +107,10 @@ void service_fence(struct service *s);
 /* After the last call: jobs that read for calls that are gone still use the driver, and it may
  * owe them replies.  on_ended once, perhaps from inside this or a turn of the driver; behind that, driver and
  * service may go. */
-void service_end(struct service *s, void (*on_ended)(void *arg), void *arg);
+void service_drain(struct service *s, void (*on_ended)(void *arg), void *arg);
 
 /* Ends the open watch, lock and election streams of a member that has diverged (core_is_diverged). */
-void service_diverged(struct service *s);
+void service_on_diverged(struct service *s);
 /* The initial corruption check (gate InitialCorruptCheck), once, before clients are served. on_done
  * later: 0, or ERR_CORRUPT or why it could not be made, with the text that ends the start. */
 void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),
@@ -119,16 +119,16 @@ void service_check_initial(struct service *s, void (*on_done)(void *arg, int err
 /* ---- what the peer port's pages ask (peer-protocol 2.13); on_done once, possibly at once ---- */
 
 /* The JSON array of /members and the object of /version. */
-void service_page_members(struct service *s, struct buf *out);
-void service_page_version(struct service *s, struct buf *out);
+void service_peer_members(struct service *s, struct buf *out);
+void service_peer_version(struct service *s, struct buf *out);
 /* json: the new list of members when err is 0. */
-void service_page_promote(struct service *s, uint64_t id, struct slice token,
+void service_peer_promote(struct service *s, uint64_t id, struct slice token,
                           void (*on_done)(void *arg, int err, struct slice json), void *arg);
 struct service_hash {
     int64_t rev; /* of the store */
     struct mvcc_hash_value value;
 };
-void service_page_hash(struct service *s, int64_t rev,
+void service_peer_hash(struct service *s, int64_t rev,
                        void (*on_done)(void *arg, int err, const struct service_hash *h),
                        void *arg);
 /* A lease as the leader knows it: renewed, or looked at with its keys.  err: ERR_TIMED_OUT when
@@ -138,15 +138,15 @@ struct service_lease {
     int64_t granted_ttl_s;
     struct rcbuf *keys; /* if they were wanted: encoded, as in LeaseTimeToLiveResponse; or NULL */
 };
-void service_page_lease(struct service *s, int64_t id, bool is_renewal, bool wants_keys,
+void service_peer_lease(struct service *s, int64_t id, bool is_renewal, bool wants_keys,
                         void (*on_done)(void *arg, int err, const struct service_lease *l),
                         void *arg);
-void service_page_downgrade(struct service *s, void (*on_done)(void *arg, int err, bool is_enabled),
+void service_peer_downgrade(struct service *s, void (*on_done)(void *arg, int err, bool is_enabled),
                             void *arg);
 
 /* For grpc_server_options.on_handled and on_streamed, arg the service: who costs what. */
-void service_handled(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t took_ns);
-void service_streamed(void *arg, struct grpc_call *call, bool is_sent, uint64_t len);
+void service_on_handled(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t took_ns);
+void service_on_streamed(void *arg, struct grpc_call *call, bool is_sent, uint64_t len);
 /* What became of an answered call; false: it has no revision. */
 struct service_outcome {
     int64_t revision;
@@ -164,9 +164,9 @@ bool service_auth_enabled(const struct service *s);
 void service_conditions(const struct service *s, struct condition_set *out);
 
 /* Open Watch streams. */
-size_t service_watch_streams(const struct service *s);
+size_t service_watch_stream_count(const struct service *s);
 /* Learners that this member, as the leader, has made voters. */
-uint64_t service_promotions(const struct service *s);
+uint64_t service_promotion_count(const struct service *s);
 
 /* What pages need: a read of the local state (one key), linearizable or not. on_done once. */
 void service_probe(struct service *s, bool is_serializable, void (*on_done)(void *arg, int err),

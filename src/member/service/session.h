@@ -32,21 +32,21 @@ enum { SESSION_TTL_S = 60 }; /* of a lease that the server grants */
 
 struct session;
 
-struct session_answer {
+struct session_result {
     int err;
     int64_t rev;                     /* of the header */
     const struct wire_txn_resp *txn; /* of a txn that was carried out; until on_answer returns */
 };
 
 struct session_ops {
-    void (*on_answer)(struct session *x, const struct session_answer *a);
+    void (*on_result)(struct session *session, const struct session_result *result);
     /* What it waited for has come, or (err) never will; the watch is over. */
-    void (*on_wake)(struct session *x, int err);
+    void (*on_wake)(struct session *session, int err);
     /* Events of the watch; true: that is what it waited for.  NULL: any event is. */
-    bool (*on_events)(struct session *x, const struct watch_delivery *d);
+    bool (*on_events)(struct session *session, const struct watch_delivery *d);
     /* The client goes: x->call is there for the last time, for session_release.  True: on_answer
      * still comes for the operation under way, with x->call NULL, and ends the session. */
-    bool (*on_gone)(struct session *x);
+    bool (*on_disconnect)(struct session *session);
 };
 
 struct session {
@@ -63,7 +63,7 @@ struct session {
     int64_t header_rev;           /* of the answer */
     unsigned step;                /* the method's */
     int err;                      /* the method's */
-    struct leader_wish leader;    /* observe's */
+    struct require_leader leader; /* observe's */
     struct service_call *release; /* prepared while the caller was there */
 
     /* Private. */
@@ -80,18 +80,18 @@ struct session *session_begin(struct grpc_call *call, const struct session_ops *
                               struct slice *msg);
 /* The same for a message that names what is contested: decoded into *out, the name is the
  * session's. NULL: refused. */
-struct session *session_begin_contest(struct grpc_call *call, const struct session_ops *ops,
-                                      struct contest_req *out);
+struct session *session_begin_named(struct grpc_call *call, const struct session_ops *ops,
+                                    struct campaign_req *out);
 /* After the call's last answer. */
-void session_end(struct session *x);
+void session_end(struct session *session);
 /* For the tables of methods. */
 void session_on_cancel(struct grpc_call *call, int err);
 void session_on_writable(struct grpc_call *call);
 
 /* Answers and ends. */
-void session_fail(struct session *x, int err);
-void session_fail_text(struct session *x, const char *text);
-void session_malformed(struct session *x, int err);
+void session_fail(struct session *session, int err);
+void session_fail_text(struct session *session, const char *text);
+void session_malformed(struct session *session, int err);
 
 /* ---- operations: one at a time ---- */
 
@@ -103,42 +103,42 @@ struct session_txn {
     struct wire_op failure[2];
 };
 
-struct session_txn *session_txn_new(struct session *x);
+struct session_txn *session_txn_new(struct session *session);
 /* "The create revision of the key is rev." */
 void session_txn_if(struct session_txn *t, struct slice key, int64_t rev);
 void session_txn_then(struct session_txn *t, const struct wire_op *op);
 void session_txn_else(struct session_txn *t, const struct wire_op *op);
-void session_txn(struct session *x, struct session_txn *t);
+void session_txn(struct session *session, struct session_txn *t);
 /* False: it has a lease already. */
-bool session_grant(struct session *x);
-void session_delete(struct session *x, struct slice key);
+bool session_grant(struct session *session);
+void session_delete(struct session *session, struct slice key);
 /* name + "/" and the end of that range. */
-void session_prefix(struct session *x, struct slice *key, struct slice *end);
+void session_prefix(struct session *session, struct slice *key, struct slice *end);
 
-struct wire_op session_op_get(struct session *x, struct slice key);
-struct wire_op session_op_put(const struct session *x);
+struct wire_op session_op_get(struct session *session, struct slice key);
+struct wire_op session_op_put(const struct session *session);
 /* Of the keys with the prefix, the one created first. */
-struct wire_op session_op_first(struct session *x);
+struct wire_op session_op_first(struct session *session);
 /* The one created last, at rev_max at the latest. */
-struct wire_op session_op_last(struct session *x, int64_t rev_max);
+struct wire_op session_op_last(struct session *session, int64_t rev_max);
 
 /* Takes x->key away (a resign: only if it was created at x->rev), whoever waits for the result:
  * begun in any case while x->call is there; sent later if the caller says so. */
-struct service_call *session_release_begin(struct session *x);
-void session_release_delete(struct service_call *sc, const struct session *x);
-void session_release_resign(struct service_call *sc, const struct session *x);
+struct service_call *session_release_begin(struct session *session);
+void session_release_delete(struct service_call *sc, const struct session *session);
+void session_release_resign(struct service_call *sc, const struct session *session);
 
 /* ---- waiting ---- */
 
 enum session_event { SESSION_PUTS = 1, SESSION_DELETES = 2 };
 
-void session_watch(struct session *x, struct slice key, struct slice end, int64_t rev,
+void session_watch(struct session *session, struct slice key, struct slice end, int64_t rev,
                    unsigned events);
 
 /* ---- the service's ---- */
 
 /* Asked for with `hasleader`: it ends when there is none. */
-void session_want_leader(struct session *x);
+void session_require_leader(struct session *session);
 
 /* lock.c: Lock and Campaign. */
 void lock_on_message(struct grpc_call *call, struct slice msg);

@@ -16,7 +16,7 @@
  * Failure     Pages are verified against their checksums while the file is sent.  While damage is known it is refused, and damage that is
  *             found meanwhile ends the stream before its digest: no such file could be restored.
  * Limits      SNAPSHOT_HELD_BYTES a stream, which count as what the client does not take
- *             (http/share.h); a piece that is not taken within LIMIT_PLAN_PIN_MS ends the stream: the
+ *             (http/client_quota.h); a piece that is not taken within LIMIT_PLAN_PIN_MS ends the stream: the
  *             view keeps free pages from being used again, so the file grows meanwhile.
  */
 #include <assert.h>
@@ -24,40 +24,40 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/log.h"
-#include "http/share.h"
+#include "http/client_quota.h"
 #include "service/internal.h"
 
 enum {
     SNAPSHOT_MESSAGE_BYTES = 32768,
-    SNAPSHOT_PIECE_BYTES = 16 * SNAPSHOT_MESSAGE_BYTES,
-    SNAPSHOT_HELD_BYTES = 2 * SNAPSHOT_PIECE_BYTES,
-    SNAPSHOT_PAUSE_PART = 2,  /* as often as long as reading a piece */
-    SNAPSHOT_PIECE_MS = 50,   /* whatever takes longer has waited, for a core or the disk */
-    SNAPSHOT_OTHERS_MS = 100, /* who has made a request since then is still there */
+    SNAPSHOT_CHUNK_BYTES = 16 * SNAPSHOT_MESSAGE_BYTES,
+    SNAPSHOT_HELD_BYTES = 2 * SNAPSHOT_CHUNK_BYTES,
+    SNAPSHOT_PAUSE_FACTOR = 2,     /* as often as long as reading a piece */
+    SNAPSHOT_CHUNK_MS = 50,        /* whatever takes longer has waited, for a core or the disk */
+    SNAPSHOT_BUSY_WINDOW_MS = 100, /* who has made a request since then is still there */
 };
-static_assert(SNAPSHOT_PIECE_BYTES >= GRPC_CALL_OUT_BYTES + SNAPSHOT_MESSAGE_BYTES,
+static_assert(SNAPSHOT_CHUNK_BYTES >= GRPC_CALL_OUT_BYTES + SNAPSHOT_MESSAGE_BYTES,
               "what the stream has queued lies in one piece");
 
 struct snapshot {
     struct service *service;
     struct grpc_call *call; /* NULL when the client has gone */
     struct backend_view *view;
-    struct bolt_scrub verified;
+    struct bolt_scrub scrub;
     struct sha256 *sha;
     struct rcbuf
-        *piece; /* being read, or sent; the stream keeps what it has queued of the one before */
-    size_t piece_at;
+        *chunk; /* being read, or sent; the stream keeps what it has queued of the one before */
+    size_t chunk_offset;
     uint64_t total;
-    uint64_t read_at;
+    uint64_t read_offset;
     uint64_t sent;
     struct env_job job;
-    struct env_timer slow; /* since the last piece was read */
-    struct env_timer pause;
-    uint64_t began_ms; /* the last piece */
-    uint64_t next_ms;  /* not before */
-    uint64_t calls;    /* that the service had seen when it was looked at */
-    uint64_t calls_ms; /* when there were others */
-    uint64_t damage;   /* found before it began */
+    struct env_timer stall_timer; /* since the last piece was read */
+    struct env_timer pause_timer;
+    uint64_t read_started_ms;    /* the last piece */
+    uint64_t next_read_ms;       /* not before */
+    uint64_t calls_seen;         /* that the service had seen when it was looked at */
+    uint64_t last_busy_ms;       /* when there were others */
+    uint64_t corruptions_before; /* found before it began */
     int err;
     bool is_reading;
 };
@@ -68,9 +68,9 @@ static void snapshot_free(struct snapshot *sn)
     if (sn->sha != NULL) {
         sha256_finish(sn->sha, digest);
     }
-    bolt_scrub_deinit(&sn->verified);
+    bolt_scrub_deinit(&sn->scrub);
     backend_view_unpin(sn->view);
-    rcbuf_unref(sn->piece);
+    rcbuf_unref(sn->chunk);
     mem_free(sn);
 }
 
@@ -82,9 +82,9 @@ static struct env_exec *exec_of(const struct snapshot *sn)
 /* Before the call ends, however it does. */
 static void snapshot_end(struct snapshot *sn)
 {
-    exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->slow);
-    exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->pause);
-    http_share_give(grpc_call_share(sn->call), HTTP_SHARE_UNSENT, SNAPSHOT_HELD_BYTES);
+    exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->stall_timer);
+    exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->pause_timer);
+    client_quota_release(grpc_call_quota(sn->call), CLIENT_QUOTA_UNSENT_BYTES, SNAPSHOT_HELD_BYTES);
     ((void **)grpc_call_user(sn->call))[1] = NULL;
     sn->call = NULL;
     if (!sn->is_reading) {
@@ -92,9 +92,9 @@ static void snapshot_end(struct snapshot *sn)
     }
 }
 
-static void on_slow(struct env_timer *t)
+static void on_stall(struct env_timer *t)
 {
-    struct snapshot *sn = container_of(t, struct snapshot, slow);
+    struct snapshot *sn = container_of(t, struct snapshot, stall_timer);
     struct grpc_call *call = sn->call;
     log_warn("a client is too slow for a snapshot of the database: it is ended, because the file "
              "grows meanwhile",
@@ -104,37 +104,38 @@ static void on_slow(struct env_timer *t)
     grpc_call_fail(call, ERR_RPC_READ_PIN_EXPIRED, NULL);
 }
 
-static void piece_run(struct env_job *job)
+static void chunk_run(struct env_job *job)
 {
     struct snapshot *sn = container_of(job, struct snapshot, job);
-    struct rcbuf *piece = sn->piece;
-    uint64_t left = sn->total - sn->read_at;
-    piece->len = left < SNAPSHOT_PIECE_BYTES ? (size_t)left : (size_t)SNAPSHOT_PIECE_BYTES;
-    sn->piece_at = 0;
-    sn->err = bolt_copy_read_verified(backend_view_tx(sn->view), &sn->verified, sn->read_at,
-                                      piece->data, piece->len);
+    struct rcbuf *chunk = sn->chunk;
+    uint64_t remaining = sn->total - sn->read_offset;
+    chunk->len =
+        remaining < SNAPSHOT_CHUNK_BYTES ? (size_t)remaining : (size_t)SNAPSHOT_CHUNK_BYTES;
+    sn->chunk_offset = 0;
+    sn->err = bolt_copy_read_verified(backend_view_tx(sn->view), &sn->scrub, sn->read_offset,
+                                      chunk->data, chunk->len);
     if (sn->err == 0) {
-        sha256_update(sn->sha, piece->data, piece->len);
-        sn->read_at += piece->len;
+        sha256_update(sn->sha, chunk->data, chunk->len);
+        sn->read_offset += chunk->len;
     }
 }
 
 static void send_some(struct snapshot *sn);
 
-static void pause_plan(struct snapshot *sn)
+static void schedule_next_read(struct snapshot *sn)
 {
     uint64_t now = env_mono_ms(driver_env(sn->service->driver));
-    if (sn->calls != sn->service->calls) {
-        sn->calls = sn->service->calls;
-        sn->calls_ms = now;
+    if (sn->calls_seen != sn->service->calls_started) {
+        sn->calls_seen = sn->service->calls_started;
+        sn->last_busy_ms = now;
     }
-    uint64_t took = now - sn->began_ms;
-    took = took < SNAPSHOT_PIECE_MS ? took : SNAPSHOT_PIECE_MS;
-    bool has_others = now - sn->calls_ms < SNAPSHOT_OTHERS_MS;
-    sn->next_ms = has_others ? now + SNAPSHOT_PAUSE_PART * took : now;
+    uint64_t took = now - sn->read_started_ms;
+    took = took < SNAPSHOT_CHUNK_MS ? took : SNAPSHOT_CHUNK_MS;
+    bool is_busy = now - sn->last_busy_ms < SNAPSHOT_BUSY_WINDOW_MS;
+    sn->next_read_ms = is_busy ? now + SNAPSHOT_PAUSE_FACTOR * took : now;
 }
 
-static void piece_done(struct env_job *job)
+static void chunk_done(struct env_job *job)
 {
     struct snapshot *sn = container_of(job, struct snapshot, job);
     struct service *s = sn->service;
@@ -148,38 +149,38 @@ static void piece_done(struct env_job *job)
         snapshot_end(sn);
         grpc_call_fail(call, err, NULL);
     } else {
-        exec_of(sn)->ops->timer_start(exec_of(sn), &sn->slow, LIMIT_PLAN_PIN_MS);
-        pause_plan(sn);
+        exec_of(sn)->ops->timer_start(exec_of(sn), &sn->stall_timer, LIMIT_PLAN_PIN_MS);
+        schedule_next_read(sn);
         send_some(sn);
     }
-    service_job_over(s);
+    service_job_end(s);
 }
 
-static void piece_start(struct snapshot *sn)
+static void chunk_start(struct snapshot *sn)
 {
-    rcbuf_unref(sn->piece);
-    sn->piece = rcbuf_create(SNAPSHOT_PIECE_BYTES);
-    exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->slow);
-    sn->began_ms = env_mono_ms(driver_env(sn->service->driver));
+    rcbuf_unref(sn->chunk);
+    sn->chunk = rcbuf_create(SNAPSHOT_CHUNK_BYTES);
+    exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->stall_timer);
+    sn->read_started_ms = env_mono_ms(driver_env(sn->service->driver));
     sn->is_reading = true;
-    sn->job.run = piece_run;
-    sn->job.done = piece_done;
+    sn->job.run = chunk_run;
+    sn->job.done = chunk_done;
     service_job_start(sn->service, &sn->job);
 }
 
 static void on_pause_over(struct env_timer *t)
 {
-    piece_start(container_of(t, struct snapshot, pause));
+    chunk_start(container_of(t, struct snapshot, pause_timer));
 }
 
-static void piece_next(struct snapshot *sn)
+static void chunk_next(struct snapshot *sn)
 {
     uint64_t now = env_mono_ms(driver_env(sn->service->driver));
-    if (now < sn->next_ms) {
-        exec_of(sn)->ops->timer_start(exec_of(sn), &sn->pause, sn->next_ms - now);
+    if (now < sn->next_read_ms) {
+        exec_of(sn)->ops->timer_start(exec_of(sn), &sn->pause_timer, sn->next_read_ms - now);
     } else {
-        exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->pause);
-        piece_start(sn);
+        exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->pause_timer);
+        chunk_start(sn);
     }
 }
 
@@ -202,7 +203,7 @@ static void send_message(struct snapshot *sn, struct slice blob, struct rcbuf *o
 static void send_digest(struct snapshot *sn)
 {
     struct grpc_call *call = sn->call;
-    if (bolt_tx_damage(backend_view_tx(sn->view)).found > sn->damage) {
+    if (bolt_tx_corruption(backend_view_tx(sn->view)).detected > sn->corruptions_before) {
         snapshot_end(sn);
         grpc_call_fail(call, ERR_RPC_DAMAGED, NULL);
         return;
@@ -218,49 +219,52 @@ static void send_digest(struct snapshot *sn)
 
 static void send_some(struct snapshot *sn)
 {
-    struct rcbuf *piece = sn->piece;
-    while (sn->piece_at < piece->len && grpc_call_can_send(sn->call)) {
-        size_t n = piece->len - sn->piece_at;
+    struct rcbuf *chunk = sn->chunk;
+    while (sn->chunk_offset < chunk->len && grpc_call_can_send(sn->call)) {
+        size_t n = chunk->len - sn->chunk_offset;
         n = n < SNAPSHOT_MESSAGE_BYTES ? n : (size_t)SNAPSHOT_MESSAGE_BYTES;
         sn->sent += n;
-        send_message(sn, slice_make(piece->data + sn->piece_at, n), piece, sn->total - sn->sent);
-        sn->piece_at += n;
+        send_message(sn, slice_make(chunk->data + sn->chunk_offset, n), chunk,
+                     sn->total - sn->sent);
+        sn->chunk_offset += n;
     }
-    if (sn->piece_at < piece->len) {
+    if (sn->chunk_offset < chunk->len) {
         return; /* on_writable follows */
     }
     if (sn->sent < sn->total) {
-        piece_next(sn);
+        chunk_next(sn);
     } else {
         send_digest(sn);
     }
 }
 
-static bool has_room(const struct service *s, struct grpc_call *call)
+static bool quota_acquire(const struct service *s, struct grpc_call *call)
 {
-    struct http_share *share = grpc_call_share(call);
-    enum http_share_over over = http_share_take(share, HTTP_SHARE_UNSENT, SNAPSHOT_HELD_BYTES);
-    if (over != HTTP_SHARE_OK) {
-        http_share_give(share, HTTP_SHARE_UNSENT, SNAPSHOT_HELD_BYTES);
-        http_share_refused(share, HTTP_SHARE_UNSENT, over, env_mono_ms(driver_env(s->driver)));
+    struct client_quota *share = grpc_call_quota(call);
+    enum client_quota_status over =
+        client_quota_acquire(share, CLIENT_QUOTA_UNSENT_BYTES, SNAPSHOT_HELD_BYTES);
+    if (over != CLIENT_QUOTA_OK) {
+        client_quota_release(share, CLIENT_QUOTA_UNSENT_BYTES, SNAPSHOT_HELD_BYTES);
+        client_quota_log_rejection(share, CLIENT_QUOTA_UNSENT_BYTES, over,
+                                   env_mono_ms(driver_env(s->driver)));
     }
-    return over == HTTP_SHARE_OK;
+    return over == CLIENT_QUOTA_OK;
 }
 
 /* 0: it may begin, and has its room. */
 static int admit(const struct service_call *sc)
 {
-    if (bolt_damage_is_in_file(bolt_tx_damage(backend_view_tx(sc->view.view)))) {
+    if (bolt_corruption_is_on_disk(bolt_tx_corruption(backend_view_tx(sc->view.view)))) {
         return ERR_RPC_DAMAGED;
     }
-    return has_room(sc->service, sc->call) ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
+    return quota_acquire(sc->service, sc->call) ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
 }
 
 static void on_view(struct service_call *sc)
 {
     struct grpc_call *call = sc->call;
     struct service *s = sc->service;
-    void **user = grpc_call_user(call);
+    void **slots = grpc_call_user(call);
     if (sc->req.err == 0) {
         sc->req.err = admit(sc);
         if (sc->req.err != 0) {
@@ -268,7 +272,7 @@ static void on_view(struct service_call *sc)
         }
     }
     if (sc->req.err != 0) {
-        service_refuse(call, sc->req.err);
+        service_reject(call, sc->req.err);
         service_call_end(sc);
         return;
     }
@@ -276,24 +280,24 @@ static void on_view(struct service_call *sc)
     sn->service = s;
     sn->call = call;
     sn->view = sc->view.view;
-    bolt_scrub_init(&sn->verified);
+    bolt_scrub_init(&sn->scrub);
     sn->sha = sha256_create();
-    sn->slow.fire = on_slow;
-    sn->pause.fire = on_pause_over;
-    sn->calls = s->calls;
-    sn->damage = bolt_tx_damage(backend_view_tx(sn->view)).found;
+    sn->stall_timer.fire = on_stall;
+    sn->pause_timer.fire = on_pause_over;
+    sn->calls_seen = s->calls_started;
+    sn->corruptions_before = bolt_tx_corruption(backend_view_tx(sn->view)).detected;
     sn->total = bolt_tx_size_bytes(backend_view_tx(sn->view));
-    user[0] = NULL;
-    user[1] = sn;
+    slots[0] = NULL;
+    slots[1] = sn;
     service_call_end(sc);
     log_info("sending database snapshot to client", LOG_U64("total-bytes", sn->total));
-    piece_start(sn);
+    chunk_start(sn);
 }
 
 void snapshot_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
-    if (service_permitted_raw(call)) {
+    if (service_authorize_root_raw(call)) {
         service_call_submit(service_call_begin(grpc_call_service(call), call, CORE_VIEW, on_view));
     }
 }

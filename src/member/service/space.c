@@ -8,7 +8,7 @@
  *                                  5: the next start will not know this quota, 6: nothing may grow}
  *     SetQuota {1: bytes} -> State      as the flag: 0 default, < 0 none
  *     Prefixes {1: at most; 0: 10} -> {1: repeated Prefix, 2: all keys, 3: their bytes}
- *     Prefix = {1: "/registry/events/", 2: keys below it, 3: their bytes}     mvcc_heavy_prefixes
+ *     Prefix = {1: "/registry/events/", 2: keys below it, 3: their bytes}     mvcc_largest_prefixes
  *
  * Names of keys are told to role root only, as in etcd nobody else may read them all.
  */
@@ -18,36 +18,36 @@ enum { PREFIXES_DEFAULT = 10 };
 
 /* ---- the quota ---- */
 
-static void answer(struct grpc_call *call, bool is_kept)
+static void respond(struct grpc_call *call, bool is_persisted)
 {
     struct service *s = grpc_call_service(call);
     struct core_status st;
     core_status(s->core, &st);
-    uint64_t full_in_ms = core_full_in_ms(s->core);
+    uint64_t full_in_ms = core_time_to_quota_ms(s->core);
     struct buf *out = service_scratch(s);
     wire_append_u64(out, 1, (uint64_t)st.quota);
     wire_append_u64(out, 2, st.db_used);
     wire_append_u64(out, 3, st.db_size);
     wire_append_u64(out, 4, full_in_ms == UINT64_MAX ? 0 : full_in_ms + 1);
-    wire_append_u64(out, 5, !is_kept);
-    wire_append_u64(out, 6, core_lacks_room(s->core));
+    wire_append_u64(out, 5, !is_persisted);
+    wire_append_u64(out, 6, core_is_out_of_space(s->core));
     grpc_call_finish_unary(call, buf_slice(out));
 }
 
 static void status_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
-    if (service_permitted(call, SERVICE_KNOWN)) {
-        answer(call, true);
+    if (service_authorize(call, SERVICE_ANY_USER)) {
+        respond(call, true);
     }
 }
 
 static void quota_reply(struct service_call *sc)
 {
     if (sc->req.err != 0) {
-        service_refuse(sc->call, sc->req.err);
+        service_reject(sc->call, sc->req.err);
     } else {
-        answer(sc->call, sc->quota.is_kept);
+        respond(sc->call, sc->quota.is_persisted);
     }
     service_call_end(sc);
 }
@@ -56,10 +56,10 @@ static void quota_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = grpc_call_service(call);
     uint64_t bytes;
-    int err = service_number_of(msg, 1, &bytes);
+    int err = service_varint_field(msg, 1, &bytes);
     if (err != 0) {
-        service_malformed(call, err);
-    } else if (service_permitted(call, SERVICE_ROOT)) {
+        service_reject_malformed(call, err);
+    } else if (service_authorize(call, SERVICE_ROOT)) {
         struct service_call *sc = service_call_begin(s, call, CORE_SET_QUOTA, quota_reply);
         sc->quota.bytes = (int64_t)bytes;
         service_call_submit(sc);
@@ -70,14 +70,14 @@ static void quota_on_message(struct grpc_call *call, struct slice msg)
 
 void service_append_prefixes(const struct service *s, struct buf *out, uint32_t field, size_t max)
 {
-    struct mvcc_prefix heavy[MVCC_PREFIXES_MAX];
+    struct mvcc_prefix largest[MVCC_PREFIXES_MAX];
     struct buf texts = BUF_INIT;
-    size_t count = mvcc_heavy_prefixes(core_store(s->core), &texts, heavy, max);
+    size_t count = mvcc_largest_prefixes(core_store(s->core), &texts, largest, max);
     for (size_t i = 0; i < count; i++) {
         struct buf row = BUF_INIT;
-        wire_append_bytes(&row, 1, heavy[i].prefix);
-        wire_append_u64(&row, 2, heavy[i].keys);
-        wire_append_u64(&row, 3, heavy[i].bytes);
+        wire_append_bytes(&row, 1, largest[i].prefix);
+        wire_append_u64(&row, 2, largest[i].keys);
+        wire_append_u64(&row, 3, largest[i].bytes);
         wire_append_message(out, field, buf_slice(&row));
         buf_deinit(&row);
     }
@@ -88,12 +88,12 @@ static void prefixes_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = grpc_call_service(call);
     uint64_t max;
-    int err = service_number_of(msg, 1, &max);
+    int err = service_varint_field(msg, 1, &max);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    if (!service_permitted(call, SERVICE_ROOT)) {
+    if (!service_authorize(call, SERVICE_ROOT)) {
         return;
     }
     const struct mvcc_store *store = core_store(s->core);

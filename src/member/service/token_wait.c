@@ -12,7 +12,7 @@
 
 #include "service/internal.h"
 
-enum { TOKEN_WAITS_MAX = 4096, TOKEN_WAIT_MS = 1000, TOKEN_WAIT_LOOK_MS = 2, TOKEN_WAIT_SLOT = 11 };
+enum { TOKEN_WAITS_MAX = 4096, TOKEN_WAIT_MS = 1000, TOKEN_WAIT_POLL_MS = 2, TOKEN_WAIT_SLOT = 11 };
 
 static_assert((TOKEN_WAIT_SLOT + 1) * sizeof(void *) <= GRPC_CALL_USER_BYTES,
               "behind the methods' own");
@@ -38,10 +38,10 @@ static struct token_wait **slot_of(struct grpc_call *call)
     return (struct token_wait **)grpc_call_user(call) + TOKEN_WAIT_SLOT;
 }
 
-static void look_later(struct token_waits *all)
+static void schedule_poll(struct token_waits *waits)
 {
-    struct env_exec *exec = driver_env(all->service->driver)->exec;
-    exec->ops->timer_start(exec, &all->timer, TOKEN_WAIT_LOOK_MS);
+    struct env_exec *exec = driver_env(waits->service->driver)->exec;
+    exec->ops->timer_start(exec, &waits->timer, TOKEN_WAIT_POLL_MS);
 }
 
 void service_token_wait_end(struct grpc_call *call)
@@ -57,73 +57,73 @@ void service_token_wait_end(struct grpc_call *call)
 }
 
 /* The message may be delivered, and the call end, from inside. */
-static void let_go(struct token_wait *h)
+static void resume_call(struct token_wait *wait)
 {
-    struct grpc_call *call = h->call;
+    struct grpc_call *call = wait->call;
     service_token_wait_end(call);
     grpc_call_unpause(call);
 }
 
 static void on_timer(struct env_timer *t)
 {
-    struct token_waits *all = container_of(t, struct token_waits, timer);
-    uint64_t applied = core_applied_index(all->service->core),
-             now = env_mono_ms(driver_env(all->service->driver));
+    struct token_waits *waits = container_of(t, struct token_waits, timer);
+    uint64_t applied = core_applied_index(waits->service->core),
+             now = env_mono_ms(driver_env(waits->service->driver));
     struct list due;
     list_init(&due);
-    LIST_FOREACH (&all->waiting, n) {
-        struct token_wait *h = LIST_ENTRY(n, struct token_wait, node);
-        if (applied >= h->index || now >= h->deadline_ms) {
+    LIST_FOREACH (&waits->waiting, n) {
+        struct token_wait *wait = LIST_ENTRY(n, struct token_wait, node);
+        if (applied >= wait->index || now >= wait->deadline_ms) {
             list_remove(n);
             list_push_back(&due, n);
         }
     }
     /* One that is let go may take others of its connection with it. */
     for (struct list_node *n; (n = list_first(&due)) != NULL;) {
-        let_go(LIST_ENTRY(n, struct token_wait, node));
+        resume_call(LIST_ENTRY(n, struct token_wait, node));
     }
-    if (!list_is_empty(&all->waiting)) {
-        look_later(all);
+    if (!list_is_empty(&waits->waiting)) {
+        schedule_poll(waits);
     }
 }
 
 /* The entry of the login; false: it may be judged now. */
-static bool awaits(struct grpc_call *call, uint64_t *out_index)
+static bool must_wait(struct grpc_call *call, uint64_t *out_index)
 {
     const struct service *s = grpc_call_service(call);
     const struct auth_store *auth = core_auth(s->core);
-    uint64_t before;
-    struct auth_caller caller;
+    uint64_t token_index;
+    struct auth_credentials caller;
     if (!auth_is_enabled(auth) || auth_store_tokens(auth) == NULL) {
         return false;
     }
     service_caller_of(call, &caller);
-    if (!auth_tokens_index(auth_store_tokens(auth), auth_token_of(&caller), &before) ||
-        before == UINT64_MAX || before < core_applied_index(s->core)) {
+    if (!auth_tokens_index(auth_store_tokens(auth), auth_bare_token(&caller), &token_index) ||
+        token_index == UINT64_MAX || token_index < core_applied_index(s->core)) {
         return false;
     }
-    *out_index = before + 1;
+    *out_index = token_index + 1;
     return true;
 }
 
 void service_on_start(struct grpc_call *call)
 {
     struct service *s = grpc_call_service(call);
-    struct token_waits *all = s->token_waits;
+    struct token_waits *waits = s->token_waits;
     uint64_t index;
-    if (all->is_stopped || !awaits(call, &index) || all->count >= TOKEN_WAITS_MAX ||
-        service_exceeds_share(call, all->count, TOKEN_WAITS_MAX / 2)) {
+    if (waits->is_stopped || !must_wait(call, &index) || waits->count >= TOKEN_WAITS_MAX ||
+        service_exceeds_share(call, waits->count, TOKEN_WAITS_MAX / 2)) {
         return;
     }
-    struct token_wait *h = mem_alloc(sizeof(*h));
-    *h = (struct token_wait){.call = call,
-                             .index = index,
-                             .deadline_ms = env_mono_ms(driver_env(s->driver)) + TOKEN_WAIT_MS};
-    *slot_of(call) = h;
-    if (all->count++ == 0) {
-        look_later(all);
+    struct token_wait *wait = mem_alloc(sizeof(*wait));
+    *wait = (struct token_wait){.call = call,
+                                .index = index,
+                                .deadline_ms = env_mono_ms(driver_env(s->driver)) + TOKEN_WAIT_MS};
+    *slot_of(call) = wait;
+    if (waits->count++ == 0) {
+        schedule_poll(waits);
     }
-    list_push_back(&all->waiting, &h->node);
+    list_push_back(&waits->waiting, &wait->node);
     grpc_call_pause(call);
 }
 
@@ -141,7 +141,7 @@ void token_waits_stop(struct service *s)
     s->token_waits->is_stopped = true; /* calls go on coming until the connections are closed */
     exec->ops->timer_stop(exec, &s->token_waits->timer);
     for (struct list_node *n; (n = list_first(&s->token_waits->waiting)) != NULL;) {
-        let_go(LIST_ENTRY(n, struct token_wait, node));
+        resume_call(LIST_ENTRY(n, struct token_wait, node));
     }
 }
 

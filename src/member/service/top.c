@@ -38,13 +38,13 @@ static void put_client(struct buf *out, uint32_t field, struct slice name)
 }
 
 static void put_row(struct buf *out, uint32_t field, const struct sketch_row *r,
-                    enum row_field what, const struct grpc_method *m)
+                    enum row_field kind, const struct grpc_method *m)
 {
     struct buf row = BUF_INIT;
     wire_append_u64(&row, 1, r->id);
-    if (what == ROW_METHOD) {
+    if (kind == ROW_METHOD) {
         put_method(&row, ROW_METHOD, m);
-    } else if (what == ROW_CLIENT) {
+    } else if (kind == ROW_CLIENT) {
         put_client(&row, ROW_CLIENT, sketch_row_name(r));
     } else {
         wire_append_bytes(&row, ROW_PREFIX, sketch_row_name(r));
@@ -52,16 +52,16 @@ static void put_row(struct buf *out, uint32_t field, const struct sketch_row *r,
     wire_append_u64(&row, 5, r->work.requests);
     wire_append_u64(&row, 6, r->work.in_bytes);
     wire_append_u64(&row, 7, r->work.out_bytes);
-    wire_append_u64(&row, 8, r->work.worked_ns);
+    wire_append_u64(&row, 8, r->work.busy_ns);
     wire_append_message(out, field, buf_slice(&row));
     buf_deinit(&row);
 }
 
-static void put_rows(struct buf *out, uint32_t field, const struct sketch *s, enum row_field what)
+static void put_rows(struct buf *out, uint32_t field, const struct sketch *s, enum row_field kind)
 {
     for (size_t i = 0; i < s->count; i++) {
         if (s->rows[i].id != 0) {
-            put_row(out, field, &s->rows[i], what, NULL);
+            put_row(out, field, &s->rows[i], kind, NULL);
         }
     }
 }
@@ -83,17 +83,17 @@ static void put_slow(struct service *s, struct buf *out, const struct usage_slow
     buf_deinit(&row);
 }
 
-static void put_all(struct service *s, struct buf *out, size_t sizes)
+static void put_response(struct service *s, struct buf *out, size_t sizes)
 {
     struct env *env = driver_env(s->driver);
     struct usage *u = s->usage;
-    uint64_t now_ns = env->clock->ops->mono_ns(env->clock), worked_ns = env_worked_ns(env);
+    uint64_t now_ns = env->clock->ops->mono_ns(env->clock), worked_ns = env_busy_ns(env);
     usage_share(u, now_ns, worked_ns);
     wire_append_u64(out, 1, core_member_id(s->core));
     wire_append_u64(out, 2, s->start_id);
     wire_append_u64(out, 3, now_ns);
     wire_append_u64(out, 4, worked_ns);
-    wire_append_u64(out, 5, u->own_ns);
+    wire_append_u64(out, 5, u->unattributed_ns);
     for (size_t i = 0; i < grpc_server_method_count(s->server); i++) {
         if (u->methods[i].work.requests + u->methods[i].work.out_bytes > 0) {
             put_row(out, 6, &u->methods[i], ROW_METHOD, grpc_server_method_at(s->server, i));
@@ -115,12 +115,12 @@ static void look_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = service_of(call);
     uint64_t sizes;
-    int err = service_number_of(msg, 1, &sizes);
+    int err = service_varint_field(msg, 1, &sizes);
     if (err != 0) {
-        service_malformed(call, err);
-    } else if (service_permitted(call, SERVICE_ROOT)) {
+        service_reject_malformed(call, err);
+    } else if (service_authorize(call, SERVICE_ROOT)) {
         struct buf *out = service_scratch(s);
-        put_all(s, out, (size_t)sizes);
+        put_response(s, out, (size_t)sizes);
         grpc_call_finish_unary(call, buf_slice(out));
     }
 }

@@ -29,12 +29,12 @@ static void append_minor(struct buf *out, uint32_t field, struct semver v)
     wire_append_bytes(out, field, slice_cstr(text));
 }
 
-static void answer(struct grpc_call *call)
+static void respond(struct grpc_call *call)
 {
     struct service *s = service_of(call);
     struct buf *out = service_scratch(s);
-    append_minor(out, 1, level_rules(core_level(s->core))->version);
-    append_minor(out, 2, level_rules(LEVEL_NEW)->version);
+    append_minor(out, 1, compat_rules(core_compat_version(s->core))->version);
+    append_minor(out, 2, compat_rules(COMPAT_LATEST)->version);
     append_minor(out, 3, core_cluster_version(s->core));
     grpc_call_finish_unary(call, buf_slice(out));
 }
@@ -42,34 +42,34 @@ static void answer(struct grpc_call *call)
 static void status_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
-    if (service_permitted(call, SERVICE_KNOWN)) {
-        answer(call);
+    if (service_authorize(call, SERVICE_ANY_USER)) {
+        respond(call);
     }
 }
 
 static void raise_reply(struct service_call *sc)
 {
     if (sc->req.err != 0) {
-        service_refuse(sc->call, sc->req.err);
+        service_reject(sc->call, sc->req.err);
     } else {
-        answer(sc->call);
+        respond(sc->call);
     }
     service_call_end(sc);
 }
 
 /* 0: as high as the cluster lets it; 1: there already.  3.5 is what a member is at 3.4, too. */
-static int raise_check(const struct service *s, struct slice to)
+static int raise_check(const struct service *s, struct slice target)
 {
     struct semver v, cluster = core_cluster_version(s->core);
-    enum level level;
-    if (version_target_parse(to, &v) != 0 || level_from_version(v, &level) != 0) {
+    enum compat_version level;
+    if (version_target_parse(target, &v) != 0 || compat_from_semver(v, &level) != 0) {
         return ERR_RPC_UPGRADE_VERSION;
     }
-    if (semver_is_undecided(cluster) || level > level_highest(cluster)) {
+    if (semver_is_undecided(cluster) || level > compat_highest(cluster)) {
         return ERR_RPC_UPGRADE_STEP;
     }
-    bool is_at_3_4 = semver_compare(cluster, level_rules(LEVEL_3_5)->version) < 0;
-    if (level <= core_level(s->core) && !is_at_3_4) {
+    bool is_at_3_4 = semver_compare(cluster, compat_rules(COMPAT_3_5)->version) < 0;
+    if (level <= core_compat_version(s->core) && !is_at_3_4) {
         return 1;
     }
     return core_downgrade(s->core).enabled ? ERR_RPC_DOWNGRADE_IN_PROGRESS : 0;
@@ -78,22 +78,22 @@ static int raise_check(const struct service *s, struct slice to)
 static void raise_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = service_of(call);
-    struct slice to;
-    int err = service_text_of(msg, 1, &to);
+    struct slice target;
+    int err = service_bytes_field(msg, 1, &target);
     if (err != 0) {
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    if (!service_permitted(call, SERVICE_ROOT)) {
+    if (!service_authorize(call, SERVICE_ROOT)) {
         return;
     }
-    err = raise_check(s, to);
+    err = raise_check(s, target);
     if (err < 0) {
-        service_refuse(call, err);
+        service_reject(call, err);
     } else if (err == 1) {
-        answer(call);
+        respond(call);
     } else {
-        service_call_submit(service_call_begin(s, call, CORE_RAISE_LEVEL, raise_reply));
+        service_call_submit(service_call_begin(s, call, CORE_RAISE_COMPAT_VERSION, raise_reply));
     }
 }
 

@@ -11,7 +11,8 @@
 #include "service/internal.h"
 
 enum { MARK_TOKEN, MARK_CLIENT, MARK_GROUP, MARKS };
-_Static_assert((int)MARKS == (int)GRPC_MARKS, "the numbers that a connection keeps for the hooks");
+_Static_assert((int)MARKS == (int)GRPC_CONN_HOOK_SLOTS,
+               "the numbers that a connection keeps for the hooks");
 
 enum {
     ADDRESS_BYTES_MAX = 45,
@@ -22,7 +23,7 @@ _Static_assert(ADDRESS_BYTES_MAX + 2 * NAME_BYTES_MAX + 2 <= SKETCH_NAME_MAX, "i
 
 /* ---- the client of a call ---- */
 
-static void part_put(uint8_t *name, size_t *len, struct slice part, size_t max)
+static void append_name_part(uint8_t *name, size_t *len, struct slice part, size_t max)
 {
     size_t n = part.len < max ? part.len : max;
     /* No half characters: names are shown. */
@@ -46,17 +47,17 @@ static struct slice client_name(struct grpc_call *call, uint8_t name[SKETCH_NAME
 {
     size_t len = 0;
     const char *certificate = grpc_call_peer_common_name(call);
-    part_put(name, &len, address_of(grpc_call_peer(call)), ADDRESS_BYTES_MAX);
+    append_name_part(name, &len, address_of(grpc_call_peer(call)), ADDRESS_BYTES_MAX);
     name[len++] = 0;
-    part_put(name, &len, certificate == NULL ? SLICE_NULL : slice_cstr(certificate),
-             NAME_BYTES_MAX);
+    append_name_part(name, &len, certificate == NULL ? SLICE_NULL : slice_cstr(certificate),
+                     NAME_BYTES_MAX);
     name[len++] = 0;
-    part_put(name, &len, service_user(call), NAME_BYTES_MAX);
+    append_name_part(name, &len, service_user(call), NAME_BYTES_MAX);
     return slice_make(name, len);
 }
 
 /* Tells apart the tokens that come by one connection; 0: there is none. */
-static uint64_t token_mark(const struct service *s, const struct grpc_call *call)
+static uint64_t token_fingerprint(const struct service *s, const struct grpc_call *call)
 {
     if (!auth_is_enabled(core_auth(s->core))) {
         return 0;
@@ -68,7 +69,7 @@ static uint64_t token_mark(const struct service *s, const struct grpc_call *call
 static struct sketch_row *client_row(const struct service *s, struct grpc_call *call)
 {
     uint8_t name[SKETCH_NAME_MAX];
-    uint64_t *marks = grpc_call_marks(call), token = token_mark(s, call);
+    uint64_t *marks = grpc_call_conn_hook_state(call), token = token_fingerprint(s, call);
     if (marks != NULL && marks[MARK_TOKEN] == token) {
         struct sketch_row *r = sketch_row_of(&s->usage->clients, marks[MARK_CLIENT]);
         if (r != NULL) {
@@ -87,7 +88,7 @@ static struct sketch_row *client_row(const struct service *s, struct grpc_call *
 /* ---- where its time went ---- */
 
 /* The part up to `until`, which may lie before what was counted already, or be unknown. */
-static uint64_t stage(uint64_t *at_ns, uint64_t until_ns)
+static uint64_t stage_duration(uint64_t *at_ns, uint64_t until_ns)
 {
     uint64_t ns = until_ns > *at_ns ? until_ns - *at_ns : 0;
     *at_ns += ns;
@@ -99,19 +100,19 @@ static void stages_fill(const struct service *s, struct grpc_call *call, struct 
     const struct service_call *sc = service_call_of(call);
     uint64_t at_ns = slow->end_ns - slow->took_ns;
     if (sc != NULL && sc->req.log_index != 0) {
-        struct core_reach when = driver_reached(s->driver, sc->req.log_index);
-        slow->stage_ns[USAGE_QUEUE] = stage(&at_ns, when.last);
-        slow->stage_ns[USAGE_LOG] = stage(&at_ns, when.durable);
-        slow->stage_ns[USAGE_PEERS] = stage(&at_ns, when.committed);
-        slow->stage_ns[USAGE_APPLY] = stage(&at_ns, when.applied);
-    } else if (sc != NULL && sc->req.point_ms != 0) {
-        slow->stage_ns[USAGE_PEERS] = stage(&at_ns, sc->req.point_ms * 1000000);
-        slow->stage_ns[USAGE_APPLY] = stage(&at_ns, slow->end_ns);
+        struct core_log_positions when = driver_entry_times(s->driver, sc->req.log_index);
+        slow->stage_ns[USAGE_QUEUE] = stage_duration(&at_ns, when.last);
+        slow->stage_ns[USAGE_WAL] = stage_duration(&at_ns, when.durable);
+        slow->stage_ns[USAGE_PEERS] = stage_duration(&at_ns, when.committed);
+        slow->stage_ns[USAGE_APPLY] = stage_duration(&at_ns, when.applied);
+    } else if (sc != NULL && sc->req.read_start_ms != 0) {
+        slow->stage_ns[USAGE_PEERS] = stage_duration(&at_ns, sc->req.read_start_ms * 1000000);
+        slow->stage_ns[USAGE_APPLY] = stage_duration(&at_ns, slow->end_ns);
     }
-    slow->stage_ns[USAGE_ANSWER] = stage(&at_ns, slow->end_ns);
+    slow->stage_ns[USAGE_RESPONSE] = stage_duration(&at_ns, slow->end_ns);
 }
 
-static uint8_t keep(uint8_t to[SKETCH_NAME_MAX], struct slice from)
+static uint8_t copy_truncated(uint8_t to[SKETCH_NAME_MAX], struct slice from)
 {
     size_t len = from.len < SKETCH_NAME_MAX ? from.len : SKETCH_NAME_MAX;
     if (len > 0) {
@@ -121,7 +122,7 @@ static uint8_t keep(uint8_t to[SKETCH_NAME_MAX], struct slice from)
 }
 
 /* Who waits for others on purpose is not slow. */
-static bool is_waiting(const struct grpc_method *m)
+static bool is_blocking_method(const struct grpc_method *m)
 {
     return strcmp(m->name, "Lock") == 0 || strcmp(m->name, "Campaign") == 0;
 }
@@ -130,22 +131,22 @@ static void slow_add(const struct service *s, struct grpc_call *call, enum grpc_
                      uint64_t took_ns, struct slice key)
 {
     uint8_t name[SKETCH_NAME_MAX];
-    if (is_waiting(grpc_call_method(call))) {
+    if (is_blocking_method(grpc_call_method(call))) {
         return;
     }
     struct usage_slow *slow = usage_slow_add(s->usage, took_ns);
-    slow->end_ns = grpc_call_brief(call)->end_ns;
+    slow->end_ns = grpc_call_summary(call)->end_ns;
     slow->method = grpc_call_method_index(call);
     slow->code = code;
-    slow->key_len = keep(slow->key, key);
-    slow->client_len = keep(slow->client, client_name(call, name));
+    slow->key_len = copy_truncated(slow->key, key);
+    slow->client_len = copy_truncated(slow->client, client_name(call, name));
     stages_fill(s, call, slow);
 }
 
 /* ---- counting ---- */
 
-static void count(const struct service *s, struct grpc_call *call, size_t method,
-                  const struct usage_work *w, uint32_t weight)
+static void account(const struct service *s, struct grpc_call *call, size_t method,
+                    const struct usage_work *w, uint32_t weight)
 {
     struct usage *u = s->usage;
     struct sketch_row *client = client_row(s, call);
@@ -153,7 +154,7 @@ static void count(const struct service *s, struct grpc_call *call, size_t method
     if (client != NULL) {
         usage_add(client, w, weight);
     }
-    u->alone_ns += w->worked_ns;
+    u->measured_ns += w->busy_ns;
 }
 
 /* A delete's answer is short however much there was to do: field 2 says how many keys have gone. */
@@ -161,29 +162,29 @@ static uint32_t deleted_weight(struct grpc_call *call)
 {
     uint64_t deleted = 0;
     const struct service_call *sc = service_call_of(call);
-    if (sc == NULL || service_number_of(buf_slice(&sc->response), 2, &deleted) != 0) {
+    if (sc == NULL || service_varint_field(buf_slice(&sc->response), 2, &deleted) != 0) {
         return 0;
     }
     return (uint32_t)((deleted < UINT32_MAX ? deleted : UINT32_MAX) / DELETED_WEIGHT);
 }
 
-void service_handled(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t took_ns)
+void service_on_handled(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t took_ns)
 {
     struct service *s = arg;
     if (grpc_call_method(call)->kind != GRPC_KIND_UNARY) {
         return; /* counted by its messages */
     }
-    const struct grpc_brief *b = grpc_call_brief(call);
+    const struct grpc_summary *b = grpc_call_summary(call);
     struct usage *u = s->usage;
-    const struct usage_work w = {1, b->request_len, b->answer_len, b->worked_ns};
+    const struct usage_work w = {1, b->request_len, b->response_len, b->busy_ns};
     size_t method = grpc_call_method_index(call);
-    const struct service_key *k = &s->key_forms[method];
+    const struct service_key_info *k = &s->key_info[method];
     uint32_t weight = usage_weight(&w) + (k->deletes ? deleted_weight(call) : 0);
     struct slice key = SLICE_NULL;
-    count(s, call, method, &w, weight);
+    account(s, call, method, &w, weight);
     if (k->form != USAGE_FORM_NONE) {
-        uint64_t none = 0, *marks = grpc_call_marks(call);
-        key = usage_key(k->form, slice_make(b->head, b->head_len));
+        uint64_t none = 0, *marks = grpc_call_conn_hook_state(call);
+        key = usage_key(k->form, slice_make(b->prefix, b->prefix_len));
         struct sketch_row *group =
             key.len > 0 ? usage_group_row(u, key, marks == NULL ? &none : &marks[MARK_GROUP])
                         : NULL;
@@ -195,25 +196,25 @@ void service_handled(void *arg, struct grpc_call *call, enum grpc_code code, uin
         slow_add(s, call, code, took_ns, key);
     }
     if (usage_is_due(u, b->end_ns)) {
-        usage_share(u, b->end_ns, env_worked_ns(driver_env(s->driver)));
+        usage_share(u, b->end_ns, env_busy_ns(driver_env(s->driver)));
     }
 }
 
-void service_streamed(void *arg, struct grpc_call *call, bool is_sent, uint64_t len)
+void service_on_streamed(void *arg, struct grpc_call *call, bool is_sent, uint64_t len)
 {
     const struct service *s = arg;
-    struct usage_work w = {.worked_ns = is_sent ? 0 : grpc_call_brief(call)->worked_ns};
+    struct usage_work w = {.busy_ns = is_sent ? 0 : grpc_call_summary(call)->busy_ns};
     w.requests = is_sent ? 0 : 1;
     w.in_bytes = is_sent ? 0 : len;
     w.out_bytes = is_sent ? len : 0;
-    count(s, call, grpc_call_method_index(call), &w, usage_weight(&w));
+    account(s, call, grpc_call_method_index(call), &w, usage_weight(&w));
 }
 
 /* ---- life ---- */
 
 static const struct {
     const char *name; /* of KV */
-    struct service_key key;
+    struct service_key_info key;
 } key_methods[] = {
     {"Range", {USAGE_FORM_KEY, false}},
     {"Put", {USAGE_FORM_KEY, false}},
@@ -221,7 +222,7 @@ static const struct {
     {"Txn", {USAGE_FORM_TXN, false}},
 };
 
-void usages_create(struct service *s, const struct grpc_server *server)
+void service_usage_create(struct service *s, const struct grpc_server *server)
 {
     struct env_clock *clock = driver_env(s->driver)->clock;
     s->server = server;
@@ -233,13 +234,13 @@ void usages_create(struct service *s, const struct grpc_server *server)
         for (size_t k = 0; k < ARRAY_LEN(key_methods); k++) {
             if (strcmp(m->service, "etcdserverpb.KV") == 0 &&
                 strcmp(m->name, key_methods[k].name) == 0) {
-                s->key_forms[i] = key_methods[k].key;
+                s->key_info[i] = key_methods[k].key;
             }
         }
     }
 }
 
-void usages_destroy(struct service *s)
+void service_usage_destroy(struct service *s)
 {
     if (s->usage != NULL) {
         usage_destroy(s->usage);

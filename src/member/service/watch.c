@@ -16,7 +16,7 @@
 #include "base/limits.h"
 #include "base/map.h"
 #include "base/scramble.h"
-#include "http/share.h"
+#include "http/client_quota.h"
 #include "mvcc/watch.h"
 #include "service/internal.h"
 #include "service/session.h"
@@ -25,40 +25,40 @@
 
 enum {
     WATCH_ID_INVALID = -1,
-    PROGRESS_JITTER = 10,      /* the interval grows by up to this part */
-    LOOKS_A_CREATE = 64,       /* at watches: cost as much as to create one */
-    CREATES_A_BAD_TOKEN = 128, /* verifying a JWT's signature can take a millisecond */
+    PROGRESS_JITTER = 10,        /* the interval grows by up to this part */
+    SCANS_PER_CREATE = 64,       /* at watches: cost as much as to create one */
+    CREATES_PER_BAD_TOKEN = 128, /* verifying a JWT's signature can take a millisecond */
 };
 
 /* All streams of a member. */
 struct watches {
     struct service *service;
-    struct watch_hub *hub;
+    struct watchable_store *hub;
     struct list streams;
     size_t count;
     uint64_t id_seed;
-    struct env_timer turn; /* the next one */
-    struct list resting;   /* streams that have to wait for it before they create more */
-    struct list ended;     /* streams that are over, with watches that are left of them */
-    size_t turn_creates;
-    size_t turn_ends;
+    struct env_timer budget_timer; /* the next one */
+    struct list throttled;         /* streams that have to wait for it before they create more */
+    struct list ended;             /* streams that are over, with watches that are left of them */
+    size_t creates_used;
+    size_t removals_used;
     bool is_stopping;        /* nothing waits for another turn */
     struct grpc_part *parts; /* of the message being sent */
     size_t parts_cap;
 };
 
 struct watch_call {
-    struct list_node node;      /* of streams */
-    struct list_node turn_node; /* of resting or ended */
+    struct list_node node;       /* of streams */
+    struct list_node queue_node; /* of resting or ended */
     struct watch_stream stream;
-    struct watches *all;
+    struct watches *watches;
     struct grpc_call *call; /* NULL: it is over */
     struct map by_id;       /* id -> client_watch */
     uint64_t weight;        /* of them all, in the connection's share */
     int64_t next_id;
     struct env_timer progress;
     size_t progress_watches;
-    struct leader_wish leader;
+    struct require_leader leader;
     bool is_paused; /* there is no room for answers */
 };
 
@@ -77,27 +77,27 @@ static struct watch_call *call_of(struct watch_stream *s)
     return container_of(s, struct watch_call, stream);
 }
 
-static struct env_exec *exec_of(const struct watches *all)
+static struct env_exec *exec_of(const struct watches *watches)
 {
-    return driver_env(all->service->driver)->exec;
+    return driver_env(watches->service->driver)->exec;
 }
 
 /* ---- answers ---- */
 
-static struct wire_watch_resp answer_make(const struct watch_call *wc, int64_t id, int64_t rev)
+static struct wire_watch_resp response_make(const struct watch_call *wc, int64_t id, int64_t rev)
 {
     return (struct wire_watch_resp){
         .has_header = true,
-        .header = service_header(wc->all->service, rev),
+        .header = service_header(wc->watches->service, rev),
         .watch_id = id,
     };
 }
 
 /* Small answers go out even when the stream is full, but then no more requests are read. */
-static void answer_send(struct watch_call *wc, const struct wire_watch_resp *r)
+static void response_send(struct watch_call *wc, const struct wire_watch_resp *r)
 {
     FAILPOINT(beforeSendWatchResponse);
-    struct buf *out = service_scratch(wc->all->service);
+    struct buf *out = service_scratch(wc->watches->service);
     wire_watch_resp_encode_head(out, r);
     grpc_call_send(wc->call, buf_slice(out));
     if (!grpc_call_can_send(wc->call) && !wc->is_paused) {
@@ -107,37 +107,37 @@ static void answer_send(struct watch_call *wc, const struct wire_watch_resp *r)
     }
 }
 
-static int64_t rev_now(const struct watch_call *wc)
+static int64_t current_rev(const struct watch_call *wc)
 {
-    return watch_hub_store_rev(wc->all->hub);
+    return watchable_store_rev(wc->watches->hub);
 }
 
-static void create_refuse(struct watch_call *wc, const char *reason)
+static void create_reject(struct watch_call *wc, const char *reason)
 {
-    struct wire_watch_resp r = answer_make(wc, WATCH_ID_INVALID, rev_now(wc));
+    struct wire_watch_resp r = response_make(wc, WATCH_ID_INVALID, current_rev(wc));
     r.created = r.canceled = true;
     r.cancel_reason = slice_cstr(reason);
-    answer_send(wc, &r);
+    response_send(wc, &r);
 }
 
 /* ---- events ---- */
 
-static struct grpc_part *parts_room(struct watches *all, size_t count)
+static struct grpc_part *parts_reserve(struct watches *watches, size_t count)
 {
-    if (all->parts_cap < count) {
-        all->parts_cap = count * 2;
-        all->parts = mem_realloc(all->parts, all->parts_cap * sizeof(*all->parts));
+    if (watches->parts_cap < count) {
+        watches->parts_cap = count * 2;
+        watches->parts = mem_realloc(watches->parts, watches->parts_cap * sizeof(*watches->parts));
     }
-    return all->parts;
+    return watches->parts;
 }
 
 static void events_send(struct watch_call *wc, const struct wire_watch_resp *r,
                         struct rcbuf *const *events, size_t count)
 {
     FAILPOINT(beforeSendWatchResponse);
-    struct buf *head = service_scratch(wc->all->service);
+    struct buf *head = service_scratch(wc->watches->service);
     wire_watch_resp_encode_head(head, r);
-    struct grpc_part *parts = parts_room(wc->all, count + 1);
+    struct grpc_part *parts = parts_reserve(wc->watches, count + 1);
     parts[0] = (struct grpc_part){.bytes = buf_slice(head)};
     for (size_t i = 0; i < count; i++) {
         parts[i + 1] = (struct grpc_part){rcbuf_slice(events[i]), rcbuf_ref(events[i])};
@@ -147,7 +147,7 @@ static void events_send(struct watch_call *wc, const struct wire_watch_resp *r,
 
 static size_t head_size(struct watch_call *wc, const struct wire_watch_resp *r)
 {
-    struct buf *head = service_scratch(wc->all->service);
+    struct buf *head = service_scratch(wc->watches->service);
     wire_watch_resp_encode_head(head, r);
     return head->len;
 }
@@ -176,8 +176,8 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
     if (!grpc_call_can_send(wc->call)) {
         return false;
     }
-    struct wire_watch_resp r = answer_make(wc, cw->id, d->header_rev);
-    size_t max = wc->all->service->o.request_bytes_max + LIMIT_GRPC_OVERHEAD_BYTES;
+    struct wire_watch_resp r = response_make(wc, cw->id, d->header_rev);
+    size_t max = wc->watches->service->o.request_bytes_max + LIMIT_GRPC_OVERHEAD_BYTES;
     if (cw->fragment && d->count > 1 && head_size(wc, &r) + d->bytes >= max) {
         fragments_send(wc, &r, d, max);
     } else {
@@ -194,10 +194,10 @@ static void on_compacted(struct watcher *w, int64_t compact_rev)
     if (wc->call == NULL) {
         return;
     }
-    struct wire_watch_resp r = answer_make(wc, cw->id, 0);
+    struct wire_watch_resp r = response_make(wc, cw->id, 0);
     r.canceled = true;
     r.compact_revision = compact_rev;
-    answer_send(wc, &r);
+    response_send(wc, &r);
 }
 
 static const struct watch_stream_ops stream_ops = {on_deliver, on_compacted};
@@ -206,19 +206,20 @@ static const struct watch_stream_ops stream_ops = {on_deliver, on_compacted};
 
 static bool is_synced(const struct watch_call *wc, const struct client_watch *cw)
 {
-    return watcher_is_synced(wc->all->hub, &cw->w) && cw->start_rev <= watch_hub_rev(wc->all->hub);
+    return watcher_is_synced(wc->watches->hub, &cw->w) &&
+           cw->start_rev <= watchable_rev(wc->watches->hub);
 }
 
 static void progress_start(struct watch_call *wc)
 {
-    const struct service *s = wc->all->service;
+    const struct service *s = wc->watches->service;
     uint8_t random[4];
     struct env_rand *rand = driver_env(s->driver)->rand;
     rand->ops->fill(rand, random, sizeof(random));
     uint64_t jitter = s->o.watch_progress_ms / PROGRESS_JITTER;
-    uint64_t more = jitter == 0 ? 0 : load_le32(random) % jitter;
-    exec_of(wc->all)->ops->timer_start(exec_of(wc->all), &wc->progress,
-                                       s->o.watch_progress_ms + more);
+    uint64_t extra_ms = jitter == 0 ? 0 : load_le32(random) % jitter;
+    exec_of(wc->watches)
+        ->ops->timer_start(exec_of(wc->watches), &wc->progress, s->o.watch_progress_ms + extra_ms);
 }
 
 static void on_progress(struct env_timer *t)
@@ -231,8 +232,8 @@ static void on_progress(struct env_timer *t)
             continue;
         }
         if (cw->is_progress_due && !wc->stream.is_blocked && is_synced(wc, cw)) {
-            struct wire_watch_resp r = answer_make(wc, cw->id, watch_hub_rev(wc->all->hub));
-            answer_send(wc, &r);
+            struct wire_watch_resp r = response_make(wc, cw->id, watchable_rev(wc->watches->hub));
+            response_send(wc, &r);
         }
         cw->is_progress_due = true;
     }
@@ -240,7 +241,7 @@ static void on_progress(struct env_timer *t)
 }
 
 /* Only when everything up to the revision was sent on this stream; else the client asks again. */
-static void progress_answer(struct watch_call *wc)
+static void progress_respond(struct watch_call *wc)
 {
     FAILPOINT(beforeProgressIfSync);
     if (list_is_empty(&wc->stream.watchers) || wc->stream.is_blocked) {
@@ -252,80 +253,82 @@ static void progress_answer(struct watch_call *wc)
             return;
         }
     }
-    struct wire_watch_resp r = answer_make(wc, WATCH_ID_INVALID, watch_hub_rev(wc->all->hub));
-    answer_send(wc, &r);
+    struct wire_watch_resp r = response_make(wc, WATCH_ID_INVALID, watchable_rev(wc->watches->hub));
+    response_send(wc, &r);
 }
 
 /* ---- turns ---- */
 
-static void turn_arm(struct watches *all)
+static void budget_timer_arm(struct watches *watches)
 {
-    if (!all->turn.is_active) {
-        exec_of(all)->ops->timer_start(exec_of(all), &all->turn, 0);
+    if (!watches->budget_timer.is_active) {
+        exec_of(watches)->ops->timer_start(exec_of(watches), &watches->budget_timer, 0);
     }
 }
 
 /* One more was created, or work for so many was done: no more of this stream when it is enough for
  * this turn. */
-static void creates_count(struct watch_call *wc, size_t count)
+static void creates_charge(struct watch_call *wc, size_t count)
 {
-    struct watches *all = wc->all;
-    if (all->is_stopping) {
+    struct watches *watches = wc->watches;
+    if (watches->is_stopping) {
         return;
     }
-    turn_arm(all);
-    all->turn_creates += count;
-    if (all->turn_creates >= LIMIT_WATCH_CREATES_TURN && !list_node_is_linked(&wc->turn_node)) {
-        list_push_back(&all->resting, &wc->turn_node);
+    budget_timer_arm(watches);
+    watches->creates_used += count;
+    if (watches->creates_used >= LIMIT_WATCH_CREATES_PER_ITER &&
+        !list_node_is_linked(&wc->queue_node)) {
+        list_push_back(&watches->throttled, &wc->queue_node);
         grpc_call_pause(wc->call);
     }
 }
 
-static void resting_go_on(struct watches *all)
+static void throttled_resume(struct watches *watches)
 {
-    struct list now;
-    list_init(&now);
-    list_splice_back(&now, &all->resting); /* who rests again is behind the others */
-    while (!list_is_empty(&now) && all->turn_creates < LIMIT_WATCH_CREATES_TURN) {
-        struct watch_call *wc = LIST_ENTRY(list_first(&now), struct watch_call, turn_node);
-        list_remove(&wc->turn_node);
+    struct list pending;
+    list_init(&pending);
+    list_splice_back(&pending, &watches->throttled); /* who rests again is behind the others */
+    while (!list_is_empty(&pending) && watches->creates_used < LIMIT_WATCH_CREATES_PER_ITER) {
+        struct watch_call *wc = LIST_ENTRY(list_first(&pending), struct watch_call, queue_node);
+        list_remove(&wc->queue_node);
         if (!wc->is_paused) {
             grpc_call_unpause(wc->call); /* which may end it */
         }
     }
-    list_splice_back(&now, &all->resting);
-    list_splice_back(&all->resting, &now);
+    list_splice_back(&pending, &watches->throttled);
+    list_splice_back(&watches->throttled, &pending);
 }
 
 /* Watches of streams that are over. */
-static void ended_remove(struct watches *all)
+static void ended_remove(struct watches *watches)
 {
-    while (!list_is_empty(&all->ended) &&
-           (all->is_stopping || all->turn_ends < LIMIT_WATCH_ENDS_TURN)) {
-        struct watch_call *wc = LIST_ENTRY(list_first(&all->ended), struct watch_call, turn_node);
+    while (!list_is_empty(&watches->ended) &&
+           (watches->is_stopping || watches->removals_used < LIMIT_WATCH_ENDS_PER_ITER)) {
+        struct watch_call *wc =
+            LIST_ENTRY(list_first(&watches->ended), struct watch_call, queue_node);
         if (list_is_empty(&wc->stream.watchers)) {
-            list_remove(&wc->turn_node);
+            list_remove(&wc->queue_node);
             mem_free(wc);
             continue;
         }
         struct watcher *w = LIST_ENTRY(list_first(&wc->stream.watchers), struct watcher, in_stream);
-        watcher_remove(all->hub, w);
+        watcher_remove(watches->hub, w);
         mem_free(container_of(w, struct client_watch, w));
-        all->turn_ends++;
+        watches->removals_used++;
     }
-    if (all->turn_ends > 0 && !all->is_stopping) {
-        turn_arm(all);
+    if (watches->removals_used > 0 && !watches->is_stopping) {
+        budget_timer_arm(watches);
     }
 }
 
-static void on_turn(struct env_timer *t)
+static void on_budget_timer(struct env_timer *t)
 {
-    struct watches *all = container_of(t, struct watches, turn);
-    all->turn_creates = all->turn_ends = 0;
-    resting_go_on(all);
-    ended_remove(all);
-    if (!list_is_empty(&all->resting)) {
-        turn_arm(all);
+    struct watches *watches = container_of(t, struct watches, budget_timer);
+    watches->creates_used = watches->removals_used = 0;
+    throttled_resume(watches);
+    ended_remove(watches);
+    if (!list_is_empty(&watches->throttled)) {
+        budget_timer_arm(watches);
     }
 }
 
@@ -333,7 +336,7 @@ static void on_turn(struct env_timer *t)
 
 static uint64_t id_key(const struct watch_call *wc, int64_t id)
 {
-    return scramble_id(id, wc->all->id_seed);
+    return scramble_id(id, wc->watches->id_seed);
 }
 
 static int64_t id_next(struct watch_call *wc)
@@ -345,64 +348,64 @@ static int64_t id_next(struct watch_call *wc)
 }
 
 /* Keys may have a megabyte: a watch of such ones counts as many. */
-static uint32_t weight_of(const struct wire_watch_req *q)
+static uint32_t weight_of(const struct wire_watch_req *req)
 {
-    return (uint32_t)(1 + (q->key.len + q->range_end.len) / LIMIT_WATCH_KEY_BYTES);
+    return (uint32_t)(1 + (req->key.len + req->range_end.len) / LIMIT_WATCH_KEY_BYTES);
 }
 
-static void share_give(struct watch_call *wc, uint64_t weight)
+static void quota_release(struct watch_call *wc, uint64_t weight)
 {
     ensure(wc->weight >= weight);
     wc->weight -= weight;
-    http_share_give(grpc_call_share(wc->call), HTTP_SHARE_WATCHES, weight);
+    client_quota_release(grpc_call_quota(wc->call), CLIENT_QUOTA_WATCHES, weight);
 }
 
 /* One more of this connection: it counts until watch_end. */
-static bool share_take(struct watch_call *wc, uint32_t weight)
+static bool quota_acquire(struct watch_call *wc, uint32_t weight)
 {
-    struct http_share *share = grpc_call_share(wc->call);
-    enum http_share_over over = http_share_take(share, HTTP_SHARE_WATCHES, weight);
+    struct client_quota *share = grpc_call_quota(wc->call);
+    enum client_quota_status over = client_quota_acquire(share, CLIENT_QUOTA_WATCHES, weight);
     wc->weight += weight;
-    if (over == HTTP_SHARE_OK && watch_hub_count(wc->all->hub) >= LIMIT_WATCHES) {
-        over = HTTP_SHARE_OVER_ALL; /* with those of streams that are over */
+    if (over == CLIENT_QUOTA_OK && watchable_watcher_count(wc->watches->hub) >= LIMIT_WATCHES) {
+        over = CLIENT_QUOTA_OVER_GLOBAL; /* with those of streams that are over */
     }
-    if (over == HTTP_SHARE_OK) {
+    if (over == CLIENT_QUOTA_OK) {
         return true;
     }
-    share_give(wc, weight);
-    http_share_refused(share, HTTP_SHARE_WATCHES, over,
-                       env_mono_ms(driver_env(wc->all->service->driver)));
+    quota_release(wc, weight);
+    client_quota_log_rejection(share, CLIENT_QUOTA_WATCHES, over,
+                               env_mono_ms(driver_env(wc->watches->service->driver)));
     return false;
 }
 
-static const char *create_reason(struct watch_call *wc, const struct wire_watch_req *q)
+static const char *create_error(struct watch_call *wc, const struct wire_watch_req *req)
 {
-    bool is_open_end = q->range_end.len == 1 && q->range_end.data[0] == 0;
-    if (q->range_end.len > 0 && !is_open_end && slice_compare(q->key, q->range_end) >= 0) {
+    bool is_open_end = req->range_end.len == 1 && req->range_end.data[0] == 0;
+    if (req->range_end.len > 0 && !is_open_end && slice_compare(req->key, req->range_end) >= 0) {
         return "mvcc: watcher range is empty";
     }
-    if (q->watch_id != 0 && map_get(&wc->by_id, id_key(wc, q->watch_id)) != NULL) {
+    if (req->watch_id != 0 && map_get(&wc->by_id, id_key(wc, req->watch_id)) != NULL) {
         return "mvcc: duplicate watch ID provided on the WatchStream";
     }
-    return share_take(wc, weight_of(q)) ? NULL : err_text(ERR_RPC_TOO_MANY_REQUESTS);
+    return quota_acquire(wc, weight_of(req)) ? NULL : err_text(ERR_RPC_TOO_MANY_REQUESTS);
 }
 
 /* Why whoever has opened the stream may not watch this, in the words of etcd's clients' errors. */
-static const char *permit_reason(struct watch_call *wc, const struct wire_watch_req *q)
+static const char *permission_error(struct watch_call *wc, const struct wire_watch_req *req)
 {
-    struct auth_store *auth = core_auth(wc->all->service->core);
-    struct auth_who who;
+    struct auth_store *auth = core_auth(wc->watches->service->core);
+    struct auth_info identity;
     if (!auth_is_enabled(auth)) {
         return NULL;
     }
-    int err = service_identify(wc->call, &who);
+    int err = service_identify(wc->call, &identity);
     if (err == 0) {
-        err = auth_check_read(auth, &who, q->key, q->range_end);
+        err = auth_check_read(auth, &identity, req->key, req->range_end);
     }
     switch (err) {
     case 0: return NULL;
     case ERR_RPC_INVALID_AUTH_TOKEN:
-        creates_count(wc, CREATES_A_BAD_TOKEN);
+        creates_charge(wc, CREATES_PER_BAD_TOKEN);
         return "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
     case ERR_RPC_AUTH_OLD_REVISION:
         return "rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old";
@@ -412,52 +415,53 @@ static const char *permit_reason(struct watch_call *wc, const struct wire_watch_
     }
 }
 
-static void create(struct watch_call *wc, struct wire_watch_req *q)
+static void create(struct watch_call *wc, struct wire_watch_req *req)
 {
-    if (q->key.len == 0) {
-        q->key = SLICE_LIT("\0");
+    if (req->key.len == 0) {
+        req->key = SLICE_LIT("\0");
     }
-    creates_count(wc, 1);
-    const char *reason = q->start_rev < 0 ? err_text(ERR_RPC_COMPACTED) : permit_reason(wc, q);
+    creates_charge(wc, 1);
+    const char *reason =
+        req->start_rev < 0 ? err_text(ERR_RPC_COMPACTED) : permission_error(wc, req);
     if (reason == NULL) {
-        reason = create_reason(wc, q);
+        reason = create_error(wc, req);
     }
-    service_ranged(wc->call, q->key, q->range_end, reason);
+    service_report_range(wc->call, req->key, req->range_end, reason);
     if (reason != NULL) {
-        create_refuse(wc, reason);
+        create_reject(wc, reason);
         return;
     }
     struct client_watch *cw = mem_zalloc(sizeof(*cw));
-    cw->id = q->watch_id != 0 ? q->watch_id : id_next(wc);
-    cw->start_rev = q->start_rev;
-    cw->weight = weight_of(q);
-    cw->wants_progress = q->progress_notify;
+    cw->id = req->watch_id != 0 ? req->watch_id : id_next(wc);
+    cw->start_rev = req->start_rev;
+    cw->weight = weight_of(req);
+    cw->wants_progress = req->progress_notify;
     cw->is_progress_due = true;
-    cw->fragment = q->fragment;
-    cw->w.wants_prev = q->prev_kv;
-    cw->w.no_put = q->no_put;
-    cw->w.no_delete = q->no_delete;
-    cw->w.takes_blocks = true;
+    cw->fragment = req->fragment;
+    cw->w.wants_prev = req->prev_kv;
+    cw->w.no_put = req->no_put;
+    cw->w.no_delete = req->no_delete;
+    cw->w.accepts_blocks = true;
     map_put(&wc->by_id, id_key(wc, cw->id), cw);
-    watcher_add(wc->all->hub, &wc->stream, &cw->w, q->key, q->range_end, q->start_rev);
-    struct wire_watch_resp r = answer_make(wc, cw->id, rev_now(wc));
+    watcher_add(wc->watches->hub, &wc->stream, &cw->w, req->key, req->range_end, req->start_rev);
+    struct wire_watch_resp r = response_make(wc, cw->id, current_rev(wc));
     r.created = true;
-    answer_send(wc, &r);
+    response_send(wc, &r);
     if (cw->wants_progress && wc->progress_watches++ == 0) {
         progress_start(wc);
     }
-    if (!cw->w.is_live) {
-        driver_watch_kick(wc->all->service->driver);
+    if (!cw->w.is_synced) {
+        driver_watch_kick(wc->watches->service->driver);
     }
 }
 
 static void watch_end(struct watch_call *wc, struct client_watch *cw)
 {
     if (cw->wants_progress && --wc->progress_watches == 0) {
-        exec_of(wc->all)->ops->timer_stop(exec_of(wc->all), &wc->progress);
+        exec_of(wc->watches)->ops->timer_stop(exec_of(wc->watches), &wc->progress);
     }
-    share_give(wc, cw->weight);
-    watcher_remove(wc->all->hub, &cw->w);
+    quota_release(wc, cw->weight);
+    watcher_remove(wc->watches->hub, &cw->w);
     map_remove(&wc->by_id, id_key(wc, cw->id));
     mem_free(cw);
 }
@@ -467,9 +471,9 @@ static void cancel(struct watch_call *wc, int64_t id)
     struct client_watch *cw = map_get(&wc->by_id, id_key(wc, id));
     if (cw != NULL) {
         watch_end(wc, cw);
-        struct wire_watch_resp r = answer_make(wc, id, rev_now(wc));
+        struct wire_watch_resp r = response_make(wc, id, current_rev(wc));
         r.canceled = true;
-        answer_send(wc, &r);
+        response_send(wc, &r);
     }
 }
 
@@ -480,64 +484,64 @@ static struct watch_call **call_slot(struct grpc_call *call)
     return grpc_call_user(call);
 }
 
-static void on_leader_lost(struct leader_wish *w);
+static void on_leader_lost(struct require_leader *w);
 
 static void watch_on_start(struct grpc_call *call)
 {
-    struct watches *all = ((struct service *)grpc_call_service(call))->watches;
+    struct watches *watches = ((struct service *)grpc_call_service(call))->watches;
     struct watch_call *wc = mem_zalloc(sizeof(*wc));
-    wc->all = all;
+    wc->watches = watches;
     wc->call = call;
-    list_node_init(&wc->turn_node);
+    list_node_init(&wc->queue_node);
     watch_stream_init(&wc->stream, &stream_ops);
     map_init(&wc->by_id);
     wc->progress.fire = on_progress;
-    leader_wish_add(all->service, call, &wc->leader, on_leader_lost);
-    list_push_back(&all->streams, &wc->node);
-    all->count++;
+    require_leader_add(watches->service, call, &wc->leader, on_leader_lost);
+    list_push_back(&watches->streams, &wc->node);
+    watches->count++;
     *call_slot(call) = wc;
     service_on_start(call);
 }
 
 static void call_end(struct watch_call *wc)
 {
-    struct watches *all = wc->all;
+    struct watches *watches = wc->watches;
     struct grpc_call *call = wc->call;
     if (wc->progress_watches > 0) {
-        exec_of(all)->ops->timer_stop(exec_of(all), &wc->progress);
+        exec_of(watches)->ops->timer_stop(exec_of(watches), &wc->progress);
     }
-    if (list_node_is_linked(&wc->turn_node)) {
-        list_remove(&wc->turn_node);
+    if (list_node_is_linked(&wc->queue_node)) {
+        list_remove(&wc->queue_node);
     }
-    share_give(wc, wc->weight);
-    leader_wish_drop(&wc->leader);
+    quota_release(wc, wc->weight);
+    require_leader_remove(&wc->leader);
     list_remove(&wc->node);
-    all->count--;
+    watches->count--;
     map_deinit(&wc->by_id);
     *call_slot(call) = NULL;
     service_token_wait_end(call);
     wc->call = NULL;
     wc->stream.is_blocked = true; /* nothing is delivered any more */
-    list_push_back(&all->ended, &wc->turn_node);
-    ended_remove(all);
+    list_push_back(&watches->ended, &wc->queue_node);
+    ended_remove(watches);
 }
 
 static void watch_on_message(struct grpc_call *call, struct slice msg)
 {
     struct watch_call *wc = *call_slot(call);
-    struct wire_watch_req q;
-    int err = wire_watch_req_decode(msg, &q);
+    struct wire_watch_req req;
+    int err = wire_watch_req_decode(msg, &req);
     if (err != 0) {
         call_end(wc);
-        service_malformed(call, err);
+        service_reject_malformed(call, err);
         return;
     }
-    switch (q.kind) {
-    case WIRE_WATCH_CREATE: create(wc, &q); break;
-    case WIRE_WATCH_CANCEL: cancel(wc, q.watch_id); break;
+    switch (req.kind) {
+    case WIRE_WATCH_CREATE: create(wc, &req); break;
+    case WIRE_WATCH_CANCEL: cancel(wc, req.watch_id); break;
     case WIRE_WATCH_PROGRESS:
-        creates_count(wc, 1 + wc->stream.count / LOOKS_A_CREATE); /* it looks at each */
-        progress_answer(wc);
+        creates_charge(wc, 1 + wc->stream.count / SCANS_PER_CREATE); /* it looks at each */
+        progress_respond(wc);
         break;
     case WIRE_WATCH_NONE: break;
     }
@@ -551,12 +555,12 @@ static void watch_on_writable(struct grpc_call *call)
     }
     if (wc->stream.is_blocked) {
         FAILPOINT(beforeMoveVictims);
-        watch_stream_unblock(wc->all->hub, &wc->stream);
-        driver_watch_kick(wc->all->service->driver);
+        watch_stream_unblock(wc->watches->hub, &wc->stream);
+        driver_watch_kick(wc->watches->service->driver);
     }
     if (wc->is_paused) {
         wc->is_paused = false;
-        if (!list_node_is_linked(&wc->turn_node)) {
+        if (!list_node_is_linked(&wc->queue_node)) {
             grpc_call_unpause(call);
         }
     }
@@ -574,10 +578,10 @@ static void call_fail(struct watch_call *wc, int err)
 {
     struct grpc_call *call = wc->call;
     call_end(wc);
-    service_refuse(call, err);
+    service_reject(call, err);
 }
 
-static void on_leader_lost(struct leader_wish *w)
+static void on_leader_lost(struct require_leader *w)
 {
     call_fail(container_of(w, struct watch_call, leader), ERR_RPC_NO_LEADER);
 }
@@ -599,35 +603,35 @@ void watch_register(struct service *s, struct grpc_server *server)
     grpc_server_add(server, watch_methods, ARRAY_LEN(watch_methods), s);
 }
 
-size_t service_watch_streams(const struct service *s)
+size_t service_watch_stream_count(const struct service *s)
 {
     return s->watches->count;
 }
 
 void watches_create(struct service *s)
 {
-    struct watches *all = mem_zalloc(sizeof(*all));
-    all->service = s;
-    all->hub = driver_watch_hub(s->driver);
-    list_init(&all->streams);
-    list_init(&all->resting);
-    list_init(&all->ended);
-    all->turn.fire = on_turn;
+    struct watches *watches = mem_zalloc(sizeof(*watches));
+    watches->service = s;
+    watches->hub = driver_watch_hub(s->driver);
+    list_init(&watches->streams);
+    list_init(&watches->throttled);
+    list_init(&watches->ended);
+    watches->budget_timer.fire = on_budget_timer;
     struct env_rand *rand = driver_env(s->driver)->rand;
-    rand->ops->fill(rand, &all->id_seed, sizeof(all->id_seed));
-    watch_hub_seed(all->hub, all->id_seed);
-    s->watches = all;
+    rand->ops->fill(rand, &watches->id_seed, sizeof(watches->id_seed));
+    watchable_seed(watches->hub, watches->id_seed);
+    s->watches = watches;
 }
 
 void watches_stop(struct service *s)
 {
-    struct watches *all = s->watches;
-    all->is_stopping = true;
-    LIST_FOREACH (&all->streams, n) {
+    struct watches *watches = s->watches;
+    watches->is_stopping = true;
+    LIST_FOREACH (&watches->streams, n) {
         call_fail(LIST_ENTRY(n, struct watch_call, node), ERR_RPC_STOPPED);
     }
-    ended_remove(all);
-    exec_of(all)->ops->timer_stop(exec_of(all), &all->turn);
+    ended_remove(watches);
+    exec_of(watches)->ops->timer_stop(exec_of(watches), &watches->budget_timer);
 }
 
 void watches_destroy(struct service *s)

@@ -11,26 +11,26 @@
  *               NONE -> COLLECTS (keys) -> WAITS (for the file) -> RUNS (a work thread) -> NONE
  *
  * Invariants  There is a hash in every stage but NONE; one that runs ends by
- *             machine_compact_hashed, whatever database is there by then.
+ *             state_machine_compact_hash_done, whatever database is there by then.
  */
 #include "base/limits.h"
-#include "base/pace.h"
+#include "base/rate_limiter.h"
 #include "state_machine/internal.h"
 
 enum {
-    MACHINE_SLICE_LEAVES = 64,   /* written anew for one slice, at most */
-    MACHINE_SLICE_RECORDS = 256, /* a request that comes meanwhile waits for them */
+    SLICE_LEAVES_MAX = 64,   /* written anew for one slice, at most */
+    SLICE_RECORDS_MAX = 256, /* a request that comes meanwhile waits for them */
 };
 
-static void hash_end(struct machine *m, bool is_good)
+static void hash_end(struct state_machine *m, bool is_valid)
 {
     ensure(m->compaction.hash != NULL);
-    mvcc_hash_end(m->compaction.hash, is_good);
+    mvcc_hash_end(m->compaction.hash, is_valid);
     m->compaction.hash = NULL;
-    m->compaction.stage = MACHINE_HASH_NONE;
+    m->compaction.stage = COMPACT_HASH_NONE;
 }
 
-void machine_compaction_deinit(struct machine *m)
+void state_machine_compaction_deinit(struct state_machine *m)
 {
     if (m->compaction.hash != NULL) {
         hash_end(m, false);
@@ -38,17 +38,17 @@ void machine_compaction_deinit(struct machine *m)
 }
 
 /* A stop must not wait for a scan of the whole database. */
-void machine_compaction_stop(struct machine *m)
+void state_machine_compaction_stop(struct state_machine *m)
 {
     if (m->compaction.hash != NULL) {
         mvcc_hash_cancel(m->compaction.hash);
     }
 }
 
-void machine_compaction_restart(struct machine *m)
+void state_machine_compaction_restart(struct state_machine *m)
 {
     ensure(!m->is_frozen); /* the next database is there */
-    if (m->compaction.stage == MACHINE_HASH_RUNS) {
+    if (m->compaction.stage == COMPACT_HASH_RUNNING) {
         mvcc_hash_cancel(m->compaction.hash); /* it would delay compactions of the new database */
     } else if (m->compaction.hash != NULL) {
         hash_end(m, false);
@@ -56,95 +56,98 @@ void machine_compaction_restart(struct machine *m)
     m->compaction.next_slice_ms = 0;
 }
 
-static bool hash_step(struct machine *m, struct mvcc_hash **out_hash)
+static bool hash_step(struct state_machine *m, struct mvcc_hash **out_hash)
 {
-    struct machine_compaction *c = &m->compaction;
-    ensure((c->hash == NULL) == (c->stage == MACHINE_HASH_NONE));
+    struct state_machine_compaction *c = &m->compaction;
+    ensure((c->hash == NULL) == (c->stage == COMPACT_HASH_NONE));
     switch (c->stage) {
-    case MACHINE_HASH_NONE:
-        c->hash = mvcc_compact_hash_begin(m->epoch->store);
-        c->position = machine_position(m);
-        c->stage = MACHINE_HASH_COLLECTS;
+    case COMPACT_HASH_NONE:
+        c->hash = mvcc_compact_hash_begin(m->generation->store);
+        c->position = state_machine_position(m);
+        c->stage = COMPACT_HASH_COLLECTING;
         return true;
-    case MACHINE_HASH_COLLECTS:
+    case COMPACT_HASH_COLLECTING:
         if (mvcc_hash_collect(c->hash, MVCC_HASH_STEP_KEYS) != ERR_AGAIN) {
-            c->stage = MACHINE_HASH_WAITS;
+            c->stage = COMPACT_HASH_WAITING;
         }
         return true;
-    case MACHINE_HASH_WAITS:
-        if (machine_is_in_file(m, c->position)) {
+    case COMPACT_HASH_WAITING:
+        if (state_machine_poll_durable(m, c->position)) {
             *out_hash = c->hash;
-            c->stage = MACHINE_HASH_RUNS;
+            c->stage = COMPACT_HASH_RUNNING;
         }
         return false;
-    case MACHINE_HASH_RUNS: return false;
+    case COMPACT_HASH_RUNNING: return false;
     }
     return false;
 }
 
-static void slice(struct machine *m)
+static void run_slice(struct state_machine *m)
 {
     ensure(!m->is_frozen);
-    if (m->now_ms < m->compaction.next_slice_ms || backend_upkeep_waits(m->epoch->backend)) {
+    if (m->now_ms < m->compaction.next_slice_ms ||
+        backend_compaction_must_wait(m->generation->backend)) {
         return;
     }
-    struct pace *pace = m->epoch->options->pace;
+    struct rate_limiter *rate_limiter = m->generation->options->rate_limiter;
     /* So many records a second as the settings say, in shorter turns. */
-    uint32_t records = m->config.compaction_batch < MACHINE_SLICE_RECORDS
-                           ? m->config.compaction_batch
-                           : MACHINE_SLICE_RECORDS;
+    uint32_t records = m->config.compaction_batch < SLICE_RECORDS_MAX ? m->config.compaction_batch
+                                                                      : SLICE_RECORDS_MAX;
     uint64_t pause_ms = m->config.compaction_sleep_ms * records / m->config.compaction_batch;
-    uint64_t bytes = MVCC_LEAF_BYTES * pace_take(pace, PACE_COMPACTION, MACHINE_SLICE_LEAVES,
-                                                 MVCC_LEAF_BYTES, m->now_ms);
+    uint64_t bytes =
+        MVCC_LEAF_BYTES * rate_limiter_request(rate_limiter, RATE_LIMITER_COMPACTION,
+                                               SLICE_LEAVES_MAX, MVCC_LEAF_BYTES, m->now_ms);
     if (bytes == 0) {
         pause_ms = pause_ms < LIMIT_COMPACTION_SLEEP_MS ? LIMIT_COMPACTION_SLEEP_MS : pause_ms;
     } else {
-        (void)mvcc_compact_step(m->epoch->store, records, &bytes);
-        pace_return(pace, PACE_COMPACTION, bytes);
+        (void)mvcc_compact_step(m->generation->store, records, &bytes);
+        rate_limiter_refund(rate_limiter, RATE_LIMITER_COMPACTION, bytes);
     }
-    machine_seal(m);
+    state_machine_seal(m);
     m->compaction.next_slice_ms = m->now_ms + pause_ms;
 }
 
-bool machine_compact_step(struct machine *m, struct mvcc_hash **out_hash)
+bool state_machine_compact_step(struct state_machine *m, struct mvcc_hash **out_hash)
 {
     *out_hash = NULL;
-    if (m->is_ending || m->is_frozen) {
+    if (m->is_shutting_down || m->is_frozen) {
         return false;
     }
-    switch (mvcc_compact_state(m->epoch->store)) {
+    switch (mvcc_compact_state(m->generation->store)) {
     case MVCC_COMPACT_HASH: return hash_step(m, out_hash);
     case MVCC_COMPACT_RUN:
-        if (!machine_index_holds(m)) {
-            slice(m);
+        if (!state_machine_index_blocks_compaction(m)) {
+            run_slice(m);
         }
         break;
     case MVCC_COMPACT_IDLE:
-    case MVCC_COMPACT_HELD: break;
+    case MVCC_COMPACT_BLOCKED: break;
     }
     return false;
 }
 
-void machine_compact_skip_hash(struct machine *m)
+void state_machine_compact_skip_hash(struct state_machine *m)
 {
-    if (m->compaction.stage == MACHINE_HASH_RUNS) {
+    if (m->compaction.stage == COMPACT_HASH_RUNNING) {
         mvcc_hash_cancel(m->compaction.hash);
     } else if (m->compaction.hash != NULL) {
         hash_end(m, false);
     } else {
-        mvcc_compact_hash_skip(m->epoch->store);
+        mvcc_compact_hash_skip(m->generation->store);
     }
 }
 
-void machine_compact_hashed(struct machine *m, int err)
+void state_machine_compact_hash_done(struct state_machine *m, int err)
 {
-    ensure(m->compaction.stage == MACHINE_HASH_RUNS);
+    ensure(m->compaction.stage == COMPACT_HASH_RUNNING);
     hash_end(m, err == 0);
 }
 
-uint64_t machine_slice_ms(const struct machine *m)
+uint64_t state_machine_compaction_due_ms(const struct state_machine *m)
 {
-    bool has_slices = !m->is_ending && mvcc_compact_state(m->epoch->store) == MVCC_COMPACT_RUN &&
-                      !machine_index_holds(m) && !backend_upkeep_waits(m->epoch->backend);
+    bool has_slices = !m->is_shutting_down &&
+                      mvcc_compact_state(m->generation->store) == MVCC_COMPACT_RUN &&
+                      !state_machine_index_blocks_compaction(m) &&
+                      !backend_compaction_must_wait(m->generation->backend);
     return has_slices ? m->compaction.next_slice_ms : UINT64_MAX;
 }

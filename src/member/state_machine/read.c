@@ -5,34 +5,35 @@
 #include "state_machine/internal.h"
 #include "mvcc/txn_read.h"
 
-int machine_identify(struct machine *m, const struct auth_caller *caller, struct auth_who *who,
-                     uint64_t *out_revision)
+int state_machine_identify(struct state_machine *m, const struct auth_credentials *caller,
+                           struct auth_info *identity, uint64_t *out_revision)
 {
-    int err = auth_identify(m->epoch->auth, caller, m->now_ms, who);
+    int err = auth_identify(m->generation->auth, caller, m->now_ms, identity);
     if (err == 0) {
-        *out_revision = who->revision;
+        *out_revision = identity->revision;
     }
     return err;
 }
 
-bool machine_is_permit_old(const struct machine *m, uint64_t revision)
+bool state_machine_is_auth_stale(const struct state_machine *m, uint64_t revision)
 {
-    return revision != 0 && revision != auth_revision(m->epoch->auth);
+    return revision != 0 && revision != auth_revision(m->generation->auth);
 }
 
-static struct mvcc_values *values_of(struct machine *m, struct mvcc_values **values)
+static struct mvcc_values *values_of(struct state_machine *m, struct mvcc_values **values)
 {
     if (*values == NULL) {
-        *values = mvcc_values_create(m->epoch->store);
+        *values = mvcc_values_create(m->generation->store);
     }
     return *values;
 }
 
-int machine_range_step(struct machine *m, struct mvcc_plan *plan, struct mvcc_values **values)
+int state_machine_range_step(struct state_machine *m, struct mvcc_plan *plan,
+                             struct mvcc_values **values)
 {
     int err = 0;
     if (!plan->is_built) {
-        err = mvcc_plan_build(plan, MACHINE_PLAN_KEYS);
+        err = mvcc_plan_build(plan, STATE_MACHINE_PLAN_KEYS);
         if (err != 0) {
             return err;
         }
@@ -60,13 +61,13 @@ int machine_range_step(struct machine *m, struct mvcc_plan *plan, struct mvcc_va
     return err;
 }
 
-int machine_txn_read(struct machine *m, const struct wire_txn_req *txn, struct mvcc_txn_read **read,
-                     struct buf *response, int64_t *out_rev)
+int state_machine_txn_read(struct state_machine *m, const struct wire_txn_req *txn,
+                           struct mvcc_txn_read **read, struct buf *response, int64_t *out_rev)
 {
     if (*read == NULL) {
-        *read = mvcc_txn_read_begin(m->epoch->store, txn, response);
+        *read = mvcc_txn_read_begin(m->generation->store, txn, response);
     }
     ensure(*read != NULL);
     *out_rev = mvcc_txn_read_rev(*read);
-    return mvcc_txn_read_step(*read, MACHINE_PLAN_KEYS);
+    return mvcc_txn_read_step(*read, STATE_MACHINE_PLAN_KEYS);
 }

@@ -1,161 +1,163 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "state_machine/state_machine.h"
 
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "state_machine/internal.h"
 
-static void state_make(struct machine *m)
+static void create_applier(struct state_machine *m)
 {
-    const struct schema_boot *s = &m->epoch->schema;
+    const struct schema_boot *s = &m->generation->schema;
     struct apply_options ao = {
-        .backend = m->epoch->backend,
-        .store = m->epoch->store,
-        .lessor = m->epoch->lessor,
-        .auth = m->epoch->auth,
-        .members = &m->epoch->members,
+        .backend = m->generation->backend,
+        .store = m->generation->store,
+        .lessor = m->generation->lessor,
+        .auth = m->generation->auth,
+        .members = &m->generation->members,
         .member_id = m->config.member_id,
-        .level = m->config.level,
-        .ignores_strangers = m->config.ignores_strangers,
+        .compat_version = m->config.compat_version,
+        .ignore_unknown_members = m->config.ignore_unknown_members,
         .has_persisted_checkpoints = m->config.has_persisted_checkpoints,
     };
-    ensure(m->epoch->has_schema);
-    m->state = apply_create(&ao);
+    ensure(m->generation->has_schema);
+    m->applier = apply_create(&ao);
     for (size_t i = 0; i < s->alarm_count; i++) {
-        apply_alarm_load(m->state, s->alarms[i]);
+        apply_alarm_load(m->applier, s->alarms[i]);
     }
-    apply_versions_load(m->state, s->cluster_version, s->storage_version);
+    apply_versions_load(m->applier, s->cluster_version, s->storage_version);
     if (s->has_downgrade) {
-        apply_downgrade_load(m->state, &s->downgrade);
+        apply_downgrade_load(m->applier, &s->downgrade);
     }
-    auth_store_begin(m->epoch->auth);
+    auth_store_activate(m->generation->auth);
 }
 
-struct machine *machine_create(const struct machine_config *config, struct epoch *epoch,
-                               raft_index applied, raft_index committed)
+struct state_machine *state_machine_create(const struct state_machine_config *config,
+                                           struct db_generation *generation, raft_index applied,
+                                           raft_index committed)
 {
-    ensure_lane(LANE_LOOP);
-    struct machine *m = mem_zalloc(sizeof(*m));
+    assert_thread(THREAD_MAIN);
+    struct state_machine *m = mem_zalloc(sizeof(*m));
     m->config = *config;
-    m->epoch = epoch;
-    machine_index_init(m);
-    machine_queue_init(m, applied, committed);
-    state_make(m);
+    m->generation = generation;
+    state_machine_index_init(m);
+    state_machine_queue_init(m, applied, committed);
+    create_applier(m);
     return m;
 }
 
-void machine_destroy(struct machine *m)
+void state_machine_destroy(struct state_machine *m)
 {
-    ensure_lane(LANE_LOOP);
-    machine_compaction_deinit(m);
-    machine_index_deinit(m);
-    machine_queue_deinit(m);
-    apply_destroy(m->state);
+    assert_thread(THREAD_MAIN);
+    state_machine_compaction_deinit(m);
+    state_machine_index_deinit(m);
+    state_machine_queue_deinit(m);
+    apply_destroy(m->applier);
     mem_free(m);
 }
 
-void machine_begin(struct machine *m, uint64_t now_ms)
+void state_machine_set_time(struct state_machine *m, uint64_t now_ms)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(now_ms >= m->now_ms);
     m->now_ms = now_ms;
 }
 
-void machine_end(struct machine *m)
+void state_machine_shutdown(struct state_machine *m)
 {
-    ensure_lane(LANE_LOOP);
-    m->is_ending = true;
-    machine_compaction_stop(m);
+    assert_thread(THREAD_MAIN);
+    m->is_shutting_down = true;
+    state_machine_compaction_stop(m);
 }
 
-void machine_freeze(struct machine *m, raft_index index)
+void state_machine_freeze(struct state_machine *m, raft_index index)
 {
     ensure(!m->is_frozen);
-    ensure(index > machine_committed(m)); /* or entries that it does not hold were dropped */
+    ensure(index > state_machine_committed(m)); /* or entries that it does not hold were dropped */
     m->is_frozen = true;
-    machine_queue_drop(m, index);
+    state_machine_queue_drop(m, index);
 }
 
-bool machine_is_frozen(const struct machine *m)
+bool state_machine_is_frozen(const struct state_machine *m)
 {
     return m->is_frozen;
 }
 
-void machine_replace(struct machine *m, struct epoch *epoch, raft_index applied, raft_term term)
+void state_machine_replace(struct state_machine *m, struct db_generation *generation,
+                           raft_index applied, raft_term term)
 {
     ensure(m->is_frozen);
-    ensure(machine_is_quiet(m));
-    ensure(epoch != m->epoch);
-    apply_destroy(m->state);
-    m->epoch = epoch;
-    m->epoch_count++;
+    ensure(state_machine_is_io_idle(m));
+    ensure(generation != m->generation);
+    apply_destroy(m->applier);
+    m->generation = generation;
+    m->generation_count++;
     m->is_frozen = false;
-    machine_queue_restart(m, applied, term);
-    machine_compaction_restart(m);
-    machine_index_restart(m);
-    ensure(m->epoch->has_schema);
-    state_make(m);
+    state_machine_queue_restart(m, applied, term);
+    state_machine_compaction_restart(m);
+    state_machine_index_restart(m);
+    ensure(m->generation->has_schema);
+    create_applier(m);
 }
 
 /* ---- queries ---- */
 
-bool machine_is_quiet(const struct machine *m)
+bool state_machine_is_io_idle(const struct state_machine *m)
 {
-    return !machine_is_committing(m) && !machine_is_fetching(m);
+    return !state_machine_is_committing(m) && !state_machine_is_fetching(m);
 }
 
 /* What is due already waits for an event (a sync, a commit), not for time. */
-uint64_t machine_wake_ms(const struct machine *m)
+uint64_t state_machine_wake_ms(const struct state_machine *m)
 {
-    uint64_t slice = machine_slice_ms(m);
-    const struct backend *b = m->epoch->backend;
+    uint64_t slice = state_machine_compaction_due_ms(m);
+    const struct backend *b = m->generation->backend;
     uint64_t due = backend_is_busy(b) ? UINT64_MAX : backend_due_ms(b);
-    uint64_t index = machine_index_ms(m);
+    uint64_t index = state_machine_index_due_ms(m);
     slice = index < slice ? index : slice;
     return due > m->now_ms && due < slice ? due : slice;
 }
 
-struct apply *machine_state(const struct machine *m)
+struct apply *state_machine_applier(const struct state_machine *m)
 {
-    return m->state;
+    return m->applier;
 }
 
-struct mvcc_store *machine_store(const struct machine *m)
+struct mvcc_store *state_machine_store(const struct state_machine *m)
 {
-    return m->epoch->store;
+    return m->generation->store;
 }
 
-struct backend *machine_backend(const struct machine *m)
+struct backend *state_machine_backend(const struct state_machine *m)
 {
-    return m->epoch->backend;
+    return m->generation->backend;
 }
 
-struct lessor *machine_lessor(const struct machine *m)
+struct lessor *state_machine_lessor(const struct state_machine *m)
 {
-    return m->epoch->lessor;
+    return m->generation->lessor;
 }
 
-struct auth_store *machine_auth(const struct machine *m)
+struct auth_store *state_machine_auth(const struct state_machine *m)
 {
-    return m->epoch->auth;
+    return m->generation->auth;
 }
 
-struct membership *machine_members(const struct machine *m)
+struct membership *state_machine_members(const struct state_machine *m)
 {
-    return &m->epoch->members;
+    return &m->generation->members;
 }
 
-int64_t machine_rev(const struct machine *m)
+int64_t state_machine_rev(const struct state_machine *m)
 {
-    return mvcc_rev(m->epoch->store);
+    return mvcc_rev(m->generation->store);
 }
 
-uint32_t machine_epoch(const struct machine *m)
+uint32_t state_machine_generation(const struct state_machine *m)
 {
-    return m->epoch_count;
+    return m->generation_count;
 }
 
-void machine_check(const struct machine *m)
+void state_machine_check(const struct state_machine *m)
 {
-    ensure(machine_applied(m) <= machine_committed(m));
-    backend_check(m->epoch->backend);
+    ensure(state_machine_applied(m) <= state_machine_committed(m));
+    backend_check(m->generation->backend);
 }

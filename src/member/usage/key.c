@@ -4,7 +4,7 @@
 #include "base/bytes.h"
 
 enum {
-    TAG_BYTES = 2, /* wire type of what has a length */
+    WIRE_TYPE_LEN = 2, /* wire type of what has a length */
     COMPARE_KEY = 3,
     OP_REQUEST_MAX = 3, /* RequestOp: range, put, delete */
     FIELDS_MAX = 8,     /* looked at */
@@ -15,7 +15,7 @@ enum {
 
 /* The next field of a message that may be cut: its number, and its bytes when it has a length. 0:
  * the end, or nothing that can be read. */
-static uint64_t next(struct slice *in, struct slice *out)
+static uint64_t next_field(struct slice *in, struct slice *out)
 {
     uint64_t tag = 0, len = 0;
     *out = SLICE_NULL;
@@ -26,21 +26,21 @@ static uint64_t next(struct slice *in, struct slice *out)
     *in = slice_skip(*in, n);
     size_t m = n == 0 ? 0 : varint_get(in->data, in->len, &len);
     *in = slice_skip(*in, m);
-    if (m == 0 || ((tag & 7) != 0 && (tag & 7) != TAG_BYTES)) {
+    if (m == 0 || ((tag & 7) != 0 && (tag & 7) != WIRE_TYPE_LEN)) {
         return 0;
     }
-    if ((tag & 7) == TAG_BYTES) {
+    if ((tag & 7) == WIRE_TYPE_LEN) {
         *out = slice_make(in->data, len < in->len ? (size_t)len : in->len);
         *in = slice_skip(*in, out->len);
     }
     return tag >> 3;
 }
 
-static struct slice field(struct slice in, uint64_t first, uint64_t last)
+static struct slice find_field(struct slice in, uint64_t first, uint64_t last)
 {
     struct slice bytes;
     for (int i = 0; i < FIELDS_MAX; i++) {
-        uint64_t number = next(&in, &bytes);
+        uint64_t number = next_field(&in, &bytes);
         if (number == 0) {
             break;
         }
@@ -54,22 +54,22 @@ static struct slice field(struct slice in, uint64_t first, uint64_t last)
 static struct slice txn_key(struct slice head)
 {
     struct slice part;
-    uint64_t number = next(&head, &part);
+    uint64_t number = next_field(&head, &part);
     if (number == 1) {
-        return field(part, COMPARE_KEY, COMPARE_KEY);
+        return find_field(part, COMPARE_KEY, COMPARE_KEY);
     }
-    return field(field(part, 1, OP_REQUEST_MAX), 1, 1);
+    return find_field(find_field(part, 1, OP_REQUEST_MAX), 1, 1);
 }
 
 struct slice usage_key(enum usage_form form, struct slice head)
 {
     /* Mostly: a tag, a length below 128, and all of the key. */
-    if (form == USAGE_FORM_KEY && head.len > 2 && head.data[0] == (1 << 3 | TAG_BYTES) &&
+    if (form == USAGE_FORM_KEY && head.len > 2 && head.data[0] == (1 << 3 | WIRE_TYPE_LEN) &&
         head.data[1] < 0x80 && head.data[1] <= head.len - 2) {
         return slice_make(head.data + 2, head.data[1]);
     }
     switch (form) {
-    case USAGE_FORM_KEY: return field(head, 1, 1);
+    case USAGE_FORM_KEY: return find_field(head, 1, 1);
     case USAGE_FORM_TXN: return txn_key(head);
     case USAGE_FORM_NONE: break;
     }
@@ -98,12 +98,12 @@ static const uint8_t *find(const uint8_t *p, const uint8_t *end, int c)
     return p < end ? memchr(p, c, (size_t)(end - p)) : NULL;
 }
 
-struct slice usage_group(struct slice key, bool *out_is_whole)
+struct slice usage_group(struct slice key, bool *out_is_complete)
 {
     const uint8_t *begin = key.data;
     const uint8_t *end = begin + (key.len < USAGE_GROUP_MAX ? key.len : USAGE_GROUP_MAX);
     int separator = '/';
-    *out_is_whole = false;
+    *out_is_complete = false;
     const uint8_t *first = find(begin + 1, end, separator);
     if (first == NULL) {
         separator = ':';
@@ -120,6 +120,6 @@ struct slice usage_group(struct slice key, bool *out_is_whole)
     if (second == NULL || is_number(first + 1, second)) {
         return slice_make(begin, (size_t)(first + 1 - begin));
     }
-    *out_is_whole = separator == '/';
+    *out_is_complete = separator == '/';
     return slice_make(begin, (size_t)(second + 1 - begin));
 }

@@ -24,6 +24,6 @@ struct slice usage_key(enum usage_form form, struct slice head);
 /* What a key has in common with its kind: "/registry/pods/" of "/registry/pods/default/web-1",
  * "job:" of "job:17", "key" of "key0017".  A part with digits at its begin is somebody's number, and
  * no kind.  *out_is_whole: all keys that begin with it belong to it. */
-struct slice usage_group(struct slice key, bool *out_is_whole);
+struct slice usage_group(struct slice key, bool *out_is_complete);
 
 #endif

@@ -33,29 +33,29 @@ static uint32_t hash_of(struct slice name)
     return (uint32_t)(h >> 32);
 }
 
-static struct sketch_row *take(struct sketch *s, size_t at, uint32_t hash, struct slice name)
+static struct sketch_row *insert_row(struct sketch *s, size_t at, uint32_t hash, struct slice name)
 {
     struct sketch_row *r = &s->rows[at];
     *r = (struct sketch_row){
-        .id = ++s->stays * s->count + at, .credit = 1, .name_len = (uint8_t)name.len};
+        .id = ++s->insertions * s->count + at, .credit = 1, .name_len = (uint8_t)name.len};
     memcpy(r->name, name.data, name.len);
     s->hashes[at] = hash;
     return r;
 }
 
 /* The set is full: all of it pay, and of those that could not before the oldest goes. */
-static struct sketch_row *displace(struct sketch *s, size_t set, uint32_t hash, struct slice name)
+static struct sketch_row *try_evict(struct sketch *s, size_t set, uint32_t hash, struct slice name)
 {
-    size_t broke = SIZE_MAX;
+    size_t victim = SIZE_MAX;
     for (size_t at = set; at < set + SKETCH_WAYS; at++) {
         struct sketch_row *r = &s->rows[at];
         if (r->credit > 0) {
             r->credit--;
-        } else if (broke == SIZE_MAX || r->id < s->rows[broke].id) {
-            broke = at;
+        } else if (victim == SIZE_MAX || r->id < s->rows[victim].id) {
+            victim = at;
         }
     }
-    return broke == SIZE_MAX ? NULL : take(s, broke, hash, name);
+    return victim == SIZE_MAX ? NULL : insert_row(s, victim, hash, name);
 }
 
 struct sketch_row *sketch_find(struct sketch *s, struct slice name)
@@ -69,5 +69,5 @@ struct sketch_row *sketch_find(struct sketch *s, struct slice name)
             return &s->rows[at];
         }
     }
-    return at < set + SKETCH_WAYS ? take(s, at, hash, name) : displace(s, set, hash, name);
+    return at < set + SKETCH_WAYS ? insert_row(s, at, hash, name) : try_evict(s, set, hash, name);
 }

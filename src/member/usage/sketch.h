@@ -30,7 +30,7 @@ struct usage_work {
     uint64_t requests;
     uint64_t in_bytes;
     uint64_t out_bytes;
-    uint64_t worked_ns; /* of the main loop */
+    uint64_t busy_ns; /* of the main loop */
 };
 
 struct sketch_row {
@@ -38,16 +38,16 @@ struct sketch_row {
     struct usage_work work;
     uint32_t weight; /* in what was worked on for many since the last look (usage.c) */
     uint16_t credit;
-    bool is_whole; /* the caller's */
+    bool is_complete; /* the caller's */
     uint8_t name_len;
     uint8_t name[SKETCH_NAME_MAX];
 };
 
 struct sketch {
     struct sketch_row *rows;
-    uint32_t *hashes; /* one a row */
-    size_t count;     /* a power of two */
-    uint64_t stays;   /* that were begun */
+    uint32_t *hashes;    /* one a row */
+    size_t count;        /* a power of two */
+    uint64_t insertions; /* that were begun */
 };
 
 /* count: a power of two, at least SKETCH_WAYS. */

@@ -9,7 +9,7 @@
  *             connections) is shared out each second, by the weight of what was answered
  *             meanwhile: a request, and each USAGE_WEIGHT_BYTES of it.
  * Invariants  U1 without displaced names the rows of a table add up to the loop's whole time, but
- *             for what it did while nobody was answered (own_ns).
+ *             for what it did while nobody was answered (unattributed_ns).
  * Ownership   usage_create .. usage_destroy.   Thread  main loop.   Time comes as an argument.
  * Limits      USAGE_*: all room is taken at the start; below 200 instructions a put
  *             (docs/performance.md).
@@ -34,10 +34,10 @@ enum {
 /* Where the time of a request went, in this order. */
 enum usage_stage {
     USAGE_QUEUE, /* until it was in the log: its own bytes, its turn, an election */
-    USAGE_LOG,   /* until this member's disk had it */
+    USAGE_WAL,   /* until this member's disk had it */
     USAGE_PEERS, /* until a majority had it; of a read: until the leader was known to lead */
     USAGE_APPLY, /* until it was carried out, or read */
-    USAGE_ANSWER,
+    USAGE_RESPONSE,
     USAGE_STAGES,
 };
 
@@ -64,10 +64,10 @@ struct usage {
     struct sketch groups;
     uint64_t share_at_ns; /* of now_ns: shared out again then */
     uint64_t shared_ns;   /* of loop_ns: up to there */
-    uint64_t alone_ns;    /* measured since then */
-    uint64_t own_ns;
+    uint64_t measured_ns; /* measured since then */
+    uint64_t unattributed_ns;
     uint64_t minute_end_ns;
-    uint64_t slow_ns; /* what takes less is none of the slowest of this minute */
+    uint64_t slow_threshold_ns; /* what takes less is none of the slowest of this minute */
     size_t minute;
     struct usage_minute minutes[USAGE_SLOW_MINUTES];
 };
@@ -80,7 +80,7 @@ static inline void usage_add(struct sketch_row *r, const struct usage_work *w, u
     r->work.requests += w->requests;
     r->work.in_bytes += w->in_bytes;
     r->work.out_bytes += w->out_bytes;
-    r->work.worked_ns += w->worked_ns;
+    r->work.busy_ns += w->busy_ns;
     r->weight += weight;
 }
 
@@ -90,7 +90,7 @@ static inline uint32_t usage_weight(const struct usage_work *w)
 }
 
 /* The group of this key; *mark: what was given for this connection last. */
-struct sketch_row *usage_group_row(struct usage *u, struct slice key, uint64_t *mark);
+struct sketch_row *usage_group_row(struct usage *u, struct slice key, uint64_t *last_row_id);
 
 static inline bool usage_is_due(const struct usage *u, uint64_t now_ns)
 {
@@ -102,7 +102,7 @@ void usage_share(struct usage *u, uint64_t now_ns, uint64_t loop_ns);
 
 static inline bool usage_is_slow(const struct usage *u, uint64_t took_ns)
 {
-    return took_ns > u->slow_ns;
+    return took_ns > u->slow_threshold_ns;
 }
 
 /* Room for one that is slow: the caller fills it in.  Names and keys are cut there. */

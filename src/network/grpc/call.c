@@ -12,7 +12,7 @@
 
 #include "base/limits.h"
 #include "base/trim.h"
-#include "grpc/call_private.h"
+#include "grpc/internal.h"
 
 /* ---- the ring of parts ---- */
 
@@ -25,14 +25,14 @@ static struct out_part *part_at(struct grpc_call *call, uint32_t i)
 static void parts_grow(struct grpc_call *call)
 {
     uint32_t cap = call->part_cap * 2;
-    struct out_part *fresh = mem_alloc_array(cap, sizeof(*fresh));
+    struct out_part *grown = mem_alloc_array(cap, sizeof(*grown));
     for (uint32_t i = 0; i < call->part_count; i++) {
-        fresh[i] = *part_at(call, i);
+        grown[i] = *part_at(call, i);
     }
-    if (call->parts != call->first_parts) {
+    if (call->parts != call->inline_parts) {
         mem_free(call->parts);
     }
-    call->parts = fresh;
+    call->parts = grown;
     call->part_cap = cap;
     call->part_head = 0;
 }
@@ -54,27 +54,27 @@ static void part_pop(struct grpc_call *call)
         struct grpc_source *src = p->source;
         p->source = NULL;
         call->source_count--;
-        call->source_waits = false;
+        call->is_source_waiting = false;
         src->ops->close(src);
     }
     call->part_head = (call->part_head + 1) % call->part_cap;
     call->part_count--;
     if (call->part_count == 0) {
         buf_clear_and_trim(&call->copy);
-        call->copy_at = 0;
+        call->copy_offset = 0;
     }
 }
 
 /* The share knows of steps only: most answers are gone at the end of the turn. */
-static void share_follow(struct grpc_conn *c)
+static void update_unsent_quota(struct grpc_conn *c)
 {
     enum { STEP = 64 << 10 };
-    size_t most = c->queued > c->queued_counted ? c->queued : c->queued_counted;
-    size_t least = c->queued + c->queued_counted - most;
-    if (most - least >= STEP || (c->queued == 0 && c->queued_counted > 0)) {
-        http_share_give(c->share, HTTP_SHARE_UNSENT, c->queued_counted);
-        (void)http_share_take(c->share, HTTP_SHARE_UNSENT, c->queued);
-        c->queued_counted = c->queued;
+    size_t larger = c->queued > c->queued_charged ? c->queued : c->queued_charged;
+    size_t lesser = c->queued + c->queued_charged - larger;
+    if (larger - lesser >= STEP || (c->queued == 0 && c->queued_charged > 0)) {
+        client_quota_release(c->quota, CLIENT_QUOTA_UNSENT_BYTES, c->queued_charged);
+        (void)client_quota_acquire(c->quota, CLIENT_QUOTA_UNSENT_BYTES, c->queued);
+        c->queued_charged = c->queued;
     }
 }
 
@@ -83,17 +83,17 @@ static void count_queued(struct grpc_call *call, size_t n)
     call->queued += n;
     call->conn->queued += n;
     call->conn->server->stats.response_bytes_queued += n;
-    share_follow(call->conn);
+    update_unsent_quota(call->conn);
 }
 
-static void count_taken(struct grpc_call *call, size_t n)
+static void count_dequeued(struct grpc_call *call, size_t n)
 {
     struct grpc_server_stats *stats = &call->conn->server->stats;
     ensure(call->queued >= n && stats->response_bytes_queued >= n);
     call->queued -= n;
     call->conn->queued -= n;
     stats->response_bytes_queued -= n;
-    share_follow(call->conn);
+    update_unsent_quota(call->conn);
 }
 
 static void push_copied(struct grpc_call *call, struct slice s)
@@ -126,11 +126,11 @@ static void push_ref(struct grpc_call *call, struct slice s, struct rcbuf *owner
 
 void grpc_call_drop_output(struct grpc_call *call)
 {
-    if (call->taker != NULL) {
-        call->taker->drop_output(call);
+    if (call->sink != NULL) {
+        call->sink->drop_output(call);
         return;
     }
-    count_taken(call, call->queued);
+    count_dequeued(call, call->queued);
     while (call->part_count > 0) {
         part_pop(call);
     }
@@ -138,35 +138,35 @@ void grpc_call_drop_output(struct grpc_call *call)
 
 /* ---- pulling ---- */
 
-static size_t smaller(uint64_t a, size_t b)
+static size_t min_size(uint64_t a, size_t b)
 {
     return a < b ? (size_t)a : b;
 }
 
 static void pull_copied(struct grpc_call *call, struct out_part *p, struct h2_sink *sink)
 {
-    size_t n = smaller(p->len, sink->max);
-    h2_sink_append(sink, slice_make(call->copy.data + call->copy_at, n));
-    call->copy_at += n;
+    size_t n = min_size(p->len, sink->max);
+    h2_sink_append(sink, slice_make(call->copy.data + call->copy_offset, n));
+    call->copy_offset += n;
     p->len -= n;
-    count_taken(call, n);
+    count_dequeued(call, n);
 }
 
 static void pull_ref(struct grpc_call *call, struct out_part *p, struct h2_sink *sink)
 {
-    size_t n = smaller(p->len, sink->max);
+    size_t n = min_size(p->len, sink->max);
     h2_sink_append_ref(sink, slice_make(p->data, n), p->owner);
     p->data += n;
     p->len -= n;
-    count_taken(call, n);
+    count_dequeued(call, n);
 }
 
 static int pull_source(struct grpc_call *call, struct out_part *p, struct h2_sink *sink)
 {
-    if (call->source_waits) {
+    if (call->is_source_waiting) {
         return ERR_AGAIN;
     }
-    size_t n = smaller(p->len, sink->max);
+    size_t n = min_size(p->len, sink->max);
     size_t got = 0;
     uint8_t *dst = h2_sink_reserve(sink, n);
     call->is_resumed = false;
@@ -175,7 +175,7 @@ static int pull_source(struct grpc_call *call, struct out_part *p, struct h2_sin
     h2_sink_shrink(sink, n - got);
     p->len -= got;
     if (err == ERR_AGAIN && p->len > 0 && !call->is_resumed) {
-        call->source_waits = true;
+        call->is_source_waiting = true;
         return ERR_AGAIN;
     }
     return err == ERR_AGAIN ? 0 : err;
@@ -206,7 +206,8 @@ enum h2_pull grpc_call_pull(void *user, struct h2_stream *st, struct h2_sink *si
     (void)st;
     struct grpc_call *call = user;
     int err = pull_parts(call, sink);
-    if (call->is_blocked && grpc_call_has_room(call) && !list_node_is_linked(&call->ready_node)) {
+    if (call->is_blocked && grpc_call_has_capacity(call) &&
+        !list_node_is_linked(&call->ready_node)) {
         list_push_back(&call->conn->ready, &call->ready_node);
     }
     if (err == ERR_AGAIN) {
@@ -218,7 +219,7 @@ enum h2_pull grpc_call_pull(void *user, struct h2_stream *st, struct h2_sink *si
     if (call->part_count > 0) {
         return H2_PULL_MORE;
     }
-    if (!call->is_answered) {
+    if (!call->is_finished) {
         return H2_PULL_AGAIN;
     }
     trailers_submit(call);
@@ -246,7 +247,7 @@ static struct h2_header message_header(struct grpc_call *call)
 /* The request's, echoed (client-api 4.4); grpc-go writes '+' whatever stood before the subtype. */
 static struct h2_header type_header(struct grpc_call *call)
 {
-    if (!call->head.is_grpc_type || !call->head.has_subtype) {
+    if (!call->headers.is_grpc_type || !call->headers.has_subtype) {
         return (struct h2_header)H2_HEADER_LIT("content-type", "application/grpc");
     }
     struct slice type = grpc_call_metadata(call, "content-type");
@@ -255,45 +256,45 @@ static struct h2_header type_header(struct grpc_call *call)
 }
 
 /* Nothing more can be said on this stream. */
-static void stream_broken(struct grpc_call *call)
+static void reset_stream(struct grpc_call *call)
 {
     h2_stream_reset(call->stream, H2_INTERNAL_ERROR);
 }
 
 static void trailers_submit(struct grpc_call *call)
 {
-    if (call->is_trailed) {
+    if (call->has_sent_trailers) {
         return;
     }
-    call->is_trailed = true;
+    call->has_sent_trailers = true;
     struct h2_header h[2] = {code_header(call->code), message_header(call)};
     if (h2_stream_trailers(call->stream, h, ARRAY_LEN(h)) != 0) {
-        stream_broken(call);
+        reset_stream(call);
     }
 }
 
 static void headers_submit(struct grpc_call *call)
 {
-    if (call->is_responded) {
+    if (call->has_sent_headers) {
         h2_stream_resume(call->stream);
         return;
     }
-    call->is_responded = true;
+    call->has_sent_headers = true;
     struct h2_header h[3] = {
         H2_HEADER_LIT(":status", "200"),
         type_header(call),
         H2_HEADER_LIT("grpc-encoding", "gzip"),
     };
-    size_t count = call->head.is_gzip ? 3 : 2;
+    size_t count = call->headers.is_gzip ? 3 : 2;
     if (h2_stream_respond(call->stream, h, count, true) != 0) {
-        stream_broken(call);
+        reset_stream(call);
     }
 }
 
 static void trailers_only_submit(struct grpc_call *call, int http_status)
 {
     char status[8];
-    call->is_responded = call->is_trailed = true;
+    call->has_sent_headers = call->has_sent_trailers = true;
     snprintf(status, sizeof(status), "%d", http_status);
     struct h2_header h[4] = {
         http_status == 200 ? (struct h2_header)H2_HEADER_LIT(":status", "200")
@@ -303,7 +304,7 @@ static void trailers_only_submit(struct grpc_call *call, int http_status)
         message_header(call),
     };
     if (h2_stream_respond(call->stream, h, ARRAY_LEN(h), false) != 0) {
-        stream_broken(call);
+        reset_stream(call);
     }
 }
 
@@ -316,31 +317,31 @@ void grpc_call_count_handled(struct grpc_call *call, enum grpc_code code)
     }
     call->stats->handled[code]++;
     const struct grpc_server *s = call->conn->server;
-    bool is_whole =
-        call->has_message || call->taker != NULL || call->method->kind != GRPC_KIND_UNARY;
-    if (s->opts.on_handled != NULL && is_whole) { /* etcd's interceptors see no others */
-        struct env_lap lap = env_spent(s->env, NULL);
-        call->brief.worked_ns += lap.took_ns;
-        call->brief.end_ns = lap.now_ns;
+    bool is_reported =
+        call->has_message || call->sink != NULL || call->method->kind != GRPC_KIND_UNARY;
+    if (s->opts.on_handled != NULL && is_reported) { /* etcd's interceptors see no others */
+        struct env_lap lap = env_record_lap(s->env, NULL);
+        call->summary.busy_ns += lap.elapsed_ns;
+        call->summary.end_ns = lap.now_ns;
         s->opts.on_handled(s->opts.arg, call, code, lap.now_ns - call->start_ns);
-        ensure(call->note == NULL);
+        ensure(call->hook_data == NULL);
     }
 }
 
-void grpc_call_answered(struct grpc_call *call, enum grpc_code code)
+void grpc_call_mark_finished(struct grpc_call *call, enum grpc_code code)
 {
-    ensure(!call->is_answered);
-    call->is_answered = true;
+    ensure(!call->is_finished);
+    call->is_finished = true;
     call->code = code;
-    if (call->whole_counted > 0) {
-        http_share_give(call->share, HTTP_SHARE_UNDER_WAY, call->whole_counted);
-        call->whole_counted = 0;
+    if (call->inflight_charged > 0) {
+        client_quota_release(call->quota, CLIENT_QUOTA_INFLIGHT_BYTES, call->inflight_charged);
+        call->inflight_charged = 0;
     }
     grpc_deadlines_remove(&call->conn->server->deadlines, &call->deadline);
-    grpc_stall_forget(call);
-    grpc_unpack_forget(call);
+    grpc_idle_timeout_stop(call);
+    grpc_decompress_cancel(call);
     grpc_call_count_handled(call, code);
-    if (call->held.len > 0) {
+    if (call->backlog.len > 0) {
         grpc_request_drop_backlog(call);
     }
     if (call->is_paused) {
@@ -351,18 +352,18 @@ void grpc_call_answered(struct grpc_call *call, enum grpc_code code)
 static void end_with(struct grpc_call *call, enum grpc_code code, struct slice text,
                      int http_status)
 {
-    if (call->taker != NULL) {
-        call->taker->end(call, code, text);
+    if (call->sink != NULL) {
+        call->sink->end(call, code, text);
         return;
     }
     grpc_message_encode(&call->message_text, text);
-    grpc_call_answered(call, code);
+    grpc_call_mark_finished(call, code);
     if (call->stream == NULL) {
         return;
     }
     if (call->part_count > 0) {
         headers_submit(call);
-    } else if (call->is_responded) {
+    } else if (call->has_sent_headers) {
         /* The pull has said AGAIN: trailers need no window, so they do not wait for one. */
         trailers_submit(call);
     } else if (code == GRPC_OK) {
@@ -370,7 +371,7 @@ static void end_with(struct grpc_call *call, enum grpc_code code, struct slice t
     } else {
         trailers_only_submit(call, http_status);
     }
-    grpc_conn_dirty(call->conn);
+    grpc_conn_mark_dirty(call->conn);
 }
 
 void grpc_call_fail_code(struct grpc_call *call, enum grpc_code code, const char *text)
@@ -391,20 +392,20 @@ void grpc_call_finish(struct grpc_call *call)
     end_with(call, GRPC_OK, SLICE_NULL, 200);
 }
 
-void grpc_call_refuse(struct grpc_call *call, int http_status, const struct grpc_error *e)
+void grpc_call_reject(struct grpc_call *call, int http_status, const struct grpc_error *e)
 {
     end_with(call, e->code, slice_cstr(e->text), http_status);
 }
 
 void grpc_call_abort(struct grpc_call *call, int err, enum grpc_code code, const char *text)
 {
-    if (!call->is_started || call->is_answered) {
+    if (!call->is_started || call->is_finished) {
         return;
     }
     if (call->method->on_cancel != NULL) {
         call->method->on_cancel(call, err);
     }
-    if (!call->is_answered) { /* a service may answer from inside on_cancel: harmless */
+    if (!call->is_finished) { /* a service may answer from inside on_cancel: harmless */
         grpc_call_drop_output(call);
         end_with(call, code, slice_cstr(text), 200);
     }
@@ -416,11 +417,11 @@ void grpc_call_abort(struct grpc_call *call, int err, enum grpc_code code, const
 static bool has_budget(const struct grpc_call *call)
 {
     const struct grpc_server *s = call->conn->server;
-    uint64_t max = s->opts.response_bytes_max, all = s->stats.response_bytes_queued;
-    return all < (call->conn->queued <= LIMIT_UNSENT_OWN ? max : max / 2);
+    uint64_t max = s->opts.response_bytes_max, total = s->stats.response_bytes_queued;
+    return total < (call->conn->queued <= LIMIT_UNSENT_GUARANTEED ? max : max / 2);
 }
 
-bool grpc_call_has_room(const struct grpc_call *call)
+bool grpc_call_has_capacity(const struct grpc_call *call)
 {
     return call->queued < GRPC_CALL_OUT_BYTES && call->source_count == 0 &&
            (call->queued == 0 || has_budget(call));
@@ -428,19 +429,19 @@ bool grpc_call_has_room(const struct grpc_call *call)
 
 bool grpc_call_can_send(struct grpc_call *call)
 {
-    if ((call->stream != NULL || call->taker != NULL) && grpc_call_has_room(call)) {
+    if ((call->stream != NULL || call->sink != NULL) && grpc_call_has_capacity(call)) {
         return true;
     }
     call->is_blocked = true;
     return false;
 }
 
-static void streamed(struct grpc_call *call, bool is_sent, uint64_t len)
+static void notify_streamed(struct grpc_call *call, bool is_sent, uint64_t len)
 {
     const struct grpc_server_options *o = &call->conn->server->opts;
     if (call->method->kind != GRPC_KIND_UNARY && o->on_streamed != NULL) {
         o->on_streamed(o->arg, call, is_sent, len);
-        call->brief.worked_ns = is_sent ? call->brief.worked_ns : 0;
+        call->summary.busy_ns = is_sent ? call->summary.busy_ns : 0;
     }
 }
 
@@ -448,45 +449,45 @@ void grpc_call_count_sent(struct grpc_call *call, uint64_t len)
 {
     call->stats->msg_sent++;
     call->conn->server->stats.bytes_sent += len;
-    streamed(call, true, len);
+    notify_streamed(call, true, len);
 }
 
-void grpc_call_count_taken(struct grpc_call *call, uint64_t len)
+void grpc_call_count_received(struct grpc_call *call, uint64_t len)
 {
-    struct env_lap lap = env_spent(call->conn->server->env, call->method->name);
-    call->brief.worked_ns += lap.took_ns;
-    grpc_conn_lap(call->conn, lap.now_ns);
-    streamed(call, false, len);
+    struct env_lap lap = env_record_lap(call->conn->server->env, call->method->name);
+    call->summary.busy_ns += lap.elapsed_ns;
+    grpc_conn_yield_if_due(call->conn, lap.now_ns);
+    notify_streamed(call, false, len);
 }
 
-static void push_head(struct grpc_call *call, bool is_compressed, size_t len)
+static void push_prefix(struct grpc_call *call, bool is_compressed, size_t len)
 {
-    uint8_t head[GRPC_HEAD_BYTES];
-    grpc_head_write(head, is_compressed, len);
+    uint8_t head[GRPC_PREFIX_BYTES];
+    grpc_prefix_write(head, is_compressed, len);
     push_copied(call, slice_make(head, sizeof(head)));
 }
 
 /* A gzip request gets gzip answers, if they are not large (architecture.md, Life of a range). */
 static void queue_message(struct grpc_call *call, struct slice msg)
 {
-    struct buf packed = BUF_INIT;
+    struct buf compressed = BUF_INIT;
     grpc_call_count_sent(call, msg.len);
-    if (call->head.is_gzip && msg.len <= GRPC_GZIP_MAX && grpc_gzip(&packed, msg)) {
-        push_head(call, true, packed.len);
-        push_copied(call, buf_slice(&packed));
+    if (call->headers.is_gzip && msg.len <= GRPC_GZIP_MAX && grpc_gzip(&compressed, msg)) {
+        push_prefix(call, true, compressed.len);
+        push_copied(call, buf_slice(&compressed));
     } else {
-        push_head(call, false, msg.len);
+        push_prefix(call, false, msg.len);
         push_copied(call, msg);
     }
-    buf_deinit(&packed);
+    buf_deinit(&compressed);
 }
 
 static void check_open(const struct grpc_call *call)
 {
-    ensure(call->is_started && !call->is_answered);
+    ensure(call->is_started && !call->is_finished);
 }
 
-static bool is_gone(const struct grpc_call *call)
+static bool is_stream_closed(const struct grpc_call *call)
 {
     check_open(call);
     return call->stream == NULL;
@@ -495,15 +496,15 @@ static bool is_gone(const struct grpc_call *call)
 static void flush_soon(struct grpc_call *call)
 {
     headers_submit(call);
-    grpc_conn_dirty(call->conn);
+    grpc_conn_mark_dirty(call->conn);
 }
 
 void grpc_call_send(struct grpc_call *call, struct slice msg)
 {
-    if (call->taker != NULL) {
+    if (call->sink != NULL) {
         check_open(call);
-        call->taker->send(call, &(struct grpc_part){.bytes = msg}, 1);
-    } else if (!is_gone(call)) {
+        call->sink->send(call, &(struct grpc_part){.bytes = msg}, 1);
+    } else if (!is_stream_closed(call)) {
         queue_message(call, msg);
         flush_soon(call);
     }
@@ -512,21 +513,21 @@ void grpc_call_send(struct grpc_call *call, struct slice msg)
 void grpc_call_send_parts(struct grpc_call *call, const struct grpc_part *parts, size_t count)
 {
     size_t total = 0;
-    if (call->taker != NULL) {
+    if (call->sink != NULL) {
         check_open(call);
-        call->taker->send(call, parts, count);
+        call->sink->send(call, parts, count);
         return;
     }
     for (size_t i = 0; i < count; i++) {
         total += parts[i].bytes.len;
     }
-    bool gone = is_gone(call);
-    if (!gone) {
+    bool is_closed = is_stream_closed(call);
+    if (!is_closed) {
         grpc_call_count_sent(call, total);
-        push_head(call, false, total);
+        push_prefix(call, false, total);
     }
     for (size_t i = 0; i < count; i++) {
-        if (gone) {
+        if (is_closed) {
             rcbuf_unref(parts[i].owner);
         } else if (parts[i].owner == NULL) {
             push_copied(call, parts[i].bytes);
@@ -534,72 +535,72 @@ void grpc_call_send_parts(struct grpc_call *call, const struct grpc_part *parts,
             push_ref(call, parts[i].bytes, parts[i].owner);
         }
     }
-    if (!gone) {
+    if (!is_closed) {
         flush_soon(call);
     }
 }
 
-bool grpc_answers_wait(const struct grpc_call *call)
+bool grpc_call_is_over_response_quota(const struct grpc_call *call)
 {
     const struct grpc_server *s = call->conn->server;
-    uint64_t max = s->opts.response_bytes_max, all = s->stats.response_bytes_queued;
-    if (call->share == NULL) {
-        return all >= max;
+    uint64_t max = s->opts.response_bytes_max, total = s->stats.response_bytes_queued;
+    if (call->quota == NULL) {
+        return total >= max;
     }
-    return all >= max / 4 && http_share_look(call->share, HTTP_SHARE_UNSENT) != 0;
+    return total >= max / 4 && client_quota_check(call->quota, CLIENT_QUOTA_UNSENT_BYTES) != 0;
 }
 
-bool grpc_answers_lag(const struct grpc_call *call)
+bool grpc_call_has_response_backlog(const struct grpc_call *call)
 {
-    return call->conn->queued >= LIMIT_UNSENT_READY;
+    return call->conn->queued >= LIMIT_UNSENT_BACKPRESSURE;
 }
 
-static void answered_ok(struct grpc_call *call)
+static void finish_ok(struct grpc_call *call)
 {
-    if (call->taker != NULL) {
-        call->taker->end(call, GRPC_OK, SLICE_NULL);
+    if (call->sink != NULL) {
+        call->sink->end(call, GRPC_OK, SLICE_NULL);
     } else {
-        grpc_call_answered(call, GRPC_OK);
+        grpc_call_mark_finished(call, GRPC_OK);
     }
 }
 
 void grpc_call_finish_unary(struct grpc_call *call, struct slice msg)
 {
-    call->brief.answer_len = msg.len;
+    call->summary.response_len = msg.len;
     grpc_call_send(call, msg);
-    answered_ok(call);
+    finish_ok(call);
 }
 
 void grpc_call_finish_unary_rc(struct grpc_call *call, struct rcbuf *msg)
 {
     struct slice s = rcbuf_slice(msg);
-    if (call->taker != NULL || is_gone(call) || s.len < GRPC_REF_MIN ||
-        (call->head.is_gzip && s.len <= GRPC_GZIP_MAX)) {
+    if (call->sink != NULL || is_stream_closed(call) || s.len < GRPC_REF_MIN ||
+        (call->headers.is_gzip && s.len <= GRPC_GZIP_MAX)) {
         grpc_call_finish_unary(call, s);
         rcbuf_unref(msg);
         return;
     }
-    call->brief.answer_len = s.len;
+    call->summary.response_len = s.len;
     grpc_call_send_parts(call, &(struct grpc_part){s, msg}, 1);
-    grpc_call_answered(call, GRPC_OK);
+    grpc_call_mark_finished(call, GRPC_OK);
 }
 
 /* ---- sources ---- */
 
 void grpc_call_send_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src)
 {
-    if (call->taker != NULL) {
+    if (call->sink != NULL) {
         check_open(call);
-        call->taker->source(call, total_len, src);
+        call->sink->source(call, total_len, src);
         return;
     }
-    if (is_gone(call)) {
+    if (is_stream_closed(call)) {
         src->ops->close(src);
         return;
     }
     ensure(total_len <= LIMIT_RESPONSE_BYTES);
     grpc_call_count_sent(call, total_len);
-    push_head(call, false, (size_t)total_len);
+    push_prefix(call, false, (size_t)total_len);
     if (total_len == 0) {
         src->ops->close(src);
     } else {
@@ -620,32 +621,32 @@ void grpc_call_respond_source(struct grpc_call *call, uint64_t total_len, struct
         grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED, text);
         return;
     }
-    call->brief.answer_len = total_len;
+    call->summary.response_len = total_len;
     grpc_call_send_source(call, total_len, src);
-    answered_ok(call);
+    finish_ok(call);
 }
 
 void grpc_call_resume(struct grpc_call *call)
 {
-    if (call->taker != NULL) {
-        call->taker->resume(call);
+    if (call->sink != NULL) {
+        call->sink->resume(call);
         return;
     }
     call->is_resumed = true;
-    call->source_waits = false;
+    call->is_source_waiting = false;
     if (call->stream != NULL) {
         h2_stream_resume(call->stream);
-        grpc_conn_dirty(call->conn);
+        grpc_conn_mark_dirty(call->conn);
     }
 }
 
 void grpc_call_expire(struct grpc_call *call)
 {
-    if (call->taker != NULL) {
-        call->taker->resume(call);
+    if (call->sink != NULL) {
+        call->sink->resume(call);
     } else if (call->stream != NULL) {
-        stream_broken(call);
-        grpc_conn_dirty(call->conn);
+        reset_stream(call);
+        grpc_conn_mark_dirty(call->conn);
     }
 }
 
@@ -653,7 +654,7 @@ void grpc_call_expire(struct grpc_call *call)
 
 struct rcbuf *grpc_call_take_message(struct grpc_call *call)
 {
-    return grpc_deframer_take(&call->deframer, call->message);
+    return grpc_deframer_ref_message(&call->deframer, call->message);
 }
 
 void grpc_call_pause(struct grpc_call *call)
@@ -663,10 +664,10 @@ void grpc_call_pause(struct grpc_call *call)
 
 void grpc_call_unpause(struct grpc_call *call)
 {
-    if (call->is_paused && call->taker != NULL) {
-        call->taker->unpause(call);
+    if (call->is_paused && call->sink != NULL) {
+        call->sink->unpause(call);
     } else if (call->is_paused) {
         call->is_paused = false;
-        grpc_request_process_held(call);
+        grpc_request_process_backlog(call);
     }
 }

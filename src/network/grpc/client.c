@@ -39,7 +39,7 @@ struct grpc_client {
     struct grpc_deadlines deadlines;
     uint64_t sends; /* times grpc_client_send ran */
     bool is_dirty;
-    bool is_inside;
+    bool is_in_session;
     bool is_going_away;
     uint64_t last_recv_ms;
     uint64_t ping_sent_ms;
@@ -55,8 +55,8 @@ struct grpc_client_call {
     struct grpc_deadline_node deadline;
     struct grpc_deframer deframer;
     struct buf out;
-    size_t out_at;
-    struct buf held; /* paused: received, not looked at */
+    size_t out_offset;
+    struct buf backlog; /* paused: received, not looked at */
     size_t unconsumed;
     struct buf message; /* grpc-message, decoded */
     int http_status;
@@ -67,9 +67,9 @@ struct grpc_client_call {
     uint64_t sends_at_start;
 };
 
-static void dirty(struct grpc_client *c)
+static void mark_dirty(struct grpc_client *c)
 {
-    if (!c->is_dirty && !c->is_inside) {
+    if (!c->is_dirty && !c->is_in_session) {
         c->is_dirty = true;
         c->ops->on_want_write(c->arg);
     }
@@ -79,19 +79,19 @@ static void dirty(struct grpc_client *c)
 
 static void call_free(struct grpc_client_call *call)
 {
-    ensure(call->is_done && !heap_has(&call->deadline.heap));
+    ensure(call->is_done && !heap_contains(&call->deadline.heap));
     grpc_deframer_deinit(&call->deframer);
     buf_deinit(&call->out);
-    buf_deinit(&call->held);
+    buf_deinit(&call->backlog);
     buf_deinit(&call->message);
     pool_free(call->client->pool, call);
 }
 
 static void out_drop(struct grpc_client_call *call)
 {
-    call->client->queued -= call->out.len - call->out_at;
+    call->client->queued -= call->out.len - call->out_offset;
     buf_clear(&call->out);
-    call->out_at = 0;
+    call->out_offset = 0;
 }
 
 /* The user forgets the call with this; the memory stays while the stream does. */
@@ -113,21 +113,21 @@ static void call_done(struct grpc_client_call *call, enum grpc_code code, struct
 }
 
 /* Ends the call from our side, stream and all. */
-static void call_kill(struct grpc_client_call *call, enum grpc_code code, const char *text)
+static void call_abort(struct grpc_client_call *call, enum grpc_code code, const char *text)
 {
     struct grpc_client *c = call->client;
     struct h2_stream *st = call->stream;
     call_done(call, code, slice_cstr(text), c->sends > call->sends_at_start);
     if (st != NULL) {
         h2_stream_reset(st, H2_CANCEL);
-        dirty(c);
+        mark_dirty(c);
     } else if (!call->is_parsing) {
         call_free(call);
     }
 }
 
 /* on_done follows from the loop, not from inside the call that finds the failure. */
-static void fail_soon(struct grpc_client_call *call, enum grpc_code code, const char *text)
+static void fail_deferred(struct grpc_client_call *call, enum grpc_code code, const char *text)
 {
     struct grpc_client *c = call->client;
     call->is_failing = true;
@@ -144,9 +144,9 @@ static void deadline_due(void *arg, struct grpc_deadline_node *node)
     struct grpc_client_call *call = container_of(node, struct grpc_client_call, deadline);
     if (call->is_failing) {
         buf_append_byte(&call->message, 0);
-        call_kill(call, call->code, (const char *)call->message.data);
+        call_abort(call, call->code, (const char *)call->message.data);
     } else {
-        call_kill(call, GRPC_DEADLINE_EXCEEDED, err_text(ERR_RPC_CONTEXT_DEADLINE));
+        call_abort(call, GRPC_DEADLINE_EXCEEDED, err_text(ERR_RPC_CONTEXT_DEADLINE));
     }
 }
 
@@ -185,7 +185,7 @@ static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
     (void)is_end;
 }
 
-static bool takes_messages(const struct grpc_client_call *call)
+static bool accepts_messages(const struct grpc_client_call *call)
 {
     return !call->is_done && !call->is_paused;
 }
@@ -193,12 +193,12 @@ static bool takes_messages(const struct grpc_client_call *call)
 static struct slice parse(struct grpc_client_call *call, struct slice in)
 {
     call->is_parsing = true;
-    while (in.len > 0 && takes_messages(call)) {
+    while (in.len > 0 && accepts_messages(call)) {
         struct slice msg;
         struct grpc_error e;
         enum grpc_deframe r = grpc_deframer_next(&call->deframer, &in, &msg, &e);
         if (r == GRPC_DEFRAME_ERROR) {
-            call_kill(call, e.code, e.text);
+            call_abort(call, e.code, e.text);
             break;
         }
         if (r == GRPC_DEFRAME_MESSAGE && call->ops->on_message != NULL) {
@@ -214,19 +214,19 @@ static void consume(struct grpc_client_call *call)
     if (call->stream != NULL && call->unconsumed > 0) {
         h2_stream_consume(call->stream, call->unconsumed);
         call->unconsumed = 0;
-        dirty(call->client);
+        mark_dirty(call->client);
     }
 }
 
 /* The stream's end, in order behind all messages. */
 static void finish(struct grpc_client_call *call)
 {
-    if (!call->is_ended || !takes_messages(call) || call->held.len > 0) {
+    if (!call->is_ended || !accepts_messages(call) || call->backlog.len > 0) {
         return;
     }
     struct grpc_client *c = call->client;
     struct h2_stream *st = call->stream;
-    bool is_open = !call->is_half_closed || call->out.len > call->out_at;
+    bool is_open = !call->is_half_closed || call->out.len > call->out_offset;
     if (call->has_status) {
         call_done(call, call->code, buf_slice(&call->message), true);
     } else if (call->http_status != 200) {
@@ -240,7 +240,7 @@ static void finish(struct grpc_client_call *call)
     }
     if (st != NULL && is_open) {
         h2_stream_reset(st, H2_CANCEL);
-        dirty(c);
+        mark_dirty(c);
     }
 }
 
@@ -249,14 +249,14 @@ static void on_data(void *user, struct h2_stream *st, struct slice bytes)
     (void)st;
     struct grpc_client_call *call = user;
     call->unconsumed += bytes.len;
-    if (call->held.len > 0 || (call->is_paused && !call->is_done)) {
-        buf_append_slice(&call->held, bytes); /* bounded by the stream's window */
+    if (call->backlog.len > 0 || (call->is_paused && !call->is_done)) {
+        buf_append_slice(&call->backlog, bytes); /* bounded by the stream's window */
         return;
     }
     /* An answer that is no gRPC (a page): its body is of no use. */
     struct slice rest = call->http_status == 200 ? parse(call, bytes) : SLICE_NULL;
-    buf_append_slice(&call->held, rest);
-    if (call->held.len == 0) {
+    buf_append_slice(&call->backlog, rest);
+    if (call->backlog.len == 0) {
         consume(call);
     }
 }
@@ -320,16 +320,16 @@ static enum h2_pull on_pull(void *user, struct h2_stream *st, struct h2_sink *si
 {
     (void)st;
     struct grpc_client_call *call = user;
-    size_t have = call->out.len - call->out_at;
-    size_t n = have < sink->max ? have : sink->max;
-    h2_sink_append(sink, slice_make(call->out.data + call->out_at, n));
-    call->out_at += n;
+    size_t available = call->out.len - call->out_offset;
+    size_t n = available < sink->max ? available : sink->max;
+    h2_sink_append(sink, slice_make(call->out.data + call->out_offset, n));
+    call->out_offset += n;
     call->client->queued -= n;
-    if (n < have) {
+    if (n < available) {
         return H2_PULL_MORE;
     }
     buf_clear(&call->out);
-    call->out_at = 0;
+    call->out_offset = 0;
     if (call->is_half_closed) {
         return H2_PULL_END;
     }
@@ -378,25 +378,25 @@ static int request_submit(struct grpc_client_call *call,
 {
     struct h2_header h[CLIENT_HEADERS_MAX];
     char timeout[GRPC_TIMEOUT_BYTES];
-    struct buf coded = BUF_INIT;
+    struct buf encoded = BUF_INIT;
     size_t n = headers_fixed(call->client, opts, timeout, h);
     ensure(opts->metadata_count <= CLIENT_HEADERS_MAX - n);
     for (size_t i = 0; i < opts->metadata_count; i++) { /* reserve: slices must not move */
-        buf_reserve(&coded, coded.len + opts->metadata[i].value.len * 2 + 8);
-        coded.len += is_binary(opts->metadata[i].name) ? opts->metadata[i].value.len * 2 + 8 : 0;
+        buf_reserve(&encoded, encoded.len + opts->metadata[i].value.len * 2 + 8);
+        encoded.len += is_binary(opts->metadata[i].name) ? opts->metadata[i].value.len * 2 + 8 : 0;
     }
-    buf_clear(&coded);
+    buf_clear(&encoded);
     for (size_t i = 0; i < opts->metadata_count; i++) {
         struct grpc_metadata m = opts->metadata[i];
         if (is_binary(m.name)) {
-            size_t at = coded.len;
-            base64_put(&coded, m.value, BASE64_RAW);
-            m.value = slice_make(coded.data + at, coded.len - at);
+            size_t at = encoded.len;
+            base64_encode(&encoded, m.value, BASE64_RAW);
+            m.value = slice_make(encoded.data + at, encoded.len - at);
         }
         h[n++] = (struct h2_header){m.name, m.value, false};
     }
     int err = h2_session_request(call->client->h2, h, n, true, &stream_ops, call, &call->stream);
-    buf_deinit(&coded);
+    buf_deinit(&encoded);
     return err;
 }
 
@@ -415,13 +415,13 @@ struct grpc_client_call *grpc_client_start(struct grpc_client *c,
     list_push_back(&c->calls, &call->node);
     c->call_count++;
     if (c->is_going_away || request_submit(call, opts) != 0) {
-        fail_soon(call, GRPC_UNAVAILABLE, "grpc: the client connection is closing");
+        fail_deferred(call, GRPC_UNAVAILABLE, "grpc: the client connection is closing");
         return call;
     }
     if (opts->timeout_ms != 0) {
         grpc_deadlines_add(&c->deadlines, &call->deadline, env_mono_ms(c->env) + opts->timeout_ms);
     }
-    dirty(c);
+    mark_dirty(c);
     return call;
 }
 
@@ -443,19 +443,19 @@ void grpc_client_call_send(struct grpc_client_call *call, struct slice msg)
         char text[96];
         snprintf(text, sizeof(text), "trying to send message larger than max (%zu vs. %zu)",
                  msg.len, c->opts.send_bytes_max);
-        fail_soon(call, GRPC_RESOURCE_EXHAUSTED, text);
+        fail_deferred(call, GRPC_RESOURCE_EXHAUSTED, text);
     }
     if (call->is_failing) {
         return;
     }
-    uint8_t head[GRPC_HEAD_BYTES];
-    grpc_head_write(head, false, msg.len);
+    uint8_t head[GRPC_PREFIX_BYTES];
+    grpc_prefix_write(head, false, msg.len);
     buf_append(&call->out, head, sizeof(head));
     buf_append_slice(&call->out, msg);
     c->queued += sizeof(head) + msg.len;
     if (call->stream != NULL) {
         h2_stream_resume(call->stream);
-        dirty(c);
+        mark_dirty(c);
     }
 }
 
@@ -464,18 +464,18 @@ void grpc_client_call_half_close(struct grpc_client_call *call)
     call->is_half_closed = true;
     if (call->stream != NULL && !call->is_failing) {
         h2_stream_resume(call->stream);
-        dirty(call->client);
+        mark_dirty(call->client);
     }
 }
 
 void grpc_client_call_cancel(struct grpc_client_call *call)
 {
-    call_kill(call, GRPC_CANCELLED, err_text(ERR_RPC_CONTEXT_CANCELED));
+    call_abort(call, GRPC_CANCELLED, err_text(ERR_RPC_CONTEXT_CANCELED));
 }
 
 size_t grpc_client_call_queued(const struct grpc_client_call *call)
 {
-    return call->out.len - call->out_at;
+    return call->out.len - call->out_offset;
 }
 
 void grpc_client_call_pause(struct grpc_client_call *call)
@@ -489,13 +489,13 @@ void grpc_client_call_unpause(struct grpc_client_call *call)
     if (call->is_parsing) {
         return;
     }
-    struct buf held = call->held;
-    buf_init(&call->held);
-    struct slice rest = parse(call, buf_slice(&held));
-    buf_append_slice(&call->held, rest);
-    buf_deinit(&held);
+    struct buf backlog = call->backlog;
+    buf_init(&call->backlog);
+    struct slice rest = parse(call, buf_slice(&backlog));
+    buf_append_slice(&call->backlog, rest);
+    buf_deinit(&backlog);
     bool was_closed = call->stream == NULL && !call->is_failing;
-    if (call->held.len == 0 && !call->is_done) {
+    if (call->backlog.len == 0 && !call->is_done) {
         consume(call);
         finish(call);
     }
@@ -562,12 +562,12 @@ void grpc_client_destroy(struct grpc_client *c, const char *text)
     if (c == NULL) {
         return;
     }
-    ensure(!c->is_inside);
-    c->is_inside = true;
+    ensure(!c->is_in_session);
+    c->is_in_session = true;
     while (!list_is_empty(&c->calls)) {
         struct grpc_client_call *call =
             LIST_ENTRY(list_first(&c->calls), struct grpc_client_call, node);
-        call_kill(call, GRPC_UNAVAILABLE, text);
+        call_abort(call, GRPC_UNAVAILABLE, text);
     }
     h2_session_destroy(c->h2);
     grpc_deadlines_deinit(&c->deadlines);
@@ -581,16 +581,16 @@ void grpc_client_destroy(struct grpc_client *c, const char *text)
 int grpc_client_recv(struct grpc_client *c, struct slice bytes)
 {
     c->last_recv_ms = env_mono_ms(c->env);
-    c->is_inside = true;
+    c->is_in_session = true;
     int err = h2_session_recv(c->h2, bytes, c->last_recv_ms);
-    c->is_inside = false;
+    c->is_in_session = false;
     if (h2_session_wants_write(c->h2) || h2_session_is_done(c->h2)) {
-        dirty(c);
+        mark_dirty(c);
     }
     return err;
 }
 
-static void tell_writable(struct grpc_client *c)
+static void notify_writable(struct grpc_client *c)
 {
     while (!list_is_empty(&c->ready)) {
         struct list_node *n = list_first(&c->ready);
@@ -603,11 +603,11 @@ static void tell_writable(struct grpc_client *c)
 int grpc_client_send(struct grpc_client *c, struct http_out *out, size_t max)
 {
     c->sends++;
-    c->is_inside = true;
+    c->is_in_session = true;
     int err = h2_session_send(c->h2, out, max);
-    c->is_inside = false;
+    c->is_in_session = false;
     c->is_dirty = false;
-    tell_writable(c);
+    notify_writable(c);
     return err;
 }
 
@@ -638,15 +638,15 @@ uint64_t grpc_client_tick(struct grpc_client *c, uint64_t now_ms)
         uint64_t due = c->ping_sent_ms + o->ping_timeout_ms;
         return now_ms >= due ? 0 : due;
     }
-    bool may = o->ping_without_stream || c->call_count > 0;
+    bool may_ping = o->ping_without_stream || c->call_count > 0;
     if (now_ms - c->last_recv_ms < o->ping_interval_ms) {
         return c->last_recv_ms + o->ping_interval_ms;
     }
-    if (!may) {
+    if (!may_ping) {
         return now_ms + o->ping_interval_ms;
     }
     h2_session_ping(c->h2, opaque);
     c->ping_sent_ms = now_ms;
-    dirty(c);
+    mark_dirty(c);
     return now_ms + o->ping_timeout_ms;
 }

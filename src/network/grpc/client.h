@@ -14,7 +14,7 @@
 
 #include "base/err.h"
 #include "env/env.h"
-#include "http/out.h"
+#include "http/output.h"
 #include "base/pool.h"
 
 struct grpc_client;

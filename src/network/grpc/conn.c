@@ -5,16 +5,16 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "grpc/call_private.h"
+#include "grpc/internal.h"
 
 static const uint8_t drain_ping[8] = {1, 6, 1, 8, 0, 3, 3, 9};
 static const uint8_t keepalive_ping[8] = {0, 0, 0, 0, 0, 0, 0, 1};
 
 enum { GRPC_CONN_WINDOW = 1 << 20 };
 
-void grpc_conn_dirty(struct grpc_conn *c)
+void grpc_conn_mark_dirty(struct grpc_conn *c)
 {
-    if (!c->is_dirty && !c->is_inside) {
+    if (!c->is_dirty && !c->is_in_session) {
         c->is_dirty = true;
         c->ops->on_want_write(c->arg);
     }
@@ -23,20 +23,20 @@ void grpc_conn_dirty(struct grpc_conn *c)
 static void on_begin(void *arg, struct h2_stream *st)
 {
     struct grpc_conn *c = arg;
-    struct grpc_call *call = grpc_server_call_get(c->server);
+    struct grpc_call *call = grpc_server_call_acquire(c->server);
     call->conn = c;
     call->stream = st;
     call->peer = c->peer;
-    call->share = c->share;
-    c->called_ms = c->now_ms == 0 ? 1 : c->now_ms;
+    call->quota = c->quota;
+    c->last_call_ms = c->now_ms == 0 ? 1 : c->now_ms;
     h2_stream_set_ops(st, &grpc_request_ops, call);
-    grpc_stall_watch(call);
+    grpc_idle_timeout_start(call);
 }
 
 /* ---- pings ---- */
 
 /* grpc-go's policy: a ping too soon after the last is a strike, unless data was sent between. */
-static void ping_judge(struct grpc_conn *c)
+static void enforce_ping_policy(struct grpc_conn *c)
 {
     uint64_t last = c->last_ping_ms;
     c->last_ping_ms = c->now_ms == 0 ? 1 : c->now_ms;
@@ -59,7 +59,7 @@ static void on_ping(void *arg, bool is_ack, const uint8_t opaque[8])
     struct grpc_conn *c = arg;
     if (!is_ack) {
         if (!c->is_mixed) {
-            ping_judge(c);
+            enforce_ping_policy(c);
         }
         return;
     }
@@ -86,7 +86,7 @@ uint64_t grpc_conn_tick(struct grpc_conn *c, uint64_t now_ms)
     }
     h2_session_ping(c->h2, keepalive_ping);
     c->ping_sent_ms = now_ms;
-    grpc_conn_dirty(c);
+    grpc_conn_mark_dirty(c);
     return now_ms + o->ping_timeout_ms;
 }
 
@@ -98,7 +98,7 @@ void grpc_conn_drain(struct grpc_conn *c)
     c->drain = DRAIN_NOTICE;
     h2_session_shutdown_notice(c->h2, SLICE_LIT("graceful_stop"));
     h2_session_ping(c->h2, drain_ping);
-    grpc_conn_dirty(c);
+    grpc_conn_mark_dirty(c);
 }
 
 bool grpc_conn_is_drained(const struct grpc_conn *c)
@@ -111,7 +111,7 @@ void grpc_conn_drain_end(struct grpc_conn *c)
     if (c->drain == DRAIN_NOTICE) {
         c->drain = DRAIN_FINAL;
         h2_session_goaway(c->h2, H2_NO_ERROR, SLICE_NULL);
-        grpc_conn_dirty(c);
+        grpc_conn_mark_dirty(c);
     }
 }
 
@@ -130,7 +130,7 @@ static struct h2_options h2_options_of(const struct grpc_conn *c)
         .max_concurrent_streams = c->server->opts.max_concurrent_streams,
         .conn_window = GRPC_CONN_WINDOW,
         .header_list_max = LIMIT_HEADER_LIST_BYTES,
-        .share = c->share,
+        .quota = c->quota,
         .streams_max = c->server->opts.max_concurrent_streams,
     };
     if (c->is_mixed) {
@@ -151,13 +151,13 @@ int grpc_conn_create(struct grpc_server *s, const struct grpc_conn_options *opts
     c->ops = ops;
     c->arg = arg;
     c->is_mixed = opts->is_mixed;
-    c->share = opts->share;
-    c->until_ns = UINT64_MAX;
+    c->quota = opts->quota;
+    c->yield_at_ns = UINT64_MAX;
     list_init(&c->ready);
-    list_init(&c->held);
-    list_init(&c->thirsty);
-    list_init(&c->packed);
-    list_node_init(&c->packed_node);
+    list_init(&c->partial_calls);
+    list_init(&c->window_waiters);
+    list_init(&c->decompress_queue);
+    list_node_init(&c->decompress_node);
     struct h2_options o = h2_options_of(c);
     int err = h2_session_create(&o, s->pool, &session_ops, c, &c->h2);
     if (err != 0) {
@@ -170,12 +170,12 @@ int grpc_conn_create(struct grpc_server *s, const struct grpc_conn_options *opts
     return 0;
 }
 
-bool grpc_conn_end_some(struct grpc_conn *c, size_t max)
+bool grpc_conn_cancel_calls(struct grpc_conn *c, size_t max)
 {
-    ensure(!c->is_inside);
-    c->is_inside = true; /* nothing is to be sent any more */
+    ensure(!c->is_in_session);
+    c->is_in_session = true; /* nothing is to be sent any more */
     h2_session_end_streams(c->h2, max);
-    c->is_inside = false;
+    c->is_in_session = false;
     return h2_session_stream_count(c->h2) == 0;
 }
 
@@ -184,12 +184,12 @@ void grpc_conn_destroy(struct grpc_conn *c)
     if (c == NULL) {
         return;
     }
-    ensure(!c->is_inside);
-    c->is_inside = true; /* nothing is to be sent any more */
+    ensure(!c->is_in_session);
+    c->is_in_session = true; /* nothing is to be sent any more */
     h2_session_destroy(c->h2);
-    ensure(list_is_empty(&c->ready) && list_is_empty(&c->held) && c->held_bytes == 0);
-    ensure(list_is_empty(&c->packed) && list_is_empty(&c->thirsty));
-    buf_deinit(&c->head.meta);
+    ensure(list_is_empty(&c->ready) && list_is_empty(&c->partial_calls) && c->partial_bytes == 0);
+    ensure(list_is_empty(&c->decompress_queue) && list_is_empty(&c->window_waiters));
+    buf_deinit(&c->headers.meta);
     mem_free(c->peer);
     mem_free(c->common_name);
     mem_free(c);
@@ -198,60 +198,61 @@ void grpc_conn_destroy(struct grpc_conn *c)
 /* ---- bytes ---- */
 
 /* For so long in a turn: requests of some bytes each may be long work. */
-static void recv_begins(struct grpc_conn *c)
+static void recv_begin(struct grpc_conn *c)
 {
     c->now_ns = c->server->env->clock->ops->mono_ns(c->server->env->clock);
     c->now_ms = c->now_ns / 1000000;
     c->last_recv_ms = c->now_ms;
-    c->until_ns = (c->now_ms + LIMIT_LOOP_TURN_MS) * 1000000;
-    c->is_inside = true;
+    c->yield_at_ns = (c->now_ms + LIMIT_LOOP_ITERATION_MS) * 1000000;
+    c->is_in_session = true;
 }
 
-static void recv_ends(struct grpc_conn *c)
+static void recv_end(struct grpc_conn *c)
 {
-    c->is_inside = false;
-    c->until_ns = UINT64_MAX;
-    if (h2_session_wants_write(c->h2) || h2_session_is_done(c->h2) || h2_session_has_rest(c->h2)) {
-        grpc_conn_dirty(c);
+    c->is_in_session = false;
+    c->yield_at_ns = UINT64_MAX;
+    if (h2_session_wants_write(c->h2) || h2_session_is_done(c->h2) ||
+        h2_session_has_pending_input(c->h2)) {
+        grpc_conn_mark_dirty(c);
     }
 }
 
 int grpc_conn_recv(struct grpc_conn *c, struct slice bytes)
 {
-    recv_begins(c);
+    recv_begin(c);
     int err = h2_session_recv(c->h2, bytes, c->now_ms);
-    recv_ends(c);
+    recv_end(c);
     return err;
 }
 
-bool grpc_conn_has_rest(const struct grpc_conn *c)
+bool grpc_conn_has_pending_input(const struct grpc_conn *c)
 {
-    return h2_session_has_rest(c->h2);
+    return h2_session_has_pending_input(c->h2);
 }
 
-int grpc_conn_go_on(struct grpc_conn *c)
+int grpc_conn_resume(struct grpc_conn *c)
 {
-    recv_begins(c);
-    int err = h2_session_go_on(c->h2, c->now_ms);
-    recv_ends(c);
+    recv_begin(c);
+    int err = h2_session_resume(c->h2, c->now_ms);
+    recv_end(c);
     return err;
 }
 
 /* on_writable of the calls that have room again, outside the session. */
-static void tell_writable(struct grpc_conn *c)
+static void notify_writable(struct grpc_conn *c)
 {
-    struct list now;
-    list_init(&now);
+    struct list batch;
+    list_init(&batch);
     while (!list_is_empty(&c->ready)) { /* a call that blocks again waits for the next send */
         struct list_node *n = list_first(&c->ready);
         list_remove(n);
-        list_push_back(&now, n);
+        list_push_back(&batch, n);
     }
-    while (!list_is_empty(&now)) {
-        struct list_node *n = list_first(&now);
+    while (!list_is_empty(&batch)) {
+        struct list_node *n = list_first(&batch);
         struct grpc_call *call = LIST_ENTRY(n, struct grpc_call, ready_node);
         list_remove(n);
-        if (call->is_answered || !call->is_blocked) {
+        if (call->is_finished || !call->is_blocked) {
             continue;
         }
         call->is_blocked = false;
@@ -263,11 +264,11 @@ static void tell_writable(struct grpc_conn *c)
 
 int grpc_conn_send(struct grpc_conn *c, struct http_out *out, size_t max)
 {
-    c->is_inside = true;
+    c->is_in_session = true;
     int err = h2_session_send(c->h2, out, max);
-    c->is_inside = false;
+    c->is_in_session = false;
     c->is_dirty = false;
-    tell_writable(c);
+    notify_writable(c);
     return err;
 }
 
@@ -276,14 +277,14 @@ bool grpc_conn_is_done(const struct grpc_conn *c)
     return h2_session_is_done(c->h2);
 }
 
-size_t grpc_conn_held_bytes(const struct grpc_conn *c)
+size_t grpc_conn_partial_bytes(const struct grpc_conn *c)
 {
-    return c->held_bytes;
+    return c->partial_bytes;
 }
 
-uint64_t grpc_conn_called_ms(const struct grpc_conn *c)
+uint64_t grpc_conn_last_call_ms(const struct grpc_conn *c)
 {
-    return c->called_ms;
+    return c->last_call_ms;
 }
 
 size_t grpc_conn_stream_count(const struct grpc_conn *c)
@@ -296,7 +297,7 @@ size_t grpc_conn_control_bytes(const struct grpc_conn *c)
     return h2_session_control_bytes(c->h2);
 }
 
-void grpc_conn_spent(struct grpc_conn *c, const char *what)
+void grpc_conn_account_time(struct grpc_conn *c, const char *label)
 {
-    grpc_conn_lap(c, env_spent(c->server->env, what).now_ns);
+    grpc_conn_yield_if_due(c, env_record_lap(c->server->env, label).now_ns);
 }

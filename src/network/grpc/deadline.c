@@ -42,7 +42,7 @@ static void arm(struct grpc_deadlines *d)
 
 void grpc_deadlines_add(struct grpc_deadlines *d, struct grpc_deadline_node *node, uint64_t at_ms)
 {
-    ensure(!heap_has(&node->heap));
+    ensure(!heap_contains(&node->heap));
     node->at_ms = at_ms == 0 ? 1 : at_ms;
     heap_put(&d->heap, &node->heap, node->at_ms, 0);
     arm(d);

@@ -36,7 +36,7 @@
 
 struct grpc_call;
 struct grpc_server;
-struct http_share;
+struct client_quota;
 
 enum grpc_kind {
     GRPC_KIND_UNARY,
@@ -48,8 +48,8 @@ enum grpc_kind {
 enum {
     GRPC_CALL_USER_BYTES = 96,       /* of the service, in the call itself, zeroed at the start */
     GRPC_CALL_OUT_BYTES = 256 << 10, /* soft bound of what one stream queues */
-    GRPC_BRIEF_BYTES = 160,
-    GRPC_MARKS = 3,
+    GRPC_SUMMARY_BYTES = 160,
+    GRPC_CONN_HOOK_SLOTS = 3,
 };
 
 /* One method. NULL functions are allowed where not marked. */
@@ -96,9 +96,9 @@ bool grpc_call_metadata_each(const struct grpc_call *call, size_t *cursor, struc
 uint64_t grpc_call_deadline_ms(const struct grpc_call *call);
 /* The client's address, as env_conn's peer_name. */
 const char *grpc_call_peer(const struct grpc_call *call);
-/* Of its connection (http/share.h), for what a service holds for it; may be NULL.  What is taken is
+/* Of its connection (http/client_quota.h), for what a service holds for it; may be NULL.  What is taken is
  * given back before the call ends. */
-struct http_share *grpc_call_share(const struct grpc_call *call);
+struct client_quota *grpc_call_quota(const struct grpc_call *call);
 /* Charges `bytes` to the client until the call is answered, for memory that the service is about to
  * allocate for it. Returns false, and charges nothing, if the client is over its share already. So one
  * request of any size is admitted. Thread: main loop. */
@@ -106,22 +106,22 @@ MUST_USE bool grpc_call_reserve(struct grpc_call *call, uint64_t bytes);
 /* Common name of the verified client certificate, "" where it has none; NULL without TLS. */
 const char *grpc_call_peer_common_name(const struct grpc_call *call);
 /* What a unary call asked for and got, for logs and counts. */
-struct grpc_brief {
+struct grpc_summary {
     size_t request_len;
-    uint64_t answer_len;
-    uint64_t worked_ns; /* of the main loop's time, as far as it was spent on this call alone */
-    uint64_t end_ns;    /* it was answered */
-    size_t head_len;
-    uint8_t head[GRPC_BRIEF_BYTES]; /* the request's first bytes */
+    uint64_t response_len;
+    uint64_t busy_ns; /* of the main loop's time, as far as it was spent on this call alone */
+    uint64_t end_ns;  /* it was answered */
+    size_t prefix_len;
+    uint8_t prefix[GRPC_SUMMARY_BYTES]; /* the request's first bytes */
 };
-const struct grpc_brief *grpc_call_brief(const struct grpc_call *call);
-/* GRPC_MARKS numbers that the server's hooks keep with its connection, 0 at first; NULL: it has no
+const struct grpc_summary *grpc_call_summary(const struct grpc_call *call);
+/* GRPC_CONN_HOOK_SLOTS numbers that the server's hooks keep with its connection, 0 at first; NULL: it has no
  * connection of its own. */
-uint64_t *grpc_call_marks(const struct grpc_call *call);
+uint64_t *grpc_call_conn_hook_state(const struct grpc_call *call);
 /* The hooks' own, for this call: NULL at first, and again when on_handled returns. */
-void **grpc_call_note(struct grpc_call *call);
+void **grpc_call_hook_data(struct grpc_call *call);
 /* What an answered call was told, as grpc-message is written; empty: nothing. */
-struct slice grpc_call_message(const struct grpc_call *call);
+struct slice grpc_call_status_message(const struct grpc_call *call);
 /* Inside on_message only: the message counted, without a copy when it had to be gathered anyway.
  * The caller owns one reference. */
 struct rcbuf *grpc_call_take_message(struct grpc_call *call);
@@ -131,13 +131,13 @@ void grpc_call_unpause(struct grpc_call *call);
 
 /* ---- answers ---- */
 
-enum { GRPC_ANSWER_SMALL = 64 << 10, GRPC_ANSWER_TINY = 2 << 10 };
+enum { GRPC_RESPONSE_SMALL = 64 << 10, GRPC_RESPONSE_TINY = 2 << 10 };
 /* Answers that wait for this client have used up its part of LIMIT_RESPONSE_BUFFER_BYTES: a request
- * for one above GRPC_ANSWER_SMALL, or GRPC_ANSWER_TINY if they lag, is to be refused before
+ * for one above GRPC_RESPONSE_SMALL, or GRPC_RESPONSE_TINY if they lag, is to be refused before
  * anything is done for it.  What was done is always told: no answer is refused. */
-bool grpc_answers_wait(const struct grpc_call *call);
+bool grpc_call_is_over_response_quota(const struct grpc_call *call);
 /* On its connection so much waits already that an answer should be a source, if it can. */
-bool grpc_answers_lag(const struct grpc_call *call);
+bool grpc_call_has_response_backlog(const struct grpc_call *call);
 
 /* The hot path: one message and status OK. */
 void grpc_call_finish_unary(struct grpc_call *call, struct slice msg);
@@ -228,14 +228,14 @@ static inline uint64_t grpc_name_bit(struct slice name)
     return name.len == 0 ? 1 : UINT64_C(1) << ((name.data[0] + name.len) % 64);
 }
 
-uint64_t grpc_call_names(const struct grpc_call *call);
+uint64_t grpc_call_name_bits(const struct grpc_call *call);
 struct slice grpc_call_metadata_find(const struct grpc_call *call, struct slice name);
 
 static inline struct slice grpc_call_metadata(const struct grpc_call *call, const char *name)
 {
     struct slice s = slice_cstr(name);
-    bool may_be_there = (grpc_call_names(call) & grpc_name_bit(s)) != 0;
-    return may_be_there ? grpc_call_metadata_find(call, s) : SLICE_NULL;
+    bool may_exist = (grpc_call_name_bits(call) & grpc_name_bit(s)) != 0;
+    return may_exist ? grpc_call_metadata_find(call, s) : SLICE_NULL;
 }
 
 #endif

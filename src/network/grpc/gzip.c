@@ -16,9 +16,9 @@ enum {
 struct grpc_gunzip {
     z_stream z;
     bool has_zlib;
-    size_t in_at; /* behind what was read */
+    size_t in_offset; /* behind what was read */
     size_t bytes_max;
-    size_t done;
+    size_t output_bytes;
     struct rcbuf *plain; /* NULL: nothing yet, or given away */
 };
 
@@ -63,28 +63,28 @@ void grpc_gunzip_destroy(struct grpc_gunzip *g)
     mem_free(g);
 }
 
-size_t grpc_gunzip_done(const struct grpc_gunzip *g)
+size_t grpc_gunzip_output_bytes(const struct grpc_gunzip *g)
 {
-    return g->done;
+    return g->output_bytes;
 }
 
 /* Twice as much, up to one byte above the limit, which shows that there is more. */
-static bool room_make(struct grpc_gunzip *g)
+static bool reserve_output(struct grpc_gunzip *g)
 {
     if (g->plain != NULL && g->plain->len < g->plain->cap) {
         return true;
     }
     size_t cap = g->plain == NULL ? (size_t)PLAIN_FIRST_BYTES : g->plain->cap * 2;
-    struct rcbuf *fresh = rcbuf_try_create(cap > g->bytes_max + 1 ? g->bytes_max + 1 : cap);
-    if (fresh == NULL) {
+    struct rcbuf *grown = rcbuf_try_create(cap > g->bytes_max + 1 ? g->bytes_max + 1 : cap);
+    if (grown == NULL) {
         return false;
     }
     if (g->plain != NULL) {
-        memcpy(fresh->data, g->plain->data, g->plain->len);
-        fresh->len = g->plain->len;
+        memcpy(grown->data, g->plain->data, g->plain->len);
+        grown->len = g->plain->len;
     }
     rcbuf_unref(g->plain);
-    g->plain = fresh;
+    g->plain = grown;
     return true;
 }
 
@@ -92,17 +92,17 @@ static bool room_make(struct grpc_gunzip *g)
 static int inflate_some(struct grpc_gunzip *g, size_t bytes, struct grpc_error *e)
 {
     z_stream *z = &g->z;
-    size_t room = g->plain->cap - g->plain->len;
-    room = room < bytes ? room : bytes;
+    size_t space = g->plain->cap - g->plain->len;
+    space = space < bytes ? space : bytes;
     z->next_out = g->plain->data + g->plain->len;
-    z->avail_out = (uInt)room;
+    z->avail_out = (uInt)space;
     int rv = inflate(z, Z_NO_FLUSH);
-    g->plain->len += room - z->avail_out;
-    g->done = g->plain->len;
-    if (g->done > g->bytes_max) {
+    g->plain->len += space - z->avail_out;
+    g->output_bytes = g->plain->len;
+    if (g->output_bytes > g->bytes_max) {
         grpc_error_set(e, GRPC_RESOURCE_EXHAUSTED,
                        "grpc: received message after decompression larger than max (%zu vs. %zu)",
-                       g->done, g->bytes_max);
+                       g->output_bytes, g->bytes_max);
         return ERR_TOO_LARGE;
     }
     if (rv == Z_STREAM_END) {
@@ -119,20 +119,20 @@ static int inflate_some(struct grpc_gunzip *g, size_t bytes, struct grpc_error *
 int grpc_gunzip_step(struct grpc_gunzip *g, struct slice in, size_t bytes, struct rcbuf **out_plain,
                      struct grpc_error *out_err)
 {
-    size_t end = bytes > SIZE_MAX - g->done ? SIZE_MAX : g->done + bytes;
+    size_t end = bytes > SIZE_MAX - g->output_bytes ? SIZE_MAX : g->output_bytes + bytes;
     int err = ERR_AGAIN;
-    ensure(g->in_at <= in.len && bytes > 0);
-    g->z.next_in = (Bytef *)(uintptr_t)(in.data + g->in_at);
-    g->z.avail_in = (uInt)(in.len - g->in_at);
-    while (err == ERR_AGAIN && g->done < end) {
-        if (!g->has_zlib || !room_make(g)) {
+    ensure(g->in_offset <= in.len && bytes > 0);
+    g->z.next_in = (Bytef *)(uintptr_t)(in.data + g->in_offset);
+    g->z.avail_in = (uInt)(in.len - g->in_offset);
+    while (err == ERR_AGAIN && g->output_bytes < end) {
+        if (!g->has_zlib || !reserve_output(g)) {
             grpc_error_set(out_err, GRPC_RESOURCE_EXHAUSTED,
                            "grpc: no memory to decompress the message");
             return ERR_NOMEM;
         }
-        err = inflate_some(g, end - g->done, out_err);
+        err = inflate_some(g, end - g->output_bytes, out_err);
     }
-    g->in_at = in.len - g->z.avail_in;
+    g->in_offset = in.len - g->z.avail_in;
     if (err == 0) {
         *out_plain = g->plain;
         g->plain = NULL;

@@ -7,7 +7,7 @@
  * Ownership   What comes out is the caller's.
  * Thread      any.
  * Failure     grpc-go's texts.
- * See         unpack.h; test/unit/grpc/frame_test.c.
+ * See         decompress.h; test/unit/grpc/frame_test.c.
  */
 #ifndef GRPC_GZIP_H
 #define GRPC_GZIP_H
@@ -30,6 +30,6 @@ void grpc_gunzip_destroy(struct grpc_gunzip *g); /* NULL is allowed */
 MUST_USE int grpc_gunzip_step(struct grpc_gunzip *g, struct slice in, size_t bytes,
                               struct rcbuf **out_plain, struct grpc_error *out_err);
 /* Bytes that have come out so far. */
-size_t grpc_gunzip_done(const struct grpc_gunzip *g);
+size_t grpc_gunzip_output_bytes(const struct grpc_gunzip *g);
 
 #endif

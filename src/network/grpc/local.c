@@ -12,7 +12,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "base/trim.h"
-#include "grpc/call_private.h"
+#include "grpc/internal.h"
 
 enum { LOCAL_CHUNK_BYTES = 64 << 10 };
 
@@ -26,9 +26,9 @@ struct grpc_local {
 };
 
 /* Messages in order: u32 length, bytes. */
-struct messages {
+struct message_queue {
     struct buf bytes;
-    size_t at;
+    size_t offset;
 };
 
 struct grpc_local_call {
@@ -37,25 +37,25 @@ struct grpc_local_call {
     const struct grpc_local_ops *ops;
     void *arg;
     char *peer;
-    struct messages held;   /* to the service, while it has paused the call */
-    struct messages out;    /* to the caller */
-    struct messages behind; /* the same, said while a source is being made */
+    struct message_queue backlog;      /* to the service, while it has paused the call */
+    struct message_queue out;          /* to the caller */
+    struct message_queue after_source; /* the same, said while a source is being made */
     struct grpc_source *source;
     uint64_t source_left;
     struct list_node pump_node;
     enum grpc_code code;
     struct buf text;
-    int inside;           /* functions of the service or the caller that are running */
-    bool is_source_begun; /* on_message was told */
-    bool is_ended;        /* code and text are there */
-    bool is_gone;         /* the caller hears nothing more */
-    bool is_full;         /* on_bytes said so */
-    bool is_half_closed;  /* by the caller */
-    bool is_close_owed;   /* on_half_close waits behind held */
-    bool is_send_blocked; /* can_send said no */
+    int callback_depth;         /* functions of the service or the caller that are running */
+    bool is_source_begun;       /* on_message was told */
+    bool is_ended;              /* code and text are there */
+    bool is_detached;           /* the caller hears nothing more */
+    bool is_full;               /* on_bytes said so */
+    bool is_half_closed;        /* by the caller */
+    bool is_half_close_pending; /* on_half_close waits behind held */
+    bool is_send_blocked;       /* can_send said no */
 };
 
-static const struct grpc_taker taker;
+static const struct grpc_response_sink local_sink;
 
 static struct grpc_local_call *local_of(struct grpc_call *call)
 {
@@ -64,38 +64,38 @@ static struct grpc_local_call *local_of(struct grpc_call *call)
 
 /* ---- messages in order ---- */
 
-static void messages_push(struct messages *m, struct slice s)
+static void message_queue_push(struct message_queue *m, struct slice s)
 {
     uint8_t *p = buf_extend(&m->bytes, 4);
     store_le32(p, (uint32_t)s.len);
     buf_append_slice(&m->bytes, s);
 }
 
-static bool messages_is_empty(const struct messages *m)
+static bool message_queue_is_empty(const struct message_queue *m)
 {
-    return m->at == m->bytes.len;
+    return m->offset == m->bytes.len;
 }
 
-static struct slice messages_pop(struct messages *m)
+static struct slice message_queue_pop(struct message_queue *m)
 {
-    size_t len = load_le32(m->bytes.data + m->at);
-    struct slice s = slice_make(m->bytes.data + m->at + 4, len);
-    m->at += 4 + len;
+    size_t len = load_le32(m->bytes.data + m->offset);
+    struct slice s = slice_make(m->bytes.data + m->offset + 4, len);
+    m->offset += 4 + len;
     return s;
 }
 
-static void messages_trim(struct messages *m)
+static void message_queue_trim(struct message_queue *m)
 {
-    if (messages_is_empty(m)) {
+    if (message_queue_is_empty(m)) {
         buf_clear_and_trim(&m->bytes);
-        m->at = 0;
+        m->offset = 0;
     }
 }
 
-static void messages_drop(struct messages *m)
+static void message_queue_drop(struct message_queue *m)
 {
     buf_deinit(&m->bytes);
-    m->at = 0;
+    m->offset = 0;
 }
 
 /* ---- life ---- */
@@ -118,19 +118,19 @@ void grpc_local_destroy(struct grpc_local *l)
 }
 
 /* n bytes less wait for the caller. */
-static void count_taken(struct grpc_local_call *lc, size_t n)
+static void count_dequeued(struct grpc_local_call *lc, size_t n)
 {
     ensure(lc->call.queued >= n);
     lc->call.queued -= n;
     lc->local->server->stats.response_bytes_queued -= n;
-    http_share_give(lc->call.share, HTTP_SHARE_UNSENT, n);
+    client_quota_release(lc->call.quota, CLIENT_QUOTA_UNSENT_BYTES, n);
 }
 
-static void output_forget(struct grpc_local_call *lc)
+static void output_discard(struct grpc_local_call *lc)
 {
-    count_taken(lc, lc->call.queued);
-    messages_drop(&lc->out);
-    messages_drop(&lc->behind);
+    count_dequeued(lc, lc->call.queued);
+    message_queue_drop(&lc->out);
+    message_queue_drop(&lc->after_source);
 }
 
 static void call_free(struct grpc_local_call *lc)
@@ -139,10 +139,10 @@ static void call_free(struct grpc_local_call *lc)
     if (list_node_is_linked(&lc->pump_node)) {
         list_remove(&lc->pump_node);
     }
-    output_forget(lc);
-    messages_drop(&lc->held);
+    output_discard(lc);
+    message_queue_drop(&lc->backlog);
     grpc_server_call_end(l->server, &lc->call);
-    buf_deinit(&lc->call.head.meta);
+    buf_deinit(&lc->call.headers.meta);
     buf_deinit(&lc->call.copy);
     buf_deinit(&lc->call.message_text);
     buf_deinit(&lc->text);
@@ -153,7 +153,7 @@ static void call_free(struct grpc_local_call *lc)
 
 static void maybe_free(struct grpc_local_call *lc)
 {
-    if (lc->call.is_answered && lc->is_gone && lc->source == NULL && lc->inside == 0) {
+    if (lc->call.is_finished && lc->is_detached && lc->source == NULL && lc->callback_depth == 0) {
         call_free(lc);
     }
 }
@@ -161,7 +161,7 @@ static void maybe_free(struct grpc_local_call *lc)
 struct grpc_local_call *grpc_local_open(struct grpc_local *l, const struct grpc_local_options *o,
                                         struct grpc_error *e)
 {
-    struct grpc_entry *entry = grpc_server_route(l->server, o->path);
+    struct grpc_route *entry = grpc_server_route(l->server, o->path);
     if (entry == NULL) {
         grpc_request_path_error(l->server, o->path, e);
         return NULL;
@@ -173,9 +173,9 @@ struct grpc_local_call *grpc_local_open(struct grpc_local *l, const struct grpc_
     lc->arg = o->arg;
     lc->peer = mem_strdup(o->peer);
     lc->call.conn = &l->conn;
-    lc->call.taker = &taker;
+    lc->call.sink = &local_sink;
     lc->call.peer = lc->peer;
-    lc->call.share = o->share;
+    lc->call.quota = o->quota;
     lc->call.method = entry->method;
     lc->call.stats = &entry->stats;
     lc->call.service = entry->service;
@@ -196,7 +196,7 @@ void grpc_local_metadata(struct grpc_local_call *lc, struct slice name, struct s
 
 size_t grpc_local_input_bytes(const struct grpc_local_call *lc)
 {
-    return lc->call.head.meta.cap + lc->held.bytes.cap;
+    return lc->call.headers.meta.cap + lc->backlog.bytes.cap;
 }
 
 /* ---- to the service ---- */
@@ -206,12 +206,12 @@ void grpc_local_start(struct grpc_local_call *lc)
 {
     struct grpc_call *call = &lc->call;
     struct grpc_server *s = lc->local->server;
-    call->is_started = call->is_headed = true;
+    call->is_started = call->has_headers = true;
     call->stats->started++;
     if (s->opts.on_handled != NULL) {
         call->start_ns = s->env->clock->ops->mono_ns(s->env->clock);
     }
-    lc->inside++;
+    lc->callback_depth++;
     bool is_unary = call->method->kind == GRPC_KIND_UNARY;
     if (call->header_count > GRPC_HEADERS_MAX) {
         grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED, "grpc: too many header fields");
@@ -219,28 +219,28 @@ void grpc_local_start(struct grpc_local_call *lc)
                call->method->on_start != NULL) {
         call->method->on_start(call);
     }
-    lc->inside--;
+    lc->callback_depth--;
 }
 
 static void deliver(struct grpc_local_call *lc, struct slice msg)
 {
     struct grpc_call *call = &lc->call;
-    if (call->is_answered) {
+    if (call->is_finished) {
         return;
     }
     call->stats->msg_received++;
     lc->local->server->stats.bytes_received += msg.len;
     bool is_unary = call->method->kind == GRPC_KIND_UNARY;
-    if (!grpc_request_count(call, msg) || (is_unary && !grpc_request_admit(call, msg))) {
+    if (!grpc_request_charge(call, msg) || (is_unary && !grpc_request_admit(call, msg))) {
         return;
     }
     call->message = msg;
     call->method->on_message(call, msg);
     call->message = SLICE_NULL;
-    grpc_call_count_taken(call, msg.len);
+    grpc_call_count_received(call, msg.len);
 }
 
-static void refuse_large(struct grpc_local_call *lc, size_t len)
+static void reject_oversized(struct grpc_local_call *lc, size_t len)
 {
     struct buf text = BUF_INIT;
     buf_printf(&text, "grpc: received message larger than max (%zu vs. %zu)", len,
@@ -252,20 +252,20 @@ static void refuse_large(struct grpc_local_call *lc, size_t len)
 void grpc_local_send(struct grpc_local_call *lc, struct slice msg)
 {
     ensure(!lc->is_half_closed);
-    lc->inside++;
+    lc->callback_depth++;
     if (msg.len > lc->local->server->opts.recv_bytes_max) {
-        refuse_large(lc, msg.len);
-    } else if (lc->call.is_paused && !lc->call.is_answered) {
-        messages_push(&lc->held, msg);
+        reject_oversized(lc, msg.len);
+    } else if (lc->call.is_paused && !lc->call.is_finished) {
+        message_queue_push(&lc->backlog, msg);
     } else {
         deliver(lc, msg);
     }
-    lc->inside--;
+    lc->callback_depth--;
 }
 
 bool grpc_local_can_send(struct grpc_local_call *lc)
 {
-    if (lc->held.bytes.len - lc->held.at < LOCAL_HELD_BYTES) {
+    if (lc->backlog.bytes.len - lc->backlog.offset < GRPC_LOCAL_BACKLOG_BYTES) {
         return true;
     }
     lc->is_send_blocked = true;
@@ -275,8 +275,8 @@ bool grpc_local_can_send(struct grpc_local_call *lc)
 static void half_close(struct grpc_local_call *lc)
 {
     const struct grpc_call *call = &lc->call;
-    lc->is_close_owed = false;
-    if (!call->is_answered && call->method->kind != GRPC_KIND_UNARY &&
+    lc->is_half_close_pending = false;
+    if (!call->is_finished && call->method->kind != GRPC_KIND_UNARY &&
         call->method->on_half_close != NULL) {
         call->method->on_half_close(&lc->call);
     }
@@ -285,32 +285,32 @@ static void half_close(struct grpc_local_call *lc)
 void grpc_local_half_close(struct grpc_local_call *lc)
 {
     ensure(!lc->is_half_closed);
-    lc->is_half_closed = lc->is_close_owed = true;
-    lc->inside++;
-    if (!lc->call.is_paused || lc->call.is_answered) {
+    lc->is_half_closed = lc->is_half_close_pending = true;
+    lc->callback_depth++;
+    if (!lc->call.is_paused || lc->call.is_finished) {
         half_close(lc);
     }
-    lc->inside--;
+    lc->callback_depth--;
 }
 
 static void pump_soon(struct grpc_local_call *lc);
 
-static void take_unpause(struct grpc_call *call)
+static void sink_unpause(struct grpc_call *call)
 {
     struct grpc_local_call *lc = local_of(call);
     call->is_paused = false;
-    lc->inside++;
-    while (!call->is_paused && !messages_is_empty(&lc->held)) {
-        struct messages now = lc->held; /* the service may pause again, never push */
-        struct slice msg = messages_pop(&now);
-        lc->held.at = now.at;
+    lc->callback_depth++;
+    while (!call->is_paused && !message_queue_is_empty(&lc->backlog)) {
+        struct message_queue cursor = lc->backlog; /* the service may pause again, never push */
+        struct slice msg = message_queue_pop(&cursor);
+        lc->backlog.offset = cursor.offset;
         deliver(lc, msg);
     }
-    messages_trim(&lc->held);
-    if (!call->is_paused && lc->is_close_owed) {
+    message_queue_trim(&lc->backlog);
+    if (!call->is_paused && lc->is_half_close_pending) {
         half_close(lc);
     }
-    lc->inside--;
+    lc->callback_depth--;
     if (lc->is_send_blocked) {
         pump_soon(lc);
     }
@@ -319,9 +319,9 @@ static void take_unpause(struct grpc_call *call)
 void grpc_local_cancel(struct grpc_local_call *lc)
 {
     struct grpc_call *call = &lc->call;
-    lc->inside++;
-    lc->is_gone = true;
-    if (!call->is_answered && call->is_started && call->method->on_cancel != NULL) {
+    lc->callback_depth++;
+    lc->is_detached = true;
+    if (!call->is_finished && call->is_started && call->method->on_cancel != NULL) {
         call->method->on_cancel(call, ERR_RPC_CONTEXT_CANCELED);
     }
     if (lc->source != NULL) {
@@ -329,10 +329,10 @@ void grpc_local_cancel(struct grpc_local_call *lc)
         lc->source = NULL;
         src->ops->close(src);
     }
-    if (!call->is_answered) {
-        grpc_call_answered(call, GRPC_CANCELLED);
+    if (!call->is_finished) {
+        grpc_call_mark_finished(call, GRPC_CANCELLED);
     }
-    lc->inside--;
+    lc->callback_depth--;
     maybe_free(lc);
 }
 
@@ -356,66 +356,66 @@ static void queue(struct grpc_local_call *lc, struct slice msg)
 {
     struct grpc_server *s = lc->local->server;
     grpc_call_count_sent(&lc->call, msg.len);
-    if (lc->is_gone) {
+    if (lc->is_detached) {
         return;
     }
     lc->call.queued += msg.len;
     s->stats.response_bytes_queued += msg.len;
-    (void)http_share_take(lc->call.share, HTTP_SHARE_UNSENT, msg.len);
-    messages_push(lc->source != NULL ? &lc->behind : &lc->out, msg);
+    (void)client_quota_acquire(lc->call.quota, CLIENT_QUOTA_UNSENT_BYTES, msg.len);
+    message_queue_push(lc->source != NULL ? &lc->after_source : &lc->out, msg);
     pump_soon(lc);
 }
 
-static void take_end(struct grpc_call *call, enum grpc_code code, struct slice text)
+static void sink_end(struct grpc_call *call, enum grpc_code code, struct slice text)
 {
     struct grpc_local_call *lc = local_of(call);
     buf_append_slice(&lc->text, text);
     grpc_message_encode(&call->message_text, text);
     lc->code = code;
     lc->is_ended = true;
-    grpc_call_answered(call, code);
+    grpc_call_mark_finished(call, code);
     pump_soon(lc);
 }
 
-static void take_message(struct grpc_call *call, const struct grpc_part *parts, size_t count)
+static void sink_message(struct grpc_call *call, const struct grpc_part *parts, size_t count)
 {
-    struct buf whole = BUF_INIT;
+    struct buf joined = BUF_INIT;
     struct slice msg = parts[0].bytes;
     if (count > 1) {
         for (size_t i = 0; i < count; i++) {
-            buf_append_slice(&whole, parts[i].bytes);
+            buf_append_slice(&joined, parts[i].bytes);
         }
-        msg = buf_slice(&whole);
+        msg = buf_slice(&joined);
     }
     queue(local_of(call), msg);
     for (size_t i = 0; i < count; i++) {
         rcbuf_unref(parts[i].owner);
     }
-    buf_deinit(&whole);
+    buf_deinit(&joined);
 }
 
-static void take_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src)
+static void sink_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src)
 {
     struct grpc_local_call *lc = local_of(call);
     ensure(lc->source == NULL);
     grpc_call_count_sent(call, total_len);
-    if (lc->is_gone) {
+    if (lc->is_detached) {
         src->ops->close(src);
     } else {
         lc->source = src;
         lc->source_left = total_len;
         lc->is_source_begun = false;
         call->source_count = 1;
-        call->source_waits = false;
+        call->is_source_waiting = false;
         call->is_blocked = true;
     }
     pump_soon(lc);
 }
 
-static void take_resume(struct grpc_call *call)
+static void sink_resume(struct grpc_call *call)
 {
     call->is_resumed = true;
-    call->source_waits = false;
+    call->is_source_waiting = false;
     pump_soon(local_of(call));
 }
 
@@ -427,33 +427,33 @@ static void source_close(struct grpc_local_call *lc)
     lc->source = NULL;
     lc->call.source_count = 0;
     src->ops->close(src);
-    if (messages_is_empty(&lc->out)) {
-        struct messages old = lc->out;
-        lc->out = lc->behind;
-        lc->behind = old;
-        messages_trim(&lc->behind);
+    if (message_queue_is_empty(&lc->out)) {
+        struct message_queue old = lc->out;
+        lc->out = lc->after_source;
+        lc->after_source = old;
+        message_queue_trim(&lc->after_source);
     }
 }
 
-static void take_drop_output(struct grpc_call *call)
+static void sink_drop_output(struct grpc_call *call)
 {
     struct grpc_local_call *lc = local_of(call);
-    output_forget(lc);
+    output_discard(lc);
     if (lc->source != NULL) {
         source_close(lc);
     }
 }
 
-static void source_broken(struct grpc_local_call *lc)
+static void source_fail(struct grpc_local_call *lc)
 {
     source_close(lc);
-    if (!lc->call.is_answered) {
+    if (!lc->call.is_finished) {
         if (lc->call.method->on_cancel != NULL) {
             lc->call.method->on_cancel(&lc->call, ERR_RPC_CONTEXT_CANCELED);
         }
-        grpc_call_answered(&lc->call, GRPC_INTERNAL);
+        grpc_call_mark_finished(&lc->call, GRPC_INTERNAL);
     }
-    output_forget(lc);
+    output_discard(lc);
     lc->code = GRPC_INTERNAL;
     lc->is_ended = true;
 }
@@ -474,11 +474,11 @@ static bool pull_chunk(struct grpc_local_call *lc)
         return false;
     }
     if (err == ERR_AGAIN && lc->source_left > 0) {
-        lc->call.source_waits = !lc->call.is_resumed;
+        lc->call.is_source_waiting = !lc->call.is_resumed;
         return lc->call.is_resumed;
     }
     if (err != 0 && err != ERR_AGAIN) {
-        source_broken(lc);
+        source_fail(lc);
         return false;
     }
     return true;
@@ -490,8 +490,8 @@ static void pump_source(struct grpc_local_call *lc)
         lc->is_source_begun = true;
         lc->ops->on_message(lc->arg, lc->source_left);
     }
-    while (lc->source != NULL && lc->source_left > 0 && !lc->is_full && !lc->call.source_waits &&
-           pull_chunk(lc)) {
+    while (lc->source != NULL && lc->source_left > 0 && !lc->is_full &&
+           !lc->call.is_source_waiting && pull_chunk(lc)) {
     }
     if (lc->source != NULL && lc->source_left == 0) {
         source_close(lc);
@@ -500,21 +500,21 @@ static void pump_source(struct grpc_local_call *lc)
 
 static void pump_messages(struct grpc_local_call *lc)
 {
-    while (!lc->is_full && !lc->is_gone && !messages_is_empty(&lc->out)) {
-        struct slice msg = messages_pop(&lc->out);
-        count_taken(lc, msg.len);
+    while (!lc->is_full && !lc->is_detached && !message_queue_is_empty(&lc->out)) {
+        struct slice msg = message_queue_pop(&lc->out);
+        count_dequeued(lc, msg.len);
         lc->ops->on_message(lc->arg, msg.len);
-        if (!lc->is_gone && msg.len > 0) {
+        if (!lc->is_detached && msg.len > 0) {
             lc->is_full = !lc->ops->on_bytes(lc->arg, msg);
         }
     }
-    messages_trim(&lc->out);
+    message_queue_trim(&lc->out);
 }
 
-static void tell_writable(struct grpc_local_call *lc)
+static void notify_writable(struct grpc_local_call *lc)
 {
     struct grpc_call *call = &lc->call;
-    if (call->is_answered || !call->is_blocked || !grpc_call_has_room(call)) {
+    if (call->is_finished || !call->is_blocked || !grpc_call_has_capacity(call)) {
         return;
     }
     call->is_blocked = false;
@@ -523,9 +523,9 @@ static void tell_writable(struct grpc_local_call *lc)
     }
 }
 
-static void tell_sendable(struct grpc_local_call *lc)
+static void notify_sendable(struct grpc_local_call *lc)
 {
-    if (lc->is_send_blocked && !lc->is_gone && grpc_local_can_send(lc)) {
+    if (lc->is_send_blocked && !lc->is_detached && grpc_local_can_send(lc)) {
         lc->is_send_blocked = false;
         if (lc->ops->on_sendable != NULL) {
             lc->ops->on_sendable(lc->arg);
@@ -535,35 +535,37 @@ static void tell_sendable(struct grpc_local_call *lc)
 
 static bool has_output(const struct grpc_local_call *lc)
 {
-    return lc->source != NULL || !messages_is_empty(&lc->out) || !messages_is_empty(&lc->behind);
+    return lc->source != NULL || !message_queue_is_empty(&lc->out) ||
+           !message_queue_is_empty(&lc->after_source);
 }
 
 static void pump(struct grpc_local_call *lc)
 {
-    lc->inside++;
+    lc->callback_depth++;
     pump_messages(lc);
-    if (lc->source != NULL && messages_is_empty(&lc->out) && !lc->is_gone && !lc->is_full) {
+    if (lc->source != NULL && message_queue_is_empty(&lc->out) && !lc->is_detached &&
+        !lc->is_full) {
         pump_source(lc);
         pump_messages(lc);
     }
-    tell_writable(lc);
-    tell_sendable(lc);
-    if (lc->is_ended && !lc->is_gone && !has_output(lc)) {
-        lc->is_gone = true;
+    notify_writable(lc);
+    notify_sendable(lc);
+    if (lc->is_ended && !lc->is_detached && !has_output(lc)) {
+        lc->is_detached = true;
         lc->ops->on_end(lc->arg, lc->code, buf_slice(&lc->text));
     }
-    lc->inside--;
+    lc->callback_depth--;
     maybe_free(lc);
 }
 
 static void pump_all(void *arg)
 {
     struct grpc_local *l = arg;
-    struct list now;
-    list_init(&now);
+    struct list batch;
+    list_init(&batch);
     l->is_deferred = false;
-    list_splice_back(&now, &l->pumps);
-    for (struct list_node *n; (n = list_first(&now)) != NULL;) {
+    list_splice_back(&batch, &l->pumps);
+    for (struct list_node *n; (n = list_first(&batch)) != NULL;) {
         list_remove(n);
         pump(LIST_ENTRY(n, struct grpc_local_call, pump_node));
     }
@@ -577,11 +579,11 @@ void grpc_local_resume(struct grpc_local_call *lc)
     }
 }
 
-static const struct grpc_taker taker = {
-    .send = take_message,
-    .source = take_source,
-    .end = take_end,
-    .resume = take_resume,
-    .unpause = take_unpause,
-    .drop_output = take_drop_output,
+static const struct grpc_response_sink local_sink = {
+    .send = sink_message,
+    .source = sink_source,
+    .end = sink_end,
+    .resume = sink_resume,
+    .unpause = sink_unpause,
+    .drop_output = sink_drop_output,
 };

@@ -15,7 +15,7 @@
  *             was called or grpc_local_cancel; then it must not be touched.
  * Thread      the server's.
  * Limits      the server's receive limit a message; GRPC_CALL_OUT_BYTES of answers before the
- *             service waits; LOCAL_HELD_BYTES of messages that a paused service has not taken.
+ *             service waits; GRPC_LOCAL_BACKLOG_BYTES of messages that a paused service has not taken.
  * Failure     an unknown method; everything else is a status in on_end.
  * See         grpc.h; test/unit/grpc/local_test.c.
  */
@@ -28,7 +28,7 @@
 struct grpc_local;
 struct grpc_local_call;
 
-enum { LOCAL_HELD_BYTES = 64 << 10 };
+enum { GRPC_LOCAL_BACKLOG_BYTES = 64 << 10 };
 
 struct grpc_local_ops {
     /* A message of len bytes begins. */
@@ -42,10 +42,11 @@ struct grpc_local_ops {
 };
 
 struct grpc_local_options {
-    struct slice path;        /* "/etcdserverpb.KV/Range" */
-    const char *peer;         /* copied */
-    struct http_share *share; /* of the connection that it stands for; outlives the call; or NULL */
-    uint64_t deadline_ms;     /* absolute, on env_mono_ms's scale; 0: none */
+    struct slice path; /* "/etcdserverpb.KV/Range" */
+    const char *peer;  /* copied */
+    struct client_quota
+        *quota;           /* of the connection that it stands for; outlives the call; or NULL */
+    uint64_t deadline_ms; /* absolute, on env_mono_ms's scale; 0: none */
     const struct grpc_local_ops *ops;
     void *arg;
 };
@@ -64,7 +65,7 @@ void grpc_local_metadata(struct grpc_local_call *lc, struct slice name, struct s
 size_t grpc_local_input_bytes(const struct grpc_local_call *lc);
 void grpc_local_start(struct grpc_local_call *lc);
 void grpc_local_send(struct grpc_local_call *lc, struct slice msg);
-/* False: LOCAL_HELD_BYTES wait for the service. */
+/* False: GRPC_LOCAL_BACKLOG_BYTES wait for the service. */
 bool grpc_local_can_send(struct grpc_local_call *lc);
 void grpc_local_half_close(struct grpc_local_call *lc);
 /* There is room for bytes again. */

@@ -8,45 +8,45 @@
  * connection holds less than LIMIT_CONN_IN_BYTES of such pieces.  Above that, calls wait in
  * conn->thirsty, except the first that holds any, which always goes on: so every message can
  * complete.
- * What streams send into their first windows is bounded too (http/share); a call that goes above it
- * ends with RESOURCE_EXHAUSTED, and one that does not go on ends as well (stall.h).
+ * What streams send into their first windows is bounded too (http/client_quota); a call that goes above it
+ * ends with RESOURCE_EXHAUSTED, and one that does not go on ends as well (idle_timeout.h).
  */
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/limits.h"
-#include "grpc/call_private.h"
+#include "grpc/internal.h"
 
 static const char too_many_bytes[] = "grpc: too many bytes of unfinished requests";
 
 /* ---- headers ---- */
 
-static void refuse_later(struct grpc_call *call, int http_status, enum grpc_code code,
-                         const char *text)
+static void set_header_error(struct grpc_call *call, int http_status, enum grpc_code code,
+                             const char *text)
 {
-    if (call->refusal == NULL) {
-        call->refusal = mem_alloc(sizeof(*call->refusal));
-        grpc_error_set(call->refusal, code, "%s", text);
-        call->refusal_status = http_status;
+    if (call->header_error == NULL) {
+        call->header_error = mem_alloc(sizeof(*call->header_error));
+        grpc_error_set(call->header_error, code, "%s", text);
+        call->header_error_status = http_status;
     }
 }
 
-static void take_binary(struct grpc_call *call, struct slice name, struct slice value)
+static void parse_binary(struct grpc_call *call, struct slice name, struct slice value)
 {
     struct buf raw = BUF_INIT;
     size_t bad_at = 0;
-    if (grpc_base64_take(&raw, value, &bad_at) == 0) {
+    if (grpc_base64_decode(&raw, value, &bad_at) == 0) {
         grpc_call_metadata_add(call, name, buf_slice(&raw));
     } else {
-        struct buf why = BUF_INIT;
-        buf_append_cstr(&why, "malformed binary metadata ");
-        gotext_quote(&why, value);
-        buf_append_cstr(&why, " in header ");
-        gotext_quote(&why, name);
-        buf_printf(&why, ": illegal base64 data at input byte %zu", bad_at);
-        refuse_later(call, 400, GRPC_INTERNAL, buf_cstr(&why));
-        buf_deinit(&why);
+        struct buf error = BUF_INIT;
+        buf_append_cstr(&error, "malformed binary metadata ");
+        gocompat_quote(&error, value);
+        buf_append_cstr(&error, " in header ");
+        gocompat_quote(&error, name);
+        buf_printf(&error, ": illegal base64 data at input byte %zu", bad_at);
+        set_header_error(call, 400, GRPC_INTERNAL, buf_cstr(&error));
+        buf_deinit(&error);
     }
     buf_deinit(&raw);
 }
@@ -59,37 +59,37 @@ static void keep_if_mixed(struct grpc_call *call, struct slice name, struct slic
     }
 }
 
-static void take_timeout(struct grpc_call *call, struct slice value)
+static void parse_timeout(struct grpc_call *call, struct slice value)
 {
     keep_if_mixed(call, SLICE_LIT("grpc-timeout"), value);
     uint64_t ns = 0;
-    struct buf why = BUF_INIT;
-    buf_append_cstr(&why, "malformed grpc-timeout: ");
-    if (grpc_timeout_parse(value, &ns, &why) != 0) {
-        refuse_later(call, 400, GRPC_INTERNAL, buf_cstr(&why));
+    struct buf error = BUF_INIT;
+    buf_append_cstr(&error, "malformed grpc-timeout: ");
+    if (grpc_timeout_parse(value, &ns, &error) != 0) {
+        set_header_error(call, 400, GRPC_INTERNAL, buf_cstr(&error));
     } else if (ns / 1000000 < UINT64_MAX / 1000000000) {
-        call->head.timeout_ms = (ns + 999999) / 1000000;
+        call->headers.timeout_ms = (ns + 999999) / 1000000;
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
-static void take_encoding(struct grpc_call *call, struct slice value)
+static void parse_encoding(struct grpc_call *call, struct slice value)
 {
     enum grpc_encoding encoding = GRPC_ENCODING_IDENTITY;
     if (!grpc_encoding_parse(value, &encoding)) {
-        struct buf why = BUF_INIT;
-        buf_append_cstr(&why, "grpc: Decompressor is not installed for grpc-encoding ");
-        gotext_quote(&why, value);
-        refuse_later(call, 200, GRPC_UNIMPLEMENTED, buf_cstr(&why));
-        buf_deinit(&why);
+        struct buf error = BUF_INIT;
+        buf_append_cstr(&error, "grpc: Decompressor is not installed for grpc-encoding ");
+        gocompat_quote(&error, value);
+        set_header_error(call, 200, GRPC_UNIMPLEMENTED, buf_cstr(&error));
+        buf_deinit(&error);
     }
-    call->head.is_gzip = encoding == GRPC_ENCODING_GZIP;
+    call->headers.is_gzip = encoding == GRPC_ENCODING_GZIP;
 }
 
-static void take_method(struct grpc_call *call, struct slice value)
+static void parse_method(struct grpc_call *call, struct slice value)
 {
-    call->head.is_post = slice_equal(value, SLICE_LIT("POST"));
-    if (!call->head.is_post || call->conn->is_mixed) {
+    call->headers.is_post = slice_equal(value, SLICE_LIT("POST"));
+    if (!call->headers.is_post || call->conn->is_mixed) {
         grpc_call_metadata_add(call, SLICE_LIT(":method"), value);
     }
 }
@@ -102,51 +102,51 @@ static bool content_type_is_grpc(struct slice v)
            (v.len == base.len || v.data[base.len] == '+' || v.data[base.len] == ';');
 }
 
-static void take_content_type(struct grpc_call *call, struct slice value)
+static void parse_content_type(struct grpc_call *call, struct slice value)
 {
-    call->head.is_grpc_type = content_type_is_grpc(value);
-    call->head.has_subtype =
+    call->headers.is_grpc_type = content_type_is_grpc(value);
+    call->headers.has_subtype =
         value.len > sizeof("application/grpc") && value.len <= GRPC_SUBTYPE_MAX;
     grpc_call_metadata_add(call, SLICE_LIT("content-type"), value);
 }
 
-static void head_cut(struct grpc_call *call, const char *text)
+static void drop_headers(struct grpc_call *call, const char *text)
 {
-    refuse_later(call, 200, GRPC_RESOURCE_EXHAUSTED, text);
-    call->is_head_cut = true;
+    set_header_error(call, 200, GRPC_RESOURCE_EXHAUSTED, text);
+    call->has_dropped_headers = true;
 }
 
 /* HPACK expands a few hundred bytes into a megabyte of headers, which stay as long as the call. They are
  * charged while they grow. */
-static void meta_count(struct grpc_call *call)
+static void charge_metadata(struct grpc_call *call)
 {
     struct grpc_conn *c = call->conn;
-    size_t cap = call->head.meta.cap;
-    if (cap <= GRPC_COPY_KEPT || cap == call->meta_counted) {
+    size_t cap = call->headers.meta.cap;
+    if (cap <= GRPC_RETAINED_BYTES || cap == call->meta_charged) {
         return;
     }
-    enum http_share_over over =
-        http_share_take(c->share, HTTP_SHARE_BYTES, cap - call->meta_counted);
-    call->meta_counted = cap;
-    if (over != HTTP_SHARE_OK) {
-        http_share_refused(c->share, HTTP_SHARE_BYTES, over, c->now_ms);
-        head_cut(call, too_many_bytes);
+    enum client_quota_status status =
+        client_quota_acquire(c->quota, CLIENT_QUOTA_PARTIAL_BYTES, cap - call->meta_charged);
+    call->meta_charged = cap;
+    if (status != CLIENT_QUOTA_OK) {
+        client_quota_log_rejection(c->quota, CLIENT_QUOTA_PARTIAL_BYTES, status, c->now_ms);
+        drop_headers(call, too_many_bytes);
     }
 }
 
-static void take_header(struct grpc_call *call, struct slice name, struct slice value)
+static void parse_header(struct grpc_call *call, struct slice name, struct slice value)
 {
     /* By length first: most names are told apart by it. */
     if (name.len == 7 && memcmp(name.data, ":method", 7) == 0) {
-        take_method(call, value);
+        parse_method(call, value);
     } else if (name.len == 12 && memcmp(name.data, "content-type", 12) == 0) {
-        take_content_type(call, value);
+        parse_content_type(call, value);
     } else if (name.len == 12 && memcmp(name.data, "grpc-timeout", 12) == 0) {
-        take_timeout(call, value);
+        parse_timeout(call, value);
     } else if (name.len == 13 && memcmp(name.data, "grpc-encoding", 13) == 0) {
-        take_encoding(call, value);
+        parse_encoding(call, value);
     } else if (name.len > 4 && memcmp(name.data + name.len - 4, "-bin", 4) == 0) {
-        take_binary(call, name, value);
+        parse_binary(call, name, value);
     } else if (!call->conn->is_mixed &&
                ((name.len == 2 && memcmp(name.data, "te", 2) == 0) ||
                 (name.len == 7 && memcmp(name.data, ":scheme", 7) == 0) ||
@@ -161,18 +161,18 @@ static void on_header(void *user, struct h2_stream *st, struct slice name, struc
 {
     (void)st;
     struct grpc_call *call = user;
-    if (call->is_headed || call->is_head_cut) {
+    if (call->has_headers || call->has_dropped_headers) {
         return; /* nothing reads the trailers of a request */
     }
     if (++call->header_count > GRPC_HEADERS_MAX) {
-        head_cut(call, "grpc: too many header fields");
+        drop_headers(call, "grpc: too many header fields");
         return;
     }
-    take_header(call, name, value);
-    meta_count(call);
+    parse_header(call, name, value);
+    charge_metadata(call);
 }
 
-static void head_copy(struct grpc_head *to, const struct grpc_head *from)
+static void headers_copy(struct grpc_headers *to, const struct grpc_headers *from)
 {
     struct buf meta = to->meta;
     *to = *from;
@@ -186,29 +186,29 @@ static bool on_same_headers(void *user, struct h2_stream *st)
 {
     (void)st;
     struct grpc_call *call = user;
-    const struct grpc_head *last = &call->conn->head;
-    if (last->is_kept) {
-        head_copy(&call->head, last);
+    const struct grpc_headers *last = &call->conn->headers;
+    if (last->is_cached) {
+        headers_copy(&call->headers, last);
     }
-    return last->is_kept;
+    return last->is_cached;
 }
 
-static void head_keep(const struct grpc_call *call)
+static void headers_cache(const struct grpc_call *call)
 {
-    struct grpc_head *last = &call->conn->head;
-    bool is_good = call->refusal == NULL && call->head.meta.len <= GRPC_COPY_KEPT;
-    if (is_good && !call->head.is_kept) {
-        head_copy(last, &call->head);
+    struct grpc_headers *last = &call->conn->headers;
+    bool is_cacheable = call->header_error == NULL && call->headers.meta.len <= GRPC_RETAINED_BYTES;
+    if (is_cacheable && !call->headers.is_cached) {
+        headers_copy(last, &call->headers);
     }
-    last->is_kept = is_good;
+    last->is_cached = is_cacheable;
 }
 
 /* ---- routing ---- */
 
 void grpc_request_path_error(struct grpc_server *s, struct slice path, struct grpc_error *e)
 {
-    if (s->opts.say_unknown != NULL) {
-        s->opts.say_unknown(s->opts.say_arg, e);
+    if (s->opts.unknown_method_error != NULL) {
+        s->opts.unknown_method_error(s->opts.unknown_method_arg, e);
         return;
     }
     struct slice rest = path.len > 0 && path.data[0] == '/' ? slice_skip(path, 1) : path;
@@ -216,7 +216,7 @@ void grpc_request_path_error(struct grpc_server *s, struct slice path, struct gr
     struct buf text = BUF_INIT;
     if (slash == NULL) {
         buf_append_cstr(&text, "malformed method name: ");
-        gotext_quote(&text, path);
+        gocompat_quote(&text, path);
     } else {
         struct slice service = slice_make(rest.data, (size_t)(slash - rest.data));
         struct slice method = slice_skip(rest, service.len + 1);
@@ -238,20 +238,20 @@ static bool check_http(struct grpc_call *call, int *out_status, struct grpc_erro
 {
     struct buf text = BUF_INIT;
     bool is_bad = true;
-    if (!call->head.is_grpc_type && !call->is_head_cut) {
+    if (!call->headers.is_grpc_type && !call->has_dropped_headers) {
         *out_status = 415;
         buf_append_cstr(&text, "invalid gRPC request content-type ");
-        gotext_quote(&text, grpc_call_metadata(call, "content-type"));
+        gocompat_quote(&text, grpc_call_metadata(call, "content-type"));
         grpc_error_set(e, GRPC_INVALID_ARGUMENT, "%s", buf_cstr(&text));
-    } else if (!call->head.is_post && !call->is_head_cut) {
+    } else if (!call->headers.is_post && !call->has_dropped_headers) {
         *out_status = 405;
         buf_append_cstr(&text, "Received a HEADERS frame with :method ");
-        gotext_quote(&text, grpc_call_metadata(call, ":method"));
+        gocompat_quote(&text, grpc_call_metadata(call, ":method"));
         buf_append_cstr(&text, " which should be POST");
         grpc_error_set(e, GRPC_INTERNAL, "%s", buf_cstr(&text));
-    } else if (call->refusal != NULL) {
-        *out_status = call->refusal_status;
-        *e = *call->refusal;
+    } else if (call->header_error != NULL) {
+        *out_status = call->header_error_status;
+        *e = *call->header_error;
     } else {
         is_bad = false;
     }
@@ -259,11 +259,11 @@ static bool check_http(struct grpc_call *call, int *out_status, struct grpc_erro
     return is_bad;
 }
 
-static struct grpc_entry *route(struct grpc_call *call, struct grpc_error *e)
+static struct grpc_route *route(struct grpc_call *call, struct grpc_error *e)
 {
     struct grpc_conn *c = call->conn;
     struct slice path = grpc_call_metadata(call, ":path");
-    struct grpc_entry *entry = c->last_entry;
+    struct grpc_route *entry = c->last_entry;
     if (entry != NULL && slice_equal(entry->path, path)) {
         return entry;
     }
@@ -286,20 +286,20 @@ static bool is_http_request(const struct grpc_call *call)
     return type.len == 0 || memmem(type.data, type.len, "application/grpc", 16) == NULL;
 }
 
-static void hand_over(struct grpc_call *call, bool is_end);
+static void transfer_to_http(struct grpc_call *call, bool is_end);
 
 static bool wants_one_message(const struct grpc_call *call)
 {
     return call->method->kind == GRPC_KIND_UNARY || call->method->kind == GRPC_KIND_SERVER_STREAM;
 }
 
-static void brief_take(struct grpc_brief *b, struct slice msg)
+static void summary_init(struct grpc_summary *b, struct slice msg)
 {
     b->request_len = msg.len;
-    b->answer_len = 0;
-    b->head_len = msg.len < GRPC_BRIEF_BYTES ? msg.len : GRPC_BRIEF_BYTES;
+    b->response_len = 0;
+    b->prefix_len = msg.len < GRPC_SUMMARY_BYTES ? msg.len : GRPC_SUMMARY_BYTES;
     if (msg.len > 0) {
-        memcpy(b->head, msg.data, b->head_len);
+        memcpy(b->prefix, msg.data, b->prefix_len);
     }
 }
 
@@ -307,54 +307,55 @@ bool grpc_request_admit(struct grpc_call *call, struct slice msg)
 {
     const struct grpc_server_options *o = &call->conn->server->opts;
     if (o->on_handled != NULL) {
-        brief_take(&call->brief, msg);
+        summary_init(&call->summary, msg);
     }
     return o->admit == NULL || o->admit(o->admit_arg, call, msg);
 }
 
-bool grpc_request_count(struct grpc_call *call, struct slice msg)
+bool grpc_request_charge(struct grpc_call *call, struct slice msg)
 {
     if (msg.len < LIMIT_LARGE_REQUEST_BYTES || !wants_one_message(call)) {
         return true;
     }
-    call->whole_counted = msg.len;
-    enum http_share_over over = http_share_take(call->share, HTTP_SHARE_UNDER_WAY, msg.len);
-    if (over != HTTP_SHARE_OK) {
-        http_share_refused(call->share, HTTP_SHARE_UNDER_WAY, over,
-                           env_mono_ms(call->conn->server->env));
+    call->inflight_charged = msg.len;
+    enum client_quota_status status =
+        client_quota_acquire(call->quota, CLIENT_QUOTA_INFLIGHT_BYTES, msg.len);
+    if (status != CLIENT_QUOTA_OK) {
+        client_quota_log_rejection(call->quota, CLIENT_QUOTA_INFLIGHT_BYTES, status,
+                                   env_mono_ms(call->conn->server->env));
         grpc_call_fail(call, ERR_RPC_TOO_MANY_REQUESTS, NULL);
     }
-    return over == HTTP_SHARE_OK;
+    return status == CLIENT_QUOTA_OK;
 }
 
 bool grpc_call_reserve(struct grpc_call *call, uint64_t bytes)
 {
-    enum http_share_over over = http_share_look(call->share, HTTP_SHARE_UNDER_WAY);
-    if (over != HTTP_SHARE_OK) {
-        http_share_refused(call->share, HTTP_SHARE_UNDER_WAY, over,
-                           env_mono_ms(call->conn->server->env));
+    enum client_quota_status status = client_quota_check(call->quota, CLIENT_QUOTA_INFLIGHT_BYTES);
+    if (status != CLIENT_QUOTA_OK) {
+        client_quota_log_rejection(call->quota, CLIENT_QUOTA_INFLIGHT_BYTES, status,
+                                   env_mono_ms(call->conn->server->env));
         return false;
     }
-    call->whole_counted += bytes;
-    (void)http_share_take(call->share, HTTP_SHARE_UNDER_WAY, bytes);
+    call->inflight_charged += bytes;
+    (void)client_quota_acquire(call->quota, CLIENT_QUOTA_INFLIGHT_BYTES, bytes);
     return true;
 }
 
-static void start(struct grpc_call *call, struct grpc_entry *entry)
+static void start(struct grpc_call *call, struct grpc_route *entry)
 {
     call->method = entry->method;
     call->stats = &entry->stats;
     call->service = entry->service;
     call->is_started = true;
-    call->deframer.encoding = call->head.is_gzip ? GRPC_ENCODING_GZIP : GRPC_ENCODING_IDENTITY;
+    call->deframer.encoding = call->headers.is_gzip ? GRPC_ENCODING_GZIP : GRPC_ENCODING_IDENTITY;
     entry->stats.started++;
     struct grpc_server *s = call->conn->server;
-    if (call->head.timeout_ms != UINT64_MAX) {
+    if (call->headers.timeout_ms != UINT64_MAX) {
         grpc_deadlines_add(&s->deadlines, &call->deadline,
-                           call->conn->now_ms + call->head.timeout_ms);
+                           call->conn->now_ms + call->headers.timeout_ms);
     }
     call->start_ns = call->conn->now_ns;
-    grpc_stall_watch(call);
+    grpc_idle_timeout_start(call);
     if (entry->method->kind != GRPC_KIND_UNARY && !grpc_request_admit(call, SLICE_NULL)) {
         return;
     }
@@ -363,17 +364,17 @@ static void start(struct grpc_call *call, struct grpc_entry *entry)
     }
 }
 
-static void headers_take(struct grpc_call *call)
+static void process_headers(struct grpc_call *call)
 {
     struct grpc_error e;
     int status = 200;
     if (check_http(call, &status, &e)) {
-        grpc_call_refuse(call, status, &e);
+        grpc_call_reject(call, status, &e);
         return;
     }
-    struct grpc_entry *entry = route(call, &e);
+    struct grpc_route *entry = route(call, &e);
     if (entry == NULL) {
-        grpc_call_refuse(call, 200, &e);
+        grpc_call_reject(call, 200, &e);
         return;
     }
     start(call, entry);
@@ -382,23 +383,23 @@ static void headers_take(struct grpc_call *call)
 static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
 {
     struct grpc_call *call = user;
-    if (call->is_headed) {
+    if (call->has_headers) {
         return;
     }
-    call->is_headed = true;
+    call->has_headers = true;
     struct grpc_conn *c = call->conn;
-    bool is_long = call->head.meta.len > GRPC_COPY_KEPT || call->refusal != NULL;
-    head_keep(call);
-    if (is_http_request(call) && call->is_head_cut) {
+    bool is_expensive = call->headers.meta.len > GRPC_RETAINED_BYTES || call->header_error != NULL;
+    headers_cache(call);
+    if (is_http_request(call) && call->has_dropped_headers) {
         h2_stream_reset(st, H2_REFUSED_STREAM);
     } else if (is_http_request(call)) {
-        hand_over(call, is_end);
-        is_long = true;
+        transfer_to_http(call, is_end);
+        is_expensive = true;
     } else {
-        headers_take(call);
+        process_headers(call);
     }
-    if (is_long) {
-        grpc_conn_lap(c, env_spent(c->server->env, "request headers").now_ns);
+    if (is_expensive) {
+        grpc_conn_yield_if_due(c, env_record_lap(c->server->env, "request headers").now_ns);
     }
 }
 
@@ -406,86 +407,88 @@ static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
 
 static void consume(struct grpc_call *call)
 {
-    list_remove(&call->thirsty_node);
+    list_remove(&call->window_wait_node);
     if (call->unconsumed > 0 && call->stream != NULL) {
         h2_stream_consume(call->stream, call->unconsumed);
         call->unconsumed = 0;
-        grpc_conn_dirty(call->conn);
+        grpc_conn_mark_dirty(call->conn);
     }
 }
 
-static enum http_share_over held_count(struct grpc_call *call, size_t held)
+static enum client_quota_status charge_partial(struct grpc_call *call, size_t bytes)
 {
-    call->conn->held_bytes = call->conn->held_bytes - call->held_counted + held;
-    http_share_give(call->conn->share, HTTP_SHARE_BYTES, call->held_counted);
-    call->held_counted = held;
-    return http_share_take(call->conn->share, HTTP_SHARE_BYTES, held);
+    call->conn->partial_bytes = call->conn->partial_bytes - call->partial_charged + bytes;
+    client_quota_release(call->conn->quota, CLIENT_QUOTA_PARTIAL_BYTES, call->partial_charged);
+    call->partial_charged = bytes;
+    return client_quota_acquire(call->conn->quota, CLIENT_QUOTA_PARTIAL_BYTES, bytes);
 }
 
-void grpc_request_unhold(struct grpc_call *call)
+void grpc_request_release_partial(struct grpc_call *call)
 {
     struct grpc_conn *c = call->conn;
-    (void)held_count(call, 0);
-    if (list_node_is_linked(&call->held_node)) {
-        list_remove(&call->held_node);
+    (void)charge_partial(call, 0);
+    if (list_node_is_linked(&call->partial_node)) {
+        list_remove(&call->partial_node);
     }
-    list_remove(&call->thirsty_node);
+    list_remove(&call->window_wait_node);
     /* Room again: the others may go on; at least the next in line must. */
-    while (c->held_bytes <= LIMIT_CONN_IN_BYTES && !list_is_empty(&c->thirsty)) {
-        consume(LIST_ENTRY(list_first(&c->thirsty), struct grpc_call, thirsty_node));
+    while (c->partial_bytes <= LIMIT_CONN_IN_BYTES && !list_is_empty(&c->window_waiters)) {
+        consume(LIST_ENTRY(list_first(&c->window_waiters), struct grpc_call, window_wait_node));
     }
-    if (!list_is_empty(&c->held)) {
-        consume(LIST_ENTRY(list_first(&c->held), struct grpc_call, held_node));
+    if (!list_is_empty(&c->partial_calls)) {
+        consume(LIST_ENTRY(list_first(&c->partial_calls), struct grpc_call, partial_node));
     }
 }
 
 /* More of a message, or the first one, must come before anything can be done. */
-static void stall_judge(struct grpc_call *call, size_t bytes)
+static void update_idle_timeout(struct grpc_call *call, size_t bytes)
 {
     bool is_partial = grpc_deframer_is_partial(&call->deframer);
-    if (call->is_started && !call->is_answered && !call->is_ended &&
+    if (call->is_started && !call->is_finished && !call->is_ended &&
         (!call->has_message || is_partial)) {
-        grpc_stall_moved(call, bytes, is_partial);
+        grpc_idle_timeout_progress(call, bytes, is_partial);
     } else {
-        call->is_begun = false;
-        grpc_stall_forget(call);
+        call->has_partial_message = false;
+        grpc_idle_timeout_stop(call);
     }
 }
 
 /* After so many bytes were looked at: counts what is held, gives back what may be. */
-static enum http_share_over settle(struct grpc_call *call, size_t bytes)
+static enum client_quota_status update_flow_control(struct grpc_call *call, size_t bytes)
 {
     struct grpc_conn *c = call->conn;
-    size_t held = grpc_deframer_held(&call->deframer);
-    stall_judge(call, bytes);
-    if (held == 0) {
-        if (call->held_counted != 0) {
-            grpc_request_unhold(call);
+    size_t buffered = grpc_deframer_buffered_bytes(&call->deframer);
+    update_idle_timeout(call, bytes);
+    if (buffered == 0) {
+        if (call->partial_charged != 0) {
+            grpc_request_release_partial(call);
         }
         consume(call);
-        return HTTP_SHARE_OK;
+        return CLIENT_QUOTA_OK;
     }
-    enum http_share_over over = held_count(call, held);
-    if (!list_node_is_linked(&call->held_node)) {
-        list_push_back(&c->held, &call->held_node);
+    enum client_quota_status status = charge_partial(call, buffered);
+    if (!list_node_is_linked(&call->partial_node)) {
+        list_push_back(&c->partial_calls, &call->partial_node);
     }
-    bool is_first = c->held.head.next == &call->held_node;
-    if (c->held_bytes <= LIMIT_CONN_IN_BYTES || is_first) {
+    bool is_first = c->partial_calls.head.next == &call->partial_node;
+    if (c->partial_bytes <= LIMIT_CONN_IN_BYTES || is_first) {
         consume(call);
-    } else if (!list_node_is_linked(&call->thirsty_node)) {
-        list_push_back(&c->thirsty, &call->thirsty_node);
+    } else if (!list_node_is_linked(&call->window_wait_node)) {
+        list_push_back(&c->window_waiters, &call->window_wait_node);
     }
     /* A connection's first call goes on as long as the server as a whole has room, so that a client
      * within its windows always gets something done. */
-    return is_first && !http_share_is_all_used(c->share, HTTP_SHARE_BYTES) ? HTTP_SHARE_OK : over;
+    return is_first && !client_quota_is_exhausted(c->quota, CLIENT_QUOTA_PARTIAL_BYTES)
+               ? CLIENT_QUOTA_OK
+               : status;
 }
 
 /* ---- messages ---- */
 
-static bool takes_messages(const struct grpc_call *call)
+static bool accepts_messages(const struct grpc_call *call)
 {
-    return call->is_started && !call->is_answered && !call->is_paused &&
-           !list_node_is_linked(&call->packed_node);
+    return call->is_started && !call->is_finished && !call->is_paused &&
+           !list_node_is_linked(&call->decompress_node);
 }
 
 static void deliver(struct grpc_call *call, struct slice msg)
@@ -499,13 +502,13 @@ static void deliver(struct grpc_call *call, struct slice msg)
     call->stats->msg_received++;
     call->conn->server->stats.bytes_received += msg.len;
     bool is_unary = call->method->kind == GRPC_KIND_UNARY;
-    if (!grpc_request_count(call, msg) || (is_unary && !grpc_request_admit(call, msg))) {
+    if (!grpc_request_charge(call, msg) || (is_unary && !grpc_request_admit(call, msg))) {
         return;
     }
     call->message = msg;
     call->method->on_message(call, msg);
     call->message = SLICE_NULL;
-    grpc_call_count_taken(call, msg.len);
+    grpc_call_count_received(call, msg.len);
 }
 
 static void fail_frame(struct grpc_call *call, const struct grpc_error *e)
@@ -519,12 +522,12 @@ static void fail_frame(struct grpc_call *call, const struct grpc_error *e)
 static struct slice parse(struct grpc_call *call, struct slice in)
 {
     call->is_parsing = true;
-    while (in.len > 0 && takes_messages(call)) {
+    while (in.len > 0 && accepts_messages(call)) {
         struct slice msg;
         struct grpc_error e;
-        enum grpc_deframe r = grpc_deframer_next_packed(&call->deframer, &in, &msg, &e);
-        if (r == GRPC_DEFRAME_PACKED) {
-            r = grpc_unpack(call, &msg, &e);
+        enum grpc_deframe r = grpc_deframer_next_raw(&call->deframer, &in, &msg, &e);
+        if (r == GRPC_DEFRAME_COMPRESSED) {
+            r = grpc_decompress(call, &msg, &e);
         }
         if (r == GRPC_DEFRAME_ERROR) {
             fail_frame(call, &e);
@@ -535,14 +538,15 @@ static struct slice parse(struct grpc_call *call, struct slice in)
         }
     }
     call->is_parsing = false;
-    if (call->is_answered || !call->is_started) {
+    if (call->is_finished || !call->is_started) {
         grpc_deframer_deinit(&call->deframer);
         return SLICE_NULL;
     }
     return in;
 }
 
-void grpc_request_unpacked(struct grpc_call *call, struct slice msg, const struct grpc_error *e)
+void grpc_request_on_decompressed(struct grpc_call *call, struct slice msg,
+                                  const struct grpc_error *e)
 {
     call->is_parsing = true;
     if (e != NULL) {
@@ -551,12 +555,12 @@ void grpc_request_unpacked(struct grpc_call *call, struct slice msg, const struc
         deliver(call, msg);
     }
     call->is_parsing = false;
-    grpc_request_process_held(call);
+    grpc_request_process_backlog(call);
 }
 
 static void finish_request(struct grpc_call *call)
 {
-    if (!takes_messages(call) || call->is_half_closed || call->held.len > 0) {
+    if (!accepts_messages(call) || call->is_half_closed || call->backlog.len > 0) {
         return;
     }
     call->is_half_closed = true;
@@ -572,68 +576,71 @@ static void finish_request(struct grpc_call *call)
     }
 }
 
-static void fail_over_share(struct grpc_call *call, enum http_share_over over)
+static void fail_over_quota(struct grpc_call *call, enum client_quota_status status)
 {
     struct grpc_error e;
     grpc_error_set(&e, GRPC_RESOURCE_EXHAUSTED, "%s", too_many_bytes);
-    http_share_refused(call->conn->share, HTTP_SHARE_BYTES, over, call->conn->now_ms);
+    client_quota_log_rejection(call->conn->quota, CLIENT_QUOTA_PARTIAL_BYTES, status,
+                               call->conn->now_ms);
     fail_frame(call, &e);
 }
 
-static void settle_or_fail(struct grpc_call *call, size_t bytes)
+static void update_flow_control_or_fail(struct grpc_call *call, size_t bytes)
 {
-    enum http_share_over over = settle(call, bytes);
-    if (over == HTTP_SHARE_OK) {
+    enum client_quota_status status = update_flow_control(call, bytes);
+    if (status == CLIENT_QUOTA_OK) {
         return;
     }
-    if (grpc_deframer_is_partial(&call->deframer) || list_node_is_linked(&call->packed_node)) {
-        fail_over_share(call, over);
+    if (grpc_deframer_is_partial(&call->deframer) || list_node_is_linked(&call->decompress_node)) {
+        fail_over_quota(call, status);
     } else {
         grpc_deframer_deinit(&call->deframer); /* delivered: the service may have acted on it */
     }
-    (void)settle(call, 0);
+    (void)update_flow_control(call, 0);
 }
 
 void grpc_request_drop_backlog(struct grpc_call *call)
 {
-    buf_deinit(&call->held);
-    call->held_at = 0;
-    http_share_give(call->share, HTTP_SHARE_BYTES, call->backlog_counted);
-    call->backlog_counted = 0;
+    buf_deinit(&call->backlog);
+    call->backlog_offset = 0;
+    client_quota_release(call->quota, CLIENT_QUOTA_PARTIAL_BYTES, call->backlog_charged);
+    call->backlog_charged = 0;
 }
 
 /* Input for a paused call. The stream's window bounds it, but a connection has thousands of streams. */
 static void backlog_append(struct grpc_call *call, struct slice bytes)
 {
-    buf_append_slice(&call->held, bytes);
-    size_t size = call->held.cap + grpc_deframer_held(&call->deframer);
-    if (size <= GRPC_COPY_KEPT || size <= call->backlog_counted) {
+    buf_append_slice(&call->backlog, bytes);
+    size_t size = call->backlog.cap + grpc_deframer_buffered_bytes(&call->deframer);
+    if (size <= GRPC_RETAINED_BYTES || size <= call->backlog_charged) {
         return;
     }
-    enum http_share_over over =
-        http_share_take(call->share, HTTP_SHARE_BYTES, size - call->backlog_counted);
-    call->backlog_counted = size;
-    if (over != HTTP_SHARE_OK) {
-        fail_over_share(call, over);
+    enum client_quota_status status =
+        client_quota_acquire(call->quota, CLIENT_QUOTA_PARTIAL_BYTES, size - call->backlog_charged);
+    call->backlog_charged = size;
+    if (status != CLIENT_QUOTA_OK) {
+        fail_over_quota(call, status);
     }
 }
 
-void grpc_request_process_held(struct grpc_call *call)
+void grpc_request_process_backlog(struct grpc_call *call)
 {
     if (call->is_parsing) {
         return; /* the loop above goes on by itself */
     }
-    struct buf held = call->held; /* a response from inside parse would free it */
-    buf_init(&call->held);
-    struct slice rest = held.len > 0 ? slice_skip(buf_slice(&held), call->held_at) : SLICE_NULL;
+    struct buf backlog = call->backlog; /* a response from inside parse would free it */
+    buf_init(&call->backlog);
+    struct slice rest =
+        backlog.len > 0 ? slice_skip(buf_slice(&backlog), call->backlog_offset) : SLICE_NULL;
     rest = parse(call, rest);
-    call->held = held;
+    call->backlog = backlog;
     if (rest.len > 0) {
-        call->held_at = held.len - rest.len; /* no copy: a call may pause after every message */
+        call->backlog_offset =
+            backlog.len - rest.len; /* no copy: a call may pause after every message */
         return;
     }
     grpc_request_drop_backlog(call);
-    settle_or_fail(call, 0);
+    update_flow_control_or_fail(call, 0);
     if (call->is_ended) {
         finish_request(call);
     }
@@ -644,7 +651,7 @@ static void on_data(void *user, struct h2_stream *st, struct slice bytes)
     (void)st;
     struct grpc_call *call = user;
     call->unconsumed += bytes.len;
-    if (call->held.len > 0 || (call->is_started && !call->is_answered && call->is_paused)) {
+    if (call->backlog.len > 0 || (call->is_started && !call->is_finished && call->is_paused)) {
         backlog_append(call, bytes);
         return;
     }
@@ -652,7 +659,7 @@ static void on_data(void *user, struct h2_stream *st, struct slice bytes)
     if (rest.len > 0) {
         backlog_append(call, rest);
     } else {
-        settle_or_fail(call, bytes.len);
+        update_flow_control_or_fail(call, bytes.len);
     }
 }
 
@@ -661,7 +668,7 @@ static void on_end(void *user, struct h2_stream *st)
     (void)st;
     struct grpc_call *call = user;
     call->is_ended = true;
-    grpc_stall_forget(call);
+    grpc_idle_timeout_stop(call);
     finish_request(call);
 }
 
@@ -674,21 +681,21 @@ static void on_close(void *user, struct h2_stream *st, uint32_t code)
     struct grpc_call *call = user;
     struct grpc_conn *c = call->conn;
     call->stream = NULL;
-    grpc_stall_forget(call);
-    http_share_give(c->share, HTTP_SHARE_BYTES, call->meta_counted);
-    if (call->is_started && !call->is_answered) {
+    grpc_idle_timeout_stop(call);
+    client_quota_release(c->quota, CLIENT_QUOTA_PARTIAL_BYTES, call->meta_charged);
+    if (call->is_started && !call->is_finished) {
         grpc_call_abort(call, ERR_RPC_CONTEXT_CANCELED, GRPC_CANCELLED,
                         err_text(ERR_RPC_CONTEXT_CANCELED));
     }
     grpc_deadlines_remove(&c->server->deadlines, &call->deadline);
     grpc_call_drop_output(call);
-    if (call->held_counted != 0 || list_node_is_linked(&call->held_node)) {
-        grpc_request_unhold(call);
+    if (call->partial_charged != 0 || list_node_is_linked(&call->partial_node)) {
+        grpc_request_release_partial(call);
     }
     if (list_node_is_linked(&call->ready_node)) {
         list_remove(&call->ready_node);
     }
-    grpc_server_call_put(c->server, call);
+    grpc_server_call_release(c->server, call);
 }
 
 const struct h2_stream_ops grpc_request_ops = {
@@ -702,23 +709,24 @@ const struct h2_stream_ops grpc_request_ops = {
 };
 
 /* The headers are said again, to the ops that the owner of the connection puts on the stream. */
-static void replay(const struct grpc_call *call, struct h2_stream *st)
+static void replay_headers(const struct grpc_call *call, struct h2_stream *st)
 {
     struct slice name, value;
     for (size_t at = 0; grpc_call_metadata_next(call, &at, &name, &value);) {
-        h2_stream_say_header(st, name, value);
+        h2_stream_replay_header(st, name, value);
     }
 }
 
-static void hand_over(struct grpc_call *call, bool is_end)
+static void transfer_to_http(struct grpc_call *call, bool is_end)
 {
     struct grpc_conn *c = call->conn;
     struct h2_stream *st = call->stream;
-    grpc_stall_forget(call);
-    http_share_give(c->share, HTTP_SHARE_BYTES, call->meta_counted); /* the new owner charges */
+    grpc_idle_timeout_stop(call);
+    client_quota_release(c->quota, CLIENT_QUOTA_PARTIAL_BYTES,
+                         call->meta_charged); /* the new owner charges */
     c->ops->on_http_request(c->arg, st);
-    replay(call, st);
+    replay_headers(call, st);
     call->stream = NULL;
-    grpc_server_call_put(c->server, call);
-    h2_stream_say_headers_end(st, is_end);
+    grpc_server_call_release(c->server, call);
+    h2_stream_replay_headers_end(st, is_end);
 }

@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/limits.h"
-#include "grpc/call_private.h"
+#include "grpc/internal.h"
 
 static void deadline_due(void *arg, struct grpc_deadline_node *node)
 {
@@ -37,15 +37,15 @@ struct grpc_server *grpc_server_create(struct env *env, const struct grpc_server
     s->pool = pool_create();
     list_init(&s->free_calls);
     grpc_deadlines_init(&s->deadlines, env, deadline_due, s);
-    grpc_stalls_init(&s->stalls, env);
-    grpc_unpacks_init(&s->unpacks, env);
+    grpc_idle_tracker_init(&s->idle_tracker, env);
+    grpc_decompressor_init(&s->decompressor, env);
     return s;
 }
 
 static void call_free(struct grpc_server *s, struct grpc_call *call)
 {
-    buf_deinit(&call->head.meta);
-    buf_deinit(&call->held);
+    buf_deinit(&call->headers.meta);
+    buf_deinit(&call->backlog);
     buf_deinit(&call->copy);
     buf_deinit(&call->message_text);
     pool_free(s->pool, call);
@@ -69,8 +69,8 @@ void grpc_server_destroy(struct grpc_server *s)
     }
     mem_free(s->entries);
     grpc_deadlines_deinit(&s->deadlines);
-    grpc_stalls_deinit(&s->stalls);
-    grpc_unpacks_deinit(&s->unpacks);
+    grpc_idle_tracker_deinit(&s->idle_tracker);
+    grpc_decompressor_deinit(&s->decompressor);
     pool_destroy(s->pool);
     mem_free(s);
 }
@@ -86,11 +86,11 @@ static size_t path_bucket(struct slice path)
     return (h ^ h >> 16) % GRPC_ROUTE_BUCKETS;
 }
 
-struct grpc_entry *grpc_server_route(struct grpc_server *s, struct slice path)
+struct grpc_route *grpc_server_route(struct grpc_server *s, struct slice path)
 {
     size_t i = s->routes[path_bucket(path)];
     while (i != 0) {
-        struct grpc_entry *e = s->entries[i - 1];
+        struct grpc_route *e = s->entries[i - 1];
         if (slice_equal(e->path, path)) {
             return e;
         }
@@ -104,13 +104,13 @@ static void entry_add(struct grpc_server *s, const struct grpc_method *m, void *
     ensure(m->on_message != NULL);
     struct buf path = BUF_INIT;
     buf_printf(&path, "/%s/%s", m->service, m->name);
-    struct grpc_entry *e = mem_zalloc(sizeof(*e));
-    *e = (struct grpc_entry){
+    struct grpc_route *e = mem_zalloc(sizeof(*e));
+    *e = (struct grpc_route){
         .method = m, .service = service, .path = buf_slice(&path), .index = s->entry_count};
     ensure(grpc_server_route(s, e->path) == NULL);
     size_t bucket = path_bucket(e->path);
     e->next = s->routes[bucket];
-    s->entries = mem_realloc(s->entries, (s->entry_count + 1) * sizeof(struct grpc_entry *));
+    s->entries = mem_realloc(s->entries, (s->entry_count + 1) * sizeof(struct grpc_route *));
     s->entries[s->entry_count++] = e;
     s->routes[bucket] = s->entry_count;
 }
@@ -157,7 +157,7 @@ const struct grpc_server_stats *grpc_server_stats(const struct grpc_server *s)
 
 /* ---- calls ---- */
 
-static struct grpc_call *call_fresh(struct grpc_server *s)
+static struct grpc_call *call_alloc(struct grpc_server *s)
 {
     struct grpc_call *call = pool_zalloc(s->pool, sizeof(*call));
     ensure(call != NULL);
@@ -168,26 +168,26 @@ static struct grpc_call *call_fresh(struct grpc_server *s)
 /* Everything but the memory that a recycled call keeps. */
 static void call_reset(struct grpc_call *call)
 {
-    struct buf meta = call->head.meta;
+    struct buf meta = call->headers.meta;
     struct buf copy = call->copy;
     struct buf text = call->message_text;
     memset(call, 0, sizeof(*call));
     buf_clear(&meta);
     buf_clear(&copy);
     buf_clear(&text);
-    call->head.meta = meta;
+    call->headers.meta = meta;
     call->copy = copy;
     call->message_text = text;
     list_node_init(&call->free_node);
     list_node_init(&call->ready_node);
-    list_node_init(&call->held_node);
-    list_node_init(&call->thirsty_node);
-    list_node_init(&call->stall_node);
-    list_node_init(&call->packed_node);
-    call->parts = call->first_parts;
-    call->part_cap = GRPC_PARTS_FIRST;
-    call->refusal_status = 200;
-    call->head.timeout_ms = UINT64_MAX;
+    list_node_init(&call->partial_node);
+    list_node_init(&call->window_wait_node);
+    list_node_init(&call->idle_node);
+    list_node_init(&call->decompress_node);
+    call->parts = call->inline_parts;
+    call->part_cap = GRPC_INLINE_PARTS;
+    call->header_error_status = 200;
+    call->headers.timeout_ms = UINT64_MAX;
 }
 
 void grpc_server_call_begin(struct grpc_server *s, struct grpc_call *call)
@@ -197,18 +197,18 @@ void grpc_server_call_begin(struct grpc_server *s, struct grpc_call *call)
     s->stats.streams_open++;
 }
 
-struct grpc_call *grpc_server_call_get(struct grpc_server *s)
+struct grpc_call *grpc_server_call_acquire(struct grpc_server *s)
 {
     struct grpc_call *call;
     if (list_is_empty(&s->free_calls)) {
-        call = call_fresh(s);
+        call = call_alloc(s);
     } else {
         call = LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node);
         list_remove(&call->free_node);
         s->free_count--;
         if (s->free_count > 0) { /* requests come in rows, and the next one clears all of that */
-            bytes_fetch(LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node),
-                        sizeof(*call));
+            bytes_prefetch(LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node),
+                           sizeof(*call));
         }
     }
     grpc_server_call_begin(s, call);
@@ -217,33 +217,33 @@ struct grpc_call *grpc_server_call_get(struct grpc_server *s)
 
 static void buf_trim(struct buf *b)
 {
-    if (b->cap > GRPC_COPY_KEPT) {
+    if (b->cap > GRPC_RETAINED_BYTES) {
         buf_deinit(b);
     }
 }
 
 void grpc_server_call_end(struct grpc_server *s, struct grpc_call *call)
 {
-    ensure(call->queued == 0 && call->part_count == 0 && !heap_has(&call->deadline.heap));
+    ensure(call->queued == 0 && call->part_count == 0 && !heap_contains(&call->deadline.heap));
     ensure(s->stats.streams_open > 0);
     s->stats.streams_open--;
     grpc_deframer_deinit(&call->deframer);
-    if (call->parts != call->first_parts) {
+    if (call->parts != call->inline_parts) {
         mem_free(call->parts);
-        call->parts = call->first_parts;
+        call->parts = call->inline_parts;
     }
-    buf_deinit(&call->held);
-    mem_free(call->refusal);
-    call->refusal = NULL;
-    buf_trim(&call->head.meta);
+    buf_deinit(&call->backlog);
+    mem_free(call->header_error);
+    call->header_error = NULL;
+    buf_trim(&call->headers.meta);
     buf_trim(&call->copy);
     buf_trim(&call->message_text);
 }
 
-void grpc_server_call_put(struct grpc_server *s, struct grpc_call *call)
+void grpc_server_call_release(struct grpc_server *s, struct grpc_call *call)
 {
     grpc_server_call_end(s, call);
-    if (s->free_count >= GRPC_CALLS_KEPT) {
+    if (s->free_count >= GRPC_FREE_CALLS_MAX) {
         call_free(s, call);
         return;
     }
@@ -253,22 +253,22 @@ void grpc_server_call_put(struct grpc_server *s, struct grpc_call *call)
 
 /* ---- what a call is ---- */
 
-const struct grpc_brief *grpc_call_brief(const struct grpc_call *call)
+const struct grpc_summary *grpc_call_summary(const struct grpc_call *call)
 {
-    return &call->brief;
+    return &call->summary;
 }
 
-uint64_t *grpc_call_marks(const struct grpc_call *call)
+uint64_t *grpc_call_conn_hook_state(const struct grpc_call *call)
 {
-    return call->taker != NULL ? NULL : call->conn->marks;
+    return call->sink != NULL ? NULL : call->conn->hook_state;
 }
 
-void **grpc_call_note(struct grpc_call *call)
+void **grpc_call_hook_data(struct grpc_call *call)
 {
-    return &call->note;
+    return &call->hook_data;
 }
 
-struct slice grpc_call_message(const struct grpc_call *call)
+struct slice grpc_call_status_message(const struct grpc_call *call)
 {
     return buf_slice(&call->message_text);
 }
@@ -280,7 +280,7 @@ const struct grpc_method *grpc_call_method(const struct grpc_call *call)
 
 size_t grpc_call_method_index(const struct grpc_call *call)
 {
-    return container_of(call->stats, struct grpc_entry, stats)->index;
+    return container_of(call->stats, struct grpc_route, stats)->index;
 }
 
 void *grpc_call_service(const struct grpc_call *call)
@@ -295,12 +295,12 @@ void *grpc_call_user(struct grpc_call *call)
 
 uint64_t grpc_call_deadline_ms(const struct grpc_call *call)
 {
-    return heap_has(&call->deadline.heap) ? call->deadline.at_ms : 0;
+    return heap_contains(&call->deadline.heap) ? call->deadline.at_ms : 0;
 }
 
-struct http_share *grpc_call_share(const struct grpc_call *call)
+struct client_quota *grpc_call_quota(const struct grpc_call *call)
 {
-    return call->share;
+    return call->quota;
 }
 
 const char *grpc_call_peer(const struct grpc_call *call)
@@ -315,19 +315,19 @@ const char *grpc_call_peer_common_name(const struct grpc_call *call)
 
 void grpc_call_metadata_add(struct grpc_call *call, struct slice name, struct slice value)
 {
-    uint8_t *p = buf_extend(&call->head.meta, 8 + name.len + value.len);
+    uint8_t *p = buf_extend(&call->headers.meta, 8 + name.len + value.len);
     store_le32(p, (uint32_t)name.len);
     store_le32(p + 4, (uint32_t)value.len);
     memcpy(p + 8, name.data, name.len);
     if (value.len > 0) {
         memcpy(p + 8 + name.len, value.data, value.len);
     }
-    call->head.names |= grpc_name_bit(name);
+    call->headers.name_bits |= grpc_name_bit(name);
 }
 
-uint64_t grpc_call_names(const struct grpc_call *call)
+uint64_t grpc_call_name_bits(const struct grpc_call *call)
 {
-    return call->head.names;
+    return call->headers.name_bits;
 }
 
 struct slice grpc_call_metadata_find(const struct grpc_call *call, struct slice name)

@@ -14,7 +14,7 @@
 #include "env/env.h"
 #include "grpc/grpc.h"
 #include "http/h2.h"
-#include "http/out.h"
+#include "http/output.h"
 #include "base/pool.h"
 
 struct grpc_conn;
@@ -40,8 +40,8 @@ struct grpc_server_options {
     void *admit_arg;
     /* What a call of a method that is not there is told, by a server that does not serve yet; NULL:
      * UNIMPLEMENTED, as by etcd. */
-    void (*say_unknown)(void *arg, struct grpc_error *e);
-    void *say_arg;
+    void (*unknown_method_error)(void *arg, struct grpc_error *e);
+    void *unknown_method_arg;
 };
 
 struct grpc_server *grpc_server_create(struct env *env, const struct grpc_server_options *opts);
@@ -58,10 +58,11 @@ struct grpc_conn_ops {
 };
 
 struct grpc_conn_options {
-    bool is_mixed;            /* TLS port: other content types are HTTP requests; no ping policy */
-    const char *peer;         /* copied */
-    const char *common_name;  /* copied; NULL without TLS */
-    struct http_share *share; /* the connection's, outlives the session; NULL: nothing is bounded */
+    bool is_mixed;           /* TLS port: other content types are HTTP requests; no ping policy */
+    const char *peer;        /* copied */
+    const char *common_name; /* copied; NULL without TLS */
+    struct client_quota
+        *quota; /* the connection's, outlives the session; NULL: nothing is bounded */
 };
 
 int grpc_conn_create(struct grpc_server *s, const struct grpc_conn_options *opts,
@@ -70,28 +71,28 @@ int grpc_conn_create(struct grpc_server *s, const struct grpc_conn_options *opts
 void grpc_conn_destroy(struct grpc_conn *c);
 /* Ends at most max of its calls, as destroy would; true: none is left.  Only this and destroy may
  * follow. */
-bool grpc_conn_end_some(struct grpc_conn *c, size_t max);
+bool grpc_conn_cancel_calls(struct grpc_conn *c, size_t max);
 /* Bytes from the peer.  After an error: send what grpc_conn_send still gives (GOAWAY), then close.
  */
 MUST_USE int grpc_conn_recv(struct grpc_conn *c, struct slice bytes);
-/* It has worked for long enough (LIMIT_LOOP_TURN_MS): nothing is to be read before go_on, in another
+/* It has worked for long enough (LIMIT_LOOP_ITERATION_MS): nothing is to be read before go_on, in another
  * turn, has left nothing. */
-bool grpc_conn_has_rest(const struct grpc_conn *c);
-MUST_USE int grpc_conn_go_on(struct grpc_conn *c);
+bool grpc_conn_has_pending_input(const struct grpc_conn *c);
+MUST_USE int grpc_conn_resume(struct grpc_conn *c);
 /* Appends up to about max bytes to out; call again when the socket has drained. */
 MUST_USE int grpc_conn_send(struct grpc_conn *c, struct http_out *out, size_t max);
 /* True: nothing more will come or go. */
 bool grpc_conn_is_done(const struct grpc_conn *c);
 /* Request bytes held for messages not complete, against LIMIT_CONN_IN_BYTES. */
-size_t grpc_conn_held_bytes(const struct grpc_conn *c);
+size_t grpc_conn_partial_bytes(const struct grpc_conn *c);
 size_t grpc_conn_stream_count(const struct grpc_conn *c);
 /* When the last call began; 0: there was none. */
-uint64_t grpc_conn_called_ms(const struct grpc_conn *c);
+uint64_t grpc_conn_last_call_ms(const struct grpc_conn *c);
 /* Returns the bytes of frames other than DATA that wait for grpc_conn_send. */
 size_t grpc_conn_control_bytes(const struct grpc_conn *c);
 /* Reports work that the owner did for a stream inside grpc_conn_recv. Once the loop iteration's time is
  * used up, the remaining input waits for the next one. `what` is a static text for the log. */
-void grpc_conn_spent(struct grpc_conn *c, const char *what);
+void grpc_conn_account_time(struct grpc_conn *c, const char *label);
 /* Keepalive: call at the time it gave last (mono ms); returns when to call next, 0 = the peer is
  * dead: close. */
 uint64_t grpc_conn_tick(struct grpc_conn *c, uint64_t now_ms);

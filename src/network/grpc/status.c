@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "base/base64.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/hex.h"
 
 static const char hex_upper[] = "0123456789ABCDEF";
@@ -35,10 +35,10 @@ void grpc_message_decode(struct buf *out, struct slice wire)
     }
 }
 
-static int timeout_refuse(struct buf *why, const char *what, struct slice s)
+static int timeout_error(struct buf *error, const char *what, struct slice s)
 {
-    buf_append_cstr(why, what);
-    gotext_quote(why, s);
+    buf_append_cstr(error, what);
+    gocompat_quote(error, s);
     return ERR_MALFORMED;
 }
 
@@ -55,23 +55,23 @@ static uint64_t timeout_unit_ns(uint8_t unit)
     }
 }
 
-int grpc_timeout_parse(struct slice s, uint64_t *out_ns, struct buf *why)
+int grpc_timeout_parse(struct slice s, uint64_t *out_ns, struct buf *error)
 {
     if (s.len < 2) {
-        return timeout_refuse(why, "transport: timeout string is too short: ", s);
+        return timeout_error(error, "transport: timeout string is too short: ", s);
     }
     if (s.len > 9) {
-        return timeout_refuse(why, "transport: timeout string is too long: ", s);
+        return timeout_error(error, "transport: timeout string is too long: ", s);
     }
     uint64_t unit = timeout_unit_ns(s.data[s.len - 1]);
     if (unit == 0) {
-        return timeout_refuse(why, "transport: timeout unit is not recognized: ", s);
+        return timeout_error(error, "transport: timeout unit is not recognized: ", s);
     }
     uint64_t n = 0;
     for (size_t i = 0; i + 1 < s.len; i++) {
         if (s.data[i] < '0' || s.data[i] > '9') {
-            timeout_refuse(why, "strconv.ParseUint: parsing ", slice_make(s.data, s.len - 1));
-            buf_append_cstr(why, ": invalid syntax");
+            timeout_error(error, "strconv.ParseUint: parsing ", slice_make(s.data, s.len - 1));
+            buf_append_cstr(error, ": invalid syntax");
             return ERR_MALFORMED;
         }
         n = n * 10 + (uint64_t)(s.data[i] - '0');
@@ -126,9 +126,9 @@ enum grpc_code grpc_code_from_http(int status)
     }
 }
 
-int grpc_base64_take(struct buf *out, struct slice s, size_t *out_bad_at)
+int grpc_base64_decode(struct buf *out, struct slice s, size_t *out_bad_at)
 {
-    return base64_take(out, s, s.len % 4 == 0 ? BASE64_STD : BASE64_RAW, out_bad_at);
+    return base64_decode(out, s, s.len % 4 == 0 ? BASE64_STD : BASE64_RAW, out_bad_at);
 }
 
 void grpc_error_set(struct grpc_error *e, enum grpc_code code, const char *fmt, ...)

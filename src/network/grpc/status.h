@@ -17,7 +17,7 @@ void grpc_message_decode(struct buf *out, struct slice wire);
 enum { GRPC_TIMEOUT_BYTES = 10 }; /* 8 digits, unit, NUL */
 
 /* "100m" to nanoseconds (UINT64_MAX when it is more).  ERR_MALFORMED: why has grpc-go's text. */
-MUST_USE int grpc_timeout_parse(struct slice s, uint64_t *out_ns, struct buf *why);
+MUST_USE int grpc_timeout_parse(struct slice s, uint64_t *out_ns, struct buf *error);
 void grpc_timeout_format(char out[GRPC_TIMEOUT_BYTES], uint64_t ms);
 
 /* 0..16 or, for anything else, UNKNOWN. */
@@ -25,8 +25,8 @@ enum grpc_code grpc_code_parse(struct slice s);
 /* gRPC code for an HTTP status without a grpc-status (the protocol's table). */
 enum grpc_code grpc_code_from_http(int status);
 
-/* base64_take of the value of a "-bin" header: padding is optional.  Sent it has none. */
-MUST_USE int grpc_base64_take(struct buf *out, struct slice s, size_t *out_bad_at);
+/* base64_decode of the value of a "-bin" header: padding is optional.  Sent it has none. */
+MUST_USE int grpc_base64_decode(struct buf *out, struct slice s, size_t *out_bad_at);
 
 /* What a call is ended with when the layer itself refuses it. */
 struct grpc_error {

@@ -17,15 +17,15 @@
 #define HTTP_H1_H
 
 #include "base/buf.h"
-#include "http/out.h"
+#include "http/output.h"
 
 struct h1_server;
 struct h1_client;
 
 enum {
-    H1_DISCARD_BYTES = 256 << 10, /* as Go: read and drop this much, above that close */
-    H1_HELD_BYTES = 64 << 10,     /* input held before the socket is not read any more */
-    H1_AHEAD_BYTES = 16 << 10,    /* of answers unsent: above it the next request waits */
+    H1_DISCARD_BYTES = 256 << 10,     /* as Go: read and drop this much, above that close */
+    H1_BACKLOG_BYTES = 64 << 10,      /* input held before the socket is not read any more */
+    H1_PIPELINE_OUT_BYTES = 16 << 10, /* of answers unsent: above it the next request waits */
 };
 
 struct h1_header {
@@ -63,7 +63,7 @@ struct h1_server *h1_server_create(const struct h1_server_ops *ops, void *arg);
 void h1_server_destroy(struct h1_server *s);
 /* Never fails: what is wrong with a request is answered. */
 void h1_server_recv(struct h1_server *s, struct slice bytes);
-/* False: do not read the socket, H1_HELD_BYTES are held.  While an answer is being made reading
+/* False: do not read the socket, H1_BACKLOG_BYTES are held.  While an answer is being made reading
  * goes on up to there, so that a client's going is noticed. */
 bool h1_server_wants_read(const struct h1_server *s);
 /* Lends what is to be sent, until h1_server_sent. */
@@ -78,7 +78,7 @@ bool h1_server_is_done(const struct h1_server *s);
 /* Nothing of a request has come since the last answer. */
 bool h1_server_is_idle(const struct h1_server *s);
 /* A request has begun, and more of it can come now. */
-bool h1_server_wants_more(const struct h1_server *s);
+bool h1_server_is_receiving(const struct h1_server *s);
 /* The next answer says Connection: close; an idle session is done at once. */
 void h1_server_drain(struct h1_server *s);
 
@@ -96,7 +96,7 @@ void h1_server_upgrade(struct h1_server *s, const struct h1_header *headers, siz
 /* Done at once; output not sent is dropped. */
 void h1_server_abort(struct h1_server *s);
 /* Done after what was written so far: a chunked answer stays without its end. */
-void h1_server_cut(struct h1_server *s);
+void h1_server_truncate(struct h1_server *s);
 void h1_server_body_pause(struct h1_server *s);
 void h1_server_body_resume(struct h1_server *s);
 

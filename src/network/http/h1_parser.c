@@ -19,7 +19,7 @@ typedef http_parser lib_parser;
 
 /* What an event's result is to the library.  llhttp must not be paused by a call from inside a
  * callback, but by its return value. */
-static int note(struct h1_parser *p, int err)
+static int callback_result(struct h1_parser *p, int err)
 {
     if (err != 0) {
         p->err = err;
@@ -37,19 +37,19 @@ static int note(struct h1_parser *p, int err)
 static int on_target(lib_parser *lib, const char *at, size_t len)
 {
     struct h1_parser *p = lib->data;
-    return note(p, p->events->on_target(p->arg, slice_make(at, len)));
+    return callback_result(p, p->events->on_target(p->arg, slice_make(at, len)));
 }
 
 static int on_name(lib_parser *lib, const char *at, size_t len)
 {
     struct h1_parser *p = lib->data;
-    return note(p, p->events->on_name(p->arg, slice_make(at, len)));
+    return callback_result(p, p->events->on_name(p->arg, slice_make(at, len)));
 }
 
 static int on_value(lib_parser *lib, const char *at, size_t len)
 {
     struct h1_parser *p = lib->data;
-    return note(p, p->events->on_value(p->arg, slice_make(at, len)));
+    return callback_result(p, p->events->on_value(p->arg, slice_make(at, len)));
 }
 
 static int on_headers(lib_parser *lib)
@@ -58,20 +58,20 @@ static int on_headers(lib_parser *lib)
     bool skip_body = false;
     /* Upgrades are the handler's affair (net_http_upgrade), h2c is ignored (client-api 4.1). */
     lib->upgrade = 0;
-    int rv = note(p, p->events->on_headers(p->arg, &skip_body));
+    int rv = callback_result(p, p->events->on_headers(p->arg, &skip_body));
     return rv != 0 ? rv : skip_body ? 1 : 0;
 }
 
 static int on_body(lib_parser *lib, const char *at, size_t len)
 {
     struct h1_parser *p = lib->data;
-    return note(p, p->events->on_body(p->arg, slice_make(at, len)));
+    return callback_result(p, p->events->on_body(p->arg, slice_make(at, len)));
 }
 
 static int on_complete(lib_parser *lib)
 {
     struct h1_parser *p = lib->data;
-    return note(p, p->events->on_complete(p->arg));
+    return callback_result(p, p->events->on_complete(p->arg));
 }
 
 #ifdef CAIRN_LLHTTP

@@ -32,10 +32,10 @@ struct h1_server {
     struct buf out; /* to be sent */
     size_t lent;    /* of out, by h1_server_send */
     size_t discarded;
-    enum h1_framing framing; /* of the answer */
-    bool is_complete;        /* request body */
-    bool is_begun;           /* answer */
-    bool is_answered;
+    enum h1_framing framing;  /* of the answer */
+    bool is_request_complete; /* request body */
+    bool is_response_started; /* answer */
+    bool is_response_finished;
     bool is_body_paused;
     bool is_parsing; /* inside h1_parser_feed */
     bool keeps_alive;
@@ -114,7 +114,7 @@ static int on_headers(void *arg, bool *out_skip_body)
     s->state = H1_OPEN;
     s->ops->on_request(s->arg, &s->head);
     /* As Go: only when somebody still waits for the body. */
-    if (s->state == H1_OPEN && !s->is_begun &&
+    if (s->state == H1_OPEN && !s->is_response_started &&
         h1_head_has_token(&s->head, "Expect", "100-continue")) {
         buf_append_cstr(&s->out, "HTTP/1.1 100 Continue\r\n\r\n");
         want_write(s);
@@ -128,7 +128,7 @@ static int on_headers(void *arg, bool *out_skip_body)
 static int on_body(void *arg, struct slice piece)
 {
     struct h1_server *s = arg;
-    if (s->is_answered) {
+    if (s->is_response_finished) {
         s->discarded += piece.len;
         if (s->discarded > H1_DISCARD_BYTES) {
             s->state = H1_DONE;
@@ -146,8 +146,8 @@ static int on_body(void *arg, struct slice piece)
 static int on_complete(void *arg)
 {
     struct h1_server *s = arg;
-    s->is_complete = true;
-    if (!s->is_answered) {
+    s->is_request_complete = true;
+    if (!s->is_response_finished) {
         s->ops->on_end(s->arg);
     }
     h1_parser_pause(&s->parser);
@@ -165,9 +165,9 @@ static const struct h1_parser_events server_events = {
 
 /* ---- receiving ---- */
 
-static void refuse(struct h1_server *s, int err)
+static void reject(struct h1_server *s, int err)
 {
-    if (s->state == H1_DONE || s->is_begun) {
+    if (s->state == H1_DONE || s->is_response_started) {
         s->state = H1_DONE;
         return;
     }
@@ -184,7 +184,7 @@ static void refuse(struct h1_server *s, int err)
 /* Both halves are over: the next request, or the end. */
 static void maybe_next(struct h1_server *s)
 {
-    if (s->state != H1_OPEN || !s->is_complete || !s->is_answered) {
+    if (s->state != H1_OPEN || !s->is_request_complete || !s->is_response_finished) {
         return;
     }
     if (!s->keeps_alive || s->is_draining) {
@@ -192,7 +192,8 @@ static void maybe_next(struct h1_server *s)
         return;
     }
     s->state = H1_IDLE;
-    s->is_complete = s->is_begun = s->is_answered = s->is_body_paused = false;
+    s->is_request_complete = s->is_response_started = s->is_response_finished = s->is_body_paused =
+        false;
     s->discarded = 0;
     h1_head_reader_clear(&s->reader);
 }
@@ -201,11 +202,11 @@ static void maybe_next(struct h1_server *s)
  * ask for a thousand pages of a hundred kilobytes. */
 static bool may_parse(const struct h1_server *s)
 {
-    if (s->state == H1_IDLE && s->out.len >= H1_AHEAD_BYTES) {
+    if (s->state == H1_IDLE && s->out.len >= H1_PIPELINE_OUT_BYTES) {
         return false;
     }
     if (s->state == H1_OPEN) {
-        return !s->is_complete && (!s->is_body_paused || s->is_answered);
+        return !s->is_request_complete && (!s->is_body_paused || s->is_response_finished);
     }
     return s->state != H1_DONE && !(s->state == H1_RAW && s->is_body_paused);
 }
@@ -227,7 +228,7 @@ static size_t parse(struct h1_server *s, struct slice bytes)
         int err = h1_parser_feed(&s->parser, slice_skip(bytes, done), &used);
         s->is_parsing = false;
         if (err != 0) {
-            refuse(s, err);
+            reject(s, err);
             return bytes.len;
         }
         done += used;
@@ -236,17 +237,17 @@ static size_t parse(struct h1_server *s, struct slice bytes)
     return s->state == H1_DONE ? bytes.len : done;
 }
 
-static void parse_held(struct h1_server *s)
+static void parse_backlog(struct h1_server *s)
 {
     if (s->is_parsing || s->in.len == 0) {
         return;
     }
     /* The handler may hold more input while it is called: parse from a private copy. */
-    struct buf held = s->in;
+    struct buf backlog = s->in;
     buf_init(&s->in);
-    size_t used = parse(s, buf_slice(&held));
-    buf_append_slice(&s->in, slice_skip(buf_slice(&held), used));
-    buf_deinit(&held);
+    size_t used = parse(s, buf_slice(&backlog));
+    buf_append_slice(&s->in, slice_skip(buf_slice(&backlog), used));
+    buf_deinit(&backlog);
 }
 
 void h1_server_recv(struct h1_server *s, struct slice bytes)
@@ -256,7 +257,7 @@ void h1_server_recv(struct h1_server *s, struct slice bytes)
     }
     if (s->in.len > 0 || !may_parse(s)) {
         buf_append_slice(&s->in, bytes);
-        parse_held(s);
+        parse_backlog(s);
         return;
     }
     size_t used = parse(s, bytes);
@@ -265,7 +266,7 @@ void h1_server_recv(struct h1_server *s, struct slice bytes)
 
 bool h1_server_wants_read(const struct h1_server *s)
 {
-    return s->state != H1_DONE && s->in.len < H1_HELD_BYTES;
+    return s->state != H1_DONE && s->in.len < H1_BACKLOG_BYTES;
 }
 
 bool h1_server_is_done(const struct h1_server *s)
@@ -278,10 +279,10 @@ bool h1_server_is_idle(const struct h1_server *s)
     return s->state == H1_IDLE && s->in.len == 0;
 }
 
-bool h1_server_wants_more(const struct h1_server *s)
+bool h1_server_is_receiving(const struct h1_server *s)
 {
     return s->state == H1_HEAD ||
-           (s->state == H1_OPEN && !s->is_complete && !s->is_body_paused && s->in.len == 0);
+           (s->state == H1_OPEN && !s->is_request_complete && !s->is_body_paused && s->in.len == 0);
 }
 
 void h1_server_drain(struct h1_server *s)
@@ -301,7 +302,7 @@ void h1_server_body_pause(struct h1_server *s)
 void h1_server_body_resume(struct h1_server *s)
 {
     s->is_body_paused = false;
-    parse_held(s);
+    parse_backlog(s);
     want_write(s);
 }
 
@@ -321,7 +322,7 @@ void h1_server_sent(struct h1_server *s)
         buf_clear_and_trim(&s->out);
     }
     if (s->state == H1_IDLE && may_parse(s)) {
-        parse_held(s);
+        parse_backlog(s);
     }
 }
 
@@ -336,7 +337,7 @@ size_t h1_server_input_bytes(const struct h1_server *s)
     return r->text.cap + r->cap * (sizeof(*r->spans) + sizeof(*r->headers)) + s->in.cap;
 }
 
-static bool is_body_less(const struct h1_server *s, int status)
+static bool is_bodyless(const struct h1_server *s, int status)
 {
     return status == 204 || status == 304 || status / 100 == 1 ||
            slice_equal(s->head.method, SLICE_LIT("HEAD"));
@@ -344,28 +345,28 @@ static bool is_body_less(const struct h1_server *s, int status)
 
 void h1_server_begin(struct h1_server *s, int status, const struct h1_header *headers, size_t count)
 {
-    ensure(!s->is_begun);
+    ensure(!s->is_response_started);
     if (s->state != H1_OPEN) {
         return;
     }
-    s->is_begun = true;
-    bool is_old = h1_parser_is_http_1_0(&s->parser);
+    s->is_response_started = true;
+    bool is_http_1_0 = h1_parser_is_http_1_0(&s->parser);
     bool has_length = h1_has_length(headers, count);
-    s->framing = is_body_less(s, status) ? H1_NO_BODY
-                 : has_length            ? H1_LENGTH
-                 : is_old                ? H1_UNTIL_CLOSE
-                                         : H1_CHUNKED;
+    s->framing = is_bodyless(s, status) ? H1_NO_BODY
+                 : has_length           ? H1_LENGTH
+                 : is_http_1_0          ? H1_UNTIL_CLOSE
+                                        : H1_CHUNKED;
     if (s->framing == H1_UNTIL_CLOSE || s->is_draining) {
         s->keeps_alive = false;
     }
-    buf_printf(&s->out, "HTTP/1.%d %d %s\r\n", is_old ? 0 : 1, status, h1_status_text(status));
+    buf_printf(&s->out, "HTTP/1.%d %d %s\r\n", is_http_1_0 ? 0 : 1, status, h1_status_text(status));
     h1_write_headers(&s->out, headers, count);
     if (s->framing == H1_CHUNKED) {
         buf_append_cstr(&s->out, "Transfer-Encoding: chunked\r\n");
     }
     if (!s->keeps_alive) {
         buf_append_cstr(&s->out, "Connection: close\r\n");
-    } else if (is_old) {
+    } else if (is_http_1_0) {
         buf_append_cstr(&s->out, "Connection: keep-alive\r\n");
     }
     buf_append_cstr(&s->out, "\r\n");
@@ -394,14 +395,14 @@ void h1_server_finish(struct h1_server *s)
         want_write(s);
         return;
     }
-    ensure(s->is_begun && !s->is_answered);
+    ensure(s->is_response_started && !s->is_response_finished);
     if (s->framing == H1_CHUNKED) {
         buf_append_cstr(&s->out, "0\r\n\r\n");
     }
-    s->is_answered = true;
+    s->is_response_finished = true;
     if (!s->is_parsing) {
         maybe_next(s);
-        parse_held(s);
+        parse_backlog(s);
     }
     want_write(s);
 }
@@ -428,22 +429,22 @@ void h1_server_respond(struct h1_server *s, int status, const struct h1_header *
 
 void h1_server_upgrade(struct h1_server *s, const struct h1_header *headers, size_t count)
 {
-    ensure(!s->is_begun);
+    ensure(!s->is_response_started);
     if (s->state != H1_OPEN) {
         return;
     }
     buf_append_cstr(&s->out, "HTTP/1.1 101 Switching Protocols\r\n");
     h1_write_headers(&s->out, headers, count);
     buf_append_cstr(&s->out, "\r\n");
-    s->is_begun = true;
+    s->is_response_started = true;
     s->state = H1_RAW;
     if (!s->is_parsing) {
-        parse_held(s);
+        parse_backlog(s);
     }
     want_write(s);
 }
 
-void h1_server_cut(struct h1_server *s)
+void h1_server_truncate(struct h1_server *s)
 {
     s->state = H1_DONE;
     want_write(s);

@@ -167,7 +167,7 @@ bool h1_has_length(const struct h1_header *headers, size_t count)
 /* ---- writing ---- */
 
 /* A line break inside would start a header of the sender's choosing: written as a blank. */
-static void write_clean(struct buf *out, struct slice s)
+static void write_sanitized(struct buf *out, struct slice s)
 {
     for (size_t i = 0; i < s.len; i++) {
         uint8_t c = s.data[i];
@@ -178,9 +178,9 @@ static void write_clean(struct buf *out, struct slice s)
 void h1_write_headers(struct buf *out, const struct h1_header *headers, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        write_clean(out, headers[i].name);
+        write_sanitized(out, headers[i].name);
         buf_append_cstr(out, ": ");
-        write_clean(out, headers[i].value);
+        write_sanitized(out, headers[i].value);
         buf_append_cstr(out, "\r\n");
     }
 }

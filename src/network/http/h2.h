@@ -13,7 +13,7 @@
  * Limits      header list: options.header_list_max; streams: options.streams_max, share; resets, also
  *             those that wrong frames make necessary: H2_RESET_BURST, H2_RESET_PER_S; frames that the
  *             peer makes us send and does not take: 10,000; 32 settings a frame, 8 CONTINUATIONs.
- *             Whoever knows the time may end a recv early (h2_session_rest), and reads no more
+ *             Whoever knows the time may end a recv early (h2_session_pause), and reads no more
  *             meanwhile.
  * Failure     recv: ERR_MALFORMED (no HTTP/2 at all), ERR_LIMIT (flood).  A protocol error ends the
  *             session: GOAWAY waits in send, then it is done.  After an error only send and destroy.
@@ -25,9 +25,9 @@
 #include <stdbool.h>
 
 #include "base/rcbuf.h"
-#include "http/out.h"
+#include "http/output.h"
 #include "base/pool.h"
-#include "http/share.h"
+#include "http/client_quota.h"
 
 struct h2_session;
 struct h2_stream;
@@ -97,7 +97,7 @@ struct h2_options {
     uint32_t max_header_list;        /* announced; 0 = not */
     uint32_t header_list_max;        /* enforced; 0: LIMIT_HEADER_LIST_BYTES */
     uint32_t streams_max;            /* enforced; 0: H2_STREAMS_MAX */
-    struct http_share *share;        /* of the connection: its streams count there; NULL: nowhere */
+    struct client_quota *quota;      /* of the connection: its streams count there; NULL: nowhere */
 };
 
 struct h2_header {
@@ -119,10 +119,10 @@ void h2_session_destroy(struct h2_session *s);
 void h2_session_end_streams(struct h2_session *s, size_t max);
 /* now_ms is for the reset rate only. */
 MUST_USE int h2_session_recv(struct h2_session *s, struct slice bytes, uint64_t now_ms);
-/* From inside recv: it has worked for long enough, and keeps what is left for h2_session_go_on. */
-void h2_session_rest(struct h2_session *s);
-bool h2_session_has_rest(const struct h2_session *s);
-MUST_USE int h2_session_go_on(struct h2_session *s, uint64_t now_ms);
+/* From inside recv: it has worked for long enough, and keeps what is left for h2_session_resume. */
+void h2_session_pause(struct h2_session *s);
+bool h2_session_has_pending_input(const struct h2_session *s);
+MUST_USE int h2_session_resume(struct h2_session *s, uint64_t now_ms);
 /* Appends whole frames until nothing is left or max is reached. */
 MUST_USE int h2_session_send(struct h2_session *s, struct http_out *out, size_t max);
 bool h2_session_wants_write(const struct h2_session *s);
@@ -148,8 +148,8 @@ int h2_session_request(struct h2_session *s, const struct h2_header *headers, si
 
 void h2_stream_set_ops(struct h2_stream *st, const struct h2_stream_ops *ops, void *user);
 /* For a layer that passes a stream on: says a header, or their end, to the stream's present ops. */
-void h2_stream_say_header(struct h2_stream *st, struct slice name, struct slice value);
-void h2_stream_say_headers_end(struct h2_stream *st, bool is_end);
+void h2_stream_replay_header(struct h2_stream *st, struct slice name, struct slice value);
+void h2_stream_replay_headers_end(struct h2_stream *st, bool is_end);
 /* Server: response headers; has_body false ends the stream with them. */
 int h2_stream_respond(struct h2_stream *st, const struct h2_header *headers, size_t count,
                       bool has_body);

@@ -47,7 +47,7 @@ static const uint8_t classes[256] = {
     [0x80 ... 0xff] = VISIBLE,
 };
 
-static bool is_all(struct slice s, uint8_t class)
+static bool all_in_class(struct slice s, uint8_t class)
 {
     uint8_t common = class;
     for (size_t i = 0; i < s.len; i++) {
@@ -58,18 +58,18 @@ static bool is_all(struct slice s, uint8_t class)
 
 /* ---- pseudo fields ---- */
 
-static bool method_is_good(struct h2_check *c, struct slice value, bool is_known)
+static bool method_is_valid(struct h2_check *c, struct slice value, bool is_validated)
 {
     c->is_connect = slice_equal(value, SLICE_LIT("CONNECT"));
     c->is_options = slice_equal(value, SLICE_LIT("OPTIONS"));
-    return value.len > 0 && (is_known || is_all(value, IN_TOKEN));
+    return value.len > 0 && (is_validated || all_in_class(value, IN_TOKEN));
 }
 
-static bool path_is_good(struct h2_check *c, struct slice value, bool is_known)
+static bool path_is_valid(struct h2_check *c, struct slice value, bool is_validated)
 {
     c->is_asterisk = slice_equal(value, SLICE_LIT("*"));
     return value.len > 0 && (value.data[0] == '/' || c->is_asterisk) &&
-           (is_known || is_all(value, IN_PATH));
+           (is_validated || all_in_class(value, IN_PATH));
 }
 
 /* RFC 3986 3.1 */
@@ -86,31 +86,32 @@ static bool is_scheme(struct slice value)
     return true;
 }
 
-static bool pseudo_is_good(struct h2_check *c, struct slice name, struct slice value, bool is_known)
+static bool pseudo_is_valid(struct h2_check *c, struct slice name, struct slice value,
+                            bool is_validated)
 {
     uint8_t bit = 0;
-    bool is_good = false;
+    bool is_valid = false;
     if (slice_equal(name, SLICE_LIT(":path"))) {
         bit = H2_PSEUDO_PATH;
-        is_good = path_is_good(c, value, is_known);
+        is_valid = path_is_valid(c, value, is_validated);
     } else if (slice_equal(name, SLICE_LIT(":method"))) {
         bit = H2_PSEUDO_METHOD;
-        is_good = method_is_good(c, value, is_known);
+        is_valid = method_is_valid(c, value, is_validated);
     } else if (slice_equal(name, SLICE_LIT(":scheme"))) {
         bit = H2_PSEUDO_SCHEME;
-        is_good = value.len > 0 && (is_known || is_scheme(value));
+        is_valid = value.len > 0 && (is_validated || is_scheme(value));
     } else if (slice_equal(name, SLICE_LIT(":authority"))) {
         bit = H2_PSEUDO_AUTHORITY;
-        is_good = is_known || is_all(value, IN_VALUE);
+        is_valid = is_validated || all_in_class(value, IN_VALUE);
     }
     bool is_first = (c->pseudo & bit) == 0;
     c->pseudo |= bit;
-    return is_good && is_first && !c->is_regular && !c->is_trailer;
+    return is_valid && is_first && !c->has_regular_field && !c->is_trailer;
 }
 
 /* ---- regular fields ---- */
 
-static bool length_is_good(struct h2_check *c, struct slice value)
+static bool length_is_valid(struct h2_check *c, struct slice value)
 {
     uint64_t n = 0;
     if (c->has_length || value.len == 0 || value.len > 18) {
@@ -134,7 +135,7 @@ static bool is_trailers(struct slice value)
 }
 
 /* Fields of one connection of HTTP/1 (RFC 9113 8.2.2) and those with a meaning here. */
-static bool regular_is_good(struct h2_check *c, struct slice name, struct slice value)
+static bool regular_is_valid(struct h2_check *c, struct slice name, struct slice value)
 {
     switch (name.len) {
     case 2: return !slice_equal(name, SLICE_LIT("te")) || is_trailers(value);
@@ -151,7 +152,7 @@ static bool regular_is_good(struct h2_check *c, struct slice name, struct slice 
                !slice_equal(name, SLICE_LIT("keep-alive"));
     case 14:
         return !slice_equal(name, SLICE_LIT("content-length")) || c->is_trailer ||
-               length_is_good(c, value);
+               length_is_valid(c, value);
     case 16: return !slice_equal(name, SLICE_LIT("proxy-connection"));
     case 17: return !slice_equal(name, SLICE_LIT("transfer-encoding"));
     default: return true;
@@ -161,7 +162,7 @@ static bool regular_is_good(struct h2_check *c, struct slice name, struct slice 
 bool h2_check_text(struct slice name, struct slice value)
 {
     struct slice bare = name.len > 0 && name.data[0] == ':' ? slice_skip(name, 1) : name;
-    return bare.len > 0 && is_all(bare, IN_NAME) && is_all(value, IN_VALUE);
+    return bare.len > 0 && all_in_class(bare, IN_NAME) && all_in_class(value, IN_VALUE);
 }
 
 static bool is_blank(uint8_t c)
@@ -169,17 +170,17 @@ static bool is_blank(uint8_t c)
     return c == ' ' || c == '\t';
 }
 
-bool h2_check_field(struct h2_check *c, struct slice name, struct slice value, bool is_known)
+bool h2_check_field(struct h2_check *c, struct slice name, struct slice value, bool is_validated)
 {
-    if (!is_known && value.len > 0 &&
+    if (!is_validated && value.len > 0 &&
         (is_blank(value.data[0]) || is_blank(value.data[value.len - 1]))) {
         return false; /* RFC 9113 8.2.1 */
     }
     if (name.len > 0 && name.data[0] == ':') {
-        return pseudo_is_good(c, name, value, is_known);
+        return pseudo_is_valid(c, name, value, is_validated);
     }
-    c->is_regular = true;
-    return (is_known || h2_check_text(name, value)) && regular_is_good(c, name, value);
+    c->has_regular_field = true;
+    return (is_validated || h2_check_text(name, value)) && regular_is_valid(c, name, value);
 }
 
 /* ---- the whole ---- */
@@ -196,9 +197,9 @@ static bool is_complete(const struct h2_check *c)
 
 bool h2_check_block_end(struct h2_check *c, bool is_stream_end)
 {
-    bool is_good = c->is_trailer ? is_stream_end : is_complete(c);
+    bool is_valid = c->is_trailer ? is_stream_end : is_complete(c);
     c->is_trailer = true;
-    return is_good;
+    return is_valid;
 }
 
 bool h2_check_data(struct h2_check *c, uint64_t bytes)

@@ -23,16 +23,16 @@ struct h2_check {
     uint8_t pseudo;          /* bits of enum h2_pseudo that came */
     bool has_length;
     bool has_host;
-    bool is_regular; /* a field without colon came: no pseudo field may follow */
-    bool is_connect; /* :method CONNECT: neither :scheme nor :path */
-    bool is_options; /* :path may be an asterisk */
+    bool has_regular_field; /* a field without colon came: no pseudo field may follow */
+    bool is_connect;        /* :method CONNECT: neither :scheme nor :path */
+    bool is_options;        /* :path may be an asterisk */
     bool is_asterisk;
     bool is_trailer; /* the headers are complete */
 };
 
 /* c is zeroed at the start of a stream.  is_known: the characters of both were found to be allowed
  * before.  False: malformed, as etcd's library has it too. */
-bool h2_check_field(struct h2_check *c, struct slice name, struct slice value, bool is_known);
+bool h2_check_field(struct h2_check *c, struct slice name, struct slice value, bool is_validated);
 /* Of an answer: are the characters allowed? */
 bool h2_check_text(struct slice name, struct slice value);
 /* The end of a block of fields, headers or trailers. */

@@ -3,9 +3,10 @@
  * http/h2_frames: frames as bytes, but for DATA (RFC 9113 section 6).
  */
 #include "base/bytes.h"
-#include "http/h2_private.h"
+#include "http/h2_internal.h"
 
-void h2_put_head(uint8_t out[H2_HEAD_BYTES], size_t len, unsigned type, unsigned flags, int32_t id)
+void h2_put_frame_header(uint8_t out[H2_FRAME_HEADER_BYTES], size_t len, unsigned type,
+                         unsigned flags, int32_t id)
 {
     ensure(len < 1u << 24);
     store_be32(out, (uint32_t)len << 8 | type);
@@ -15,9 +16,9 @@ void h2_put_head(uint8_t out[H2_HEAD_BYTES], size_t len, unsigned type, unsigned
 
 uint8_t *h2_put_frame(struct h2_session *s, size_t n, unsigned type, unsigned flags, int32_t id)
 {
-    uint8_t *p = buf_extend(&s->control, H2_HEAD_BYTES + n);
-    h2_put_head(p, n, type, flags, id);
-    return p + H2_HEAD_BYTES;
+    uint8_t *p = buf_extend(&s->control, H2_FRAME_HEADER_BYTES + n);
+    h2_put_frame_header(p, n, type, flags, id);
+    return p + H2_FRAME_HEADER_BYTES;
 }
 
 void h2_put_u32(struct h2_session *s, unsigned type, int32_t id, uint32_t value)
@@ -32,20 +33,21 @@ void h2_put_reset(struct h2_session *s, int32_t id, uint32_t code)
 }
 
 /* What is too long for one frame gets the heads of others put between: rare, and a copy each. */
-static void split(struct buf *out, size_t at, int32_t id, unsigned flags)
+static void split_header_block(struct buf *out, size_t at, int32_t id, unsigned flags)
 {
     unsigned type = H2_HEADERS;
-    size_t left = out->len - at - H2_HEAD_BYTES;
+    size_t left = out->len - at - H2_FRAME_HEADER_BYTES;
     for (; left > H2_FRAME_BYTES; left -= H2_FRAME_BYTES) {
-        h2_put_head(out->data + at, H2_FRAME_BYTES, type, flags & ~(unsigned)H2_FLAG_END_HEADERS,
-                    id);
-        at += H2_HEAD_BYTES + H2_FRAME_BYTES;
-        (void)buf_extend(out, H2_HEAD_BYTES);
-        memmove(out->data + at + H2_HEAD_BYTES, out->data + at, out->len - at - H2_HEAD_BYTES);
+        h2_put_frame_header(out->data + at, H2_FRAME_BYTES, type,
+                            flags & ~(unsigned)H2_FLAG_END_HEADERS, id);
+        at += H2_FRAME_HEADER_BYTES + H2_FRAME_BYTES;
+        (void)buf_extend(out, H2_FRAME_HEADER_BYTES);
+        memmove(out->data + at + H2_FRAME_HEADER_BYTES, out->data + at,
+                out->len - at - H2_FRAME_HEADER_BYTES);
         type = H2_CONTINUATION;
         flags = H2_FLAG_END_HEADERS;
     }
-    h2_put_head(out->data + at, left, type, flags, id);
+    h2_put_frame_header(out->data + at, left, type, flags, id);
 }
 
 void h2_put_headers(struct h2_session *s, int32_t id, const struct h2_header *headers, size_t count,
@@ -53,9 +55,10 @@ void h2_put_headers(struct h2_session *s, int32_t id, const struct h2_header *he
 {
     struct buf *out = &s->control;
     size_t at = out->len;
-    (void)buf_extend(out, H2_HEAD_BYTES);
+    (void)buf_extend(out, H2_FRAME_HEADER_BYTES);
     hpack_encode(&s->encoder, out, headers, count);
-    split(out, at, id, H2_FLAG_END_HEADERS | (is_end ? (unsigned)H2_FLAG_END_STREAM : 0));
+    split_header_block(out, at, id,
+                       H2_FLAG_END_HEADERS | (is_end ? (unsigned)H2_FLAG_END_STREAM : 0));
     s->has_sent = true;
 }
 

@@ -10,11 +10,11 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "http/h2_private.h"
+#include "http/h2_internal.h"
 
 enum {
     IN_KEPT = 4096,
-    SAME_MAX = 256, /* bytes of a block that is compared with the next one */
+    CACHED_BLOCK_MAX = 256, /* bytes of a block that is compared with the next one */
 };
 
 void h2_recv_init(struct h2_session *s)
@@ -23,30 +23,31 @@ void h2_recv_init(struct h2_session *s)
     hpack_decoder_init(&s->decoder);
 }
 
-static void memory_give(struct h2_session *s, size_t *share)
+static void memory_release(struct h2_session *s, size_t *charged)
 {
-    http_share_give(s->share, HTTP_SHARE_BYTES, *share);
-    *share = 0;
+    client_quota_release(s->quota, CLIENT_QUOTA_PARTIAL_BYTES, *charged);
+    *charged = 0;
 }
 
 /* Long frames and header blocks that come slowly are memory of the client's. */
-static bool memory_take(struct h2_session *s, size_t *share, size_t n)
+static bool memory_charge(struct h2_session *s, size_t *charged, size_t n)
 {
-    if (n <= H2_FRAME_BYTES || n <= *share) {
+    if (n <= H2_FRAME_BYTES || n <= *charged) {
         return true;
     }
-    enum http_share_over over = http_share_take(s->share, HTTP_SHARE_BYTES, n - *share);
-    *share = n;
-    if (over != HTTP_SHARE_OK) {
-        http_share_refused(s->share, HTTP_SHARE_BYTES, over, s->now_ms);
+    enum client_quota_status status =
+        client_quota_acquire(s->quota, CLIENT_QUOTA_PARTIAL_BYTES, n - *charged);
+    *charged = n;
+    if (status != CLIENT_QUOTA_OK) {
+        client_quota_log_rejection(s->quota, CLIENT_QUOTA_PARTIAL_BYTES, status, s->now_ms);
         h2_session_terminate(s, H2_ENHANCE_YOUR_CALM, SLICE_NULL);
     }
-    return over == HTTP_SHARE_OK;
+    return status == CLIENT_QUOTA_OK;
 }
 
 static void in_clear(struct h2_session *s)
 {
-    memory_give(s, &s->in_share);
+    memory_release(s, &s->in_charged);
     buf_clear(&s->in);
     if (s->in.cap > IN_KEPT) {
         buf_deinit(&s->in);
@@ -56,15 +57,15 @@ static void in_clear(struct h2_session *s)
 void h2_recv_deinit(struct h2_session *s)
 {
     in_clear(s);
-    memory_give(s, &s->block_share);
+    memory_release(s, &s->block_charged);
     buf_deinit(&s->in);
-    buf_deinit(&s->rest);
+    buf_deinit(&s->pending_input);
     buf_deinit(&s->block);
-    buf_deinit(&s->same);
+    buf_deinit(&s->cached_block);
     hpack_decoder_deinit(&s->decoder);
 }
 
-static void fail(struct h2_session *s, uint32_t code)
+static void connection_error(struct h2_session *s, uint32_t code)
 {
     h2_session_terminate(s, code, SLICE_NULL);
 }
@@ -72,20 +73,21 @@ static void fail(struct h2_session *s, uint32_t code)
 /* ---- streams of a server ---- */
 
 /* False: it is refused, and clients may try again: nothing was done. */
-static bool has_room(struct h2_session *s)
+static bool admit_stream(struct h2_session *s)
 {
-    enum http_share_over over = http_share_take(s->share, HTTP_SHARE_STREAMS, 1);
-    if (over == HTTP_SHARE_OK && s->stream_count < s->streams_max) {
+    enum client_quota_status status = client_quota_acquire(s->quota, CLIENT_QUOTA_STREAMS, 1);
+    if (status == CLIENT_QUOTA_OK && s->stream_count < s->streams_max) {
         return true;
     }
-    http_share_give(s->share, HTTP_SHARE_STREAMS, 1);
-    http_share_refused(s->share, HTTP_SHARE_STREAMS,
-                       over == HTTP_SHARE_OK ? HTTP_SHARE_OVER_CONN : over, s->now_ms);
+    client_quota_release(s->quota, CLIENT_QUOTA_STREAMS, 1);
+    client_quota_log_rejection(s->quota, CLIENT_QUOTA_STREAMS,
+                               status == CLIENT_QUOTA_OK ? CLIENT_QUOTA_OVER_CONN : status,
+                               s->now_ms);
     return false;
 }
 
 /* False when streams have to be reset faster than H2_RESET_PER_S for long. */
-static bool reset_credit_take(struct h2_session *s)
+static bool reset_credit_consume(struct h2_session *s)
 {
     uint64_t gained = (s->now_ms - s->reset_ms) * H2_RESET_PER_S;
     s->reset_ms = s->now_ms;
@@ -101,12 +103,12 @@ static bool reset_credit_take(struct h2_session *s)
 }
 
 /* For what the peer did wrong; also that costs it credit. */
-static void refuse(struct h2_stream *st, uint32_t code)
+static void stream_error(struct h2_stream *st, uint32_t code)
 {
     struct h2_session *s = st->session;
     h2_stream_reset(st, code);
-    if (s->is_server && !reset_credit_take(s)) {
-        fail(s, H2_ENHANCE_YOUR_CALM);
+    if (s->is_server && !reset_credit_consume(s)) {
+        connection_error(s, H2_ENHANCE_YOUR_CALM);
     }
 }
 
@@ -114,7 +116,7 @@ static void refuse(struct h2_stream *st, uint32_t code)
  * nobody looks at them, and it has done nothing wrong (RFC 9113 6.8). */
 static bool is_unopened(const struct h2_session *s, int32_t id)
 {
-    return id % 2 == 0 || (id > s->last_id && !s->is_going);
+    return id % 2 == 0 || (id > s->last_id && !s->has_sent_goaway);
 }
 
 /* For a stream that is not open.  Returns whether the client knew that when it sent this frame.  If we
@@ -122,26 +124,26 @@ static bool is_unopened(const struct h2_session *s, int32_t id)
  * are not remembered, so any stream up to the highest one that we reset gets that benefit. */
 static bool is_known_closed(const struct h2_session *s, int32_t id)
 {
-    return s->is_server && !s->is_going && id <= s->last_id &&
+    return s->is_server && !s->has_sent_goaway && id <= s->last_id &&
            (id > s->reset_id || id == s->peer_reset_id);
 }
 
 static struct h2_stream *server_begin(struct h2_session *s, int32_t id)
 {
     if (id % 2 == 0) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
         return NULL;
     }
     if (is_known_closed(s, id)) {
-        fail(s, id == s->last_id ? H2_STREAM_CLOSED : H2_PROTOCOL_ERROR);
+        connection_error(s, id == s->last_id ? H2_STREAM_CLOSED : H2_PROTOCOL_ERROR);
         return NULL;
     }
-    if (id <= s->last_id || s->is_going) {
+    if (id <= s->last_id || s->has_sent_goaway) {
         return NULL; /* closed here, and the peer did not know it */
     }
-    if (!has_room(s)) {
+    if (!admit_stream(s)) {
         s->last_id = id;
-        s->answers++;
+        s->control_replies++;
         h2_put_reset(s, id, H2_REFUSED_STREAM);
         return NULL;
     }
@@ -159,10 +161,10 @@ static struct h2_stream *block_target(struct h2_session *s, int32_t id)
         return server_begin(s, id);
     }
     if (st == NULL && (id % 2 == 0 || id > s->last_id)) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
     }
     if (st != NULL && st->is_ended) {
-        fail(s, H2_STREAM_CLOSED);
+        connection_error(s, H2_STREAM_CLOSED);
         return NULL;
     }
     if (st != NULL) {
@@ -173,7 +175,7 @@ static struct h2_stream *block_target(struct h2_session *s, int32_t id)
 
 /* ---- what streams hear ---- */
 
-static bool hears(const struct h2_stream *st)
+static bool is_receiving(const struct h2_stream *st)
 {
     return st != NULL && !st->is_resetting && st->ops != NULL;
 }
@@ -181,14 +183,14 @@ static bool hears(const struct h2_stream *st)
 static void stream_ended(struct h2_stream *st)
 {
     if (st->session->is_server && !h2_check_stream_end(&st->check)) {
-        refuse(st, H2_PROTOCOL_ERROR);
+        stream_error(st, H2_PROTOCOL_ERROR);
         return;
     }
     st->is_ended = true;
     st->ops->on_end(st->user, st);
     /* A client's that has said all: nothing more comes or goes.  A server's is closed by send. */
-    bool is_over = st->is_answered && !list_node_is_linked(&st->queue_node);
-    if (is_over && !st->is_resetting) {
+    bool is_complete = st->has_sent_end && !list_node_is_linked(&st->queue_node);
+    if (is_complete && !st->is_resetting) {
         h2_stream_close(st, H2_NO_ERROR);
     }
 }
@@ -197,24 +199,24 @@ static void on_field(void *arg, const struct hpack_field *f)
 {
     struct h2_session *s = arg;
     struct h2_stream *st = s->block_stream;
-    if (!hears(st)) {
+    if (!is_receiving(st)) {
         return;
     }
     /* RFC 9113 6.5.2: a field counts 32 bytes more than its text.  Neither can wrap: a block is
      * bounded, and decoding makes it at most HPACK_TABLE_BYTES times as long. */
     st->header_bytes += (uint32_t)(f->name.len + f->value.len + 32);
     if (st->header_bytes > s->header_list_max) {
-        refuse(st, H2_INTERNAL_ERROR);
+        stream_error(st, H2_INTERNAL_ERROR);
         return;
     }
-    bool is_known = f->note != 0;
-    if (s->is_server ? !h2_check_field(&st->check, f->name, f->value, is_known)
-                     : !is_known && !h2_check_text(f->name, f->value)) {
-        refuse(st, H2_PROTOCOL_ERROR);
+    bool is_validated = f->tag != 0;
+    if (s->is_server ? !h2_check_field(&st->check, f->name, f->value, is_validated)
+                     : !is_validated && !h2_check_text(f->name, f->value)) {
+        stream_error(st, H2_PROTOCOL_ERROR);
         return;
     }
-    if (f->to_keep != NULL) {
-        *f->to_keep = 1; /* its characters need no second look */
+    if (f->tag_slot != NULL) {
+        *f->tag_slot = 1; /* its characters need no second look */
     }
     st->ops->on_header(st->user, st, f->name, f->value);
 }
@@ -227,14 +229,14 @@ static bool block_decode(struct h2_session *s, struct h2_stream *st, struct slic
     st = s->block_stream;
     s->block_stream = NULL;
     if (err != 0) {
-        fail(s, H2_COMPRESSION_ERROR);
+        connection_error(s, H2_COMPRESSION_ERROR);
         return false;
     }
-    if (!hears(st)) {
+    if (!is_receiving(st)) {
         return false;
     }
     if (s->is_server && !h2_check_block_end(&st->check, s->is_block_end)) {
-        refuse(st, H2_PROTOCOL_ERROR);
+        stream_error(st, H2_PROTOCOL_ERROR);
         return false;
     }
     return true;
@@ -242,41 +244,41 @@ static bool block_decode(struct h2_session *s, struct h2_stream *st, struct slic
 
 /* Most requests of a client begin with the bytes of the one before.  While the table is as it was, that
  * says the same. */
-static bool is_same(struct h2_session *s, struct h2_stream *st, struct slice block)
+static bool reuse_cached_block(struct h2_session *s, struct h2_stream *st, struct slice block)
 {
-    bool is_equal = s->same.len > 0 && s->same_changes == s->decoder.changes &&
-                    slice_equal(buf_slice(&s->same), block);
+    bool is_equal = s->cached_block.len > 0 && s->cached_changes == s->decoder.changes &&
+                    slice_equal(buf_slice(&s->cached_block), block);
     if (!is_equal || !st->ops->on_same_headers(st->user, st)) {
         return false;
     }
-    st->check = s->same_check;
+    st->check = s->cached_check;
     return true;
 }
 
-static bool request_take(struct h2_session *s, struct h2_stream *st, struct slice block)
+static bool process_request_block(struct h2_session *s, struct h2_stream *st, struct slice block)
 {
     uint32_t changes = s->decoder.changes;
-    if (is_same(s, st, block)) {
+    if (reuse_cached_block(s, st, block)) {
         return true;
     }
-    buf_clear(&s->same);
+    buf_clear(&s->cached_block);
     if (!block_decode(s, st, block)) {
         return false;
     }
-    if (changes == s->decoder.changes && block.len <= SAME_MAX) {
-        buf_append_slice(&s->same, block);
-        s->same_changes = changes;
-        s->same_check = st->check;
+    if (changes == s->decoder.changes && block.len <= CACHED_BLOCK_MAX) {
+        buf_append_slice(&s->cached_block, block);
+        s->cached_changes = changes;
+        s->cached_check = st->check;
     }
     return true;
 }
 
-static void block_take(struct h2_session *s, struct slice block)
+static void process_block(struct h2_session *s, struct slice block)
 {
     struct h2_stream *st = s->is_block_dropped ? NULL : h2_stream_find(s, s->block_id);
-    bool is_request = hears(st) && st->ops->on_same_headers != NULL && !st->check.is_trailer;
+    bool is_request = is_receiving(st) && st->ops->on_same_headers != NULL && !st->check.is_trailer;
     s->block_id = 0;
-    if (!(is_request ? request_take(s, st, block) : block_decode(s, st, block))) {
+    if (!(is_request ? process_request_block(s, st, block) : block_decode(s, st, block))) {
         return;
     }
     st->ops->on_headers_end(st->user, st, s->is_block_end);
@@ -291,7 +293,7 @@ static void block_take(struct h2_session *s, struct slice block)
 static void on_priority(struct h2_session *s, struct slice p)
 {
     if (s->frame.id == 0 || (int32_t)(load_be32(p.data) & H2_ID_MAX) == s->frame.id) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
     }
 }
 
@@ -312,7 +314,7 @@ static void on_headers(struct h2_session *s, struct slice p)
 {
     size_t priority = (s->frame.flags & H2_FLAG_PRIORITY) != 0 ? 5 : 0;
     if (s->frame.id == 0 || !strip_padding(s, &p) || p.len < priority) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
         return;
     }
     if (priority > 0) {
@@ -330,7 +332,7 @@ static void on_headers(struct h2_session *s, struct slice p)
         return;
     }
     if ((s->frame.flags & H2_FLAG_END_HEADERS) != 0) {
-        block_take(s, p);
+        process_block(s, p);
     } else {
         buf_append_slice(&s->block, p);
     }
@@ -341,19 +343,19 @@ static void on_continuation(struct h2_session *s, struct slice p)
     /* Encoded, a field has less than the 32 bytes more that it counts. */
     bool is_long = s->block.len + p.len > s->header_list_max + H2_FRAME_BYTES;
     if (++s->continuations > H2_CONTINUATIONS_MAX || is_long) {
-        fail(s, H2_ENHANCE_YOUR_CALM);
+        connection_error(s, H2_ENHANCE_YOUR_CALM);
         return;
     }
-    if (!memory_take(s, &s->block_share, s->block.len + p.len)) {
+    if (!memory_charge(s, &s->block_charged, s->block.len + p.len)) {
         return;
     }
     buf_append_slice(&s->block, p);
     if ((s->frame.flags & H2_FLAG_END_HEADERS) != 0) {
         struct buf block = s->block;
         buf_init(&s->block);
-        block_take(s, buf_slice(&block));
+        process_block(s, buf_slice(&block));
         buf_deinit(&block);
-        memory_give(s, &s->block_share);
+        memory_release(s, &s->block_charged);
     }
 }
 
@@ -361,11 +363,11 @@ static void on_rst_stream(struct h2_session *s, struct slice p)
 {
     struct h2_stream *st = h2_stream_find(s, s->frame.id);
     if (s->frame.id == 0 || is_unopened(s, s->frame.id)) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
         return;
     }
-    if (s->is_server && !reset_credit_take(s)) {
-        fail(s, H2_ENHANCE_YOUR_CALM);
+    if (s->is_server && !reset_credit_consume(s)) {
+        connection_error(s, H2_ENHANCE_YOUR_CALM);
     }
     s->peer_reset_id = s->frame.id;
     if (st != NULL) {
@@ -373,33 +375,33 @@ static void on_rst_stream(struct h2_session *s, struct slice p)
     }
 }
 
-static void window_note(struct h2_session *s, const struct h2_stream *st)
+static void track_send_delta(struct h2_session *s, const struct h2_stream *st)
 {
-    s->send_more_most = st->send_more > s->send_more_most ? st->send_more : s->send_more_most;
+    s->send_delta_max = st->send_delta > s->send_delta_max ? st->send_delta : s->send_delta_max;
 }
 
 /* Together with what all begin with, some stream would have more than there may be (RFC 9113 6.9.2).
  * They are looked at only where that can be. */
 static bool is_window_too_large(struct h2_session *s, uint32_t initial)
 {
-    if (s->send_more_most + initial <= H2_WINDOW_MAX) {
+    if (s->send_delta_max + initial <= H2_WINDOW_MAX) {
         return false;
     }
-    s->send_more_most = 0;
+    s->send_delta_max = 0;
     LIST_FOREACH (&s->streams, n) {
-        window_note(s, LIST_ENTRY(n, struct h2_stream, node));
+        track_send_delta(s, LIST_ENTRY(n, struct h2_stream, node));
     }
-    return s->send_more_most + initial > H2_WINDOW_MAX;
+    return s->send_delta_max + initial > H2_WINDOW_MAX;
 }
 
 static void on_setting(struct h2_session *s, unsigned id, uint32_t v)
 {
     if (id == H2_SET_TABLE_SIZE) {
-        hpack_encoder_bound(&s->encoder, v);
+        hpack_encoder_set_table_size(&s->encoder, v);
     } else if (id == H2_SET_STREAMS) {
         s->peer_streams_max = v;
     } else if (id == H2_SET_WINDOW && (v > H2_WINDOW_MAX || is_window_too_large(s, v))) {
-        fail(s, H2_FLOW_CONTROL_ERROR);
+        connection_error(s, H2_FLOW_CONTROL_ERROR);
     } else if (id == H2_SET_WINDOW) {
         if ((int64_t)v > s->peer_window) { /* who has none nevertheless is found in send */
             list_splice_back(&s->ready, &s->blocked);
@@ -407,7 +409,7 @@ static void on_setting(struct h2_session *s, unsigned id, uint32_t v)
         s->peer_window = (int32_t)v;
     } else if ((id == H2_SET_PUSH && v > 1) ||
                (id == H2_SET_FRAME && (v < H2_FRAME_BYTES || v >= 1u << 24))) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
     }
 }
 
@@ -415,11 +417,11 @@ static void on_settings(struct h2_session *s, struct slice p)
 {
     bool is_ack = (s->frame.flags & H2_FLAG_ACK) != 0;
     if (s->frame.id != 0) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
     } else if (p.len % 6 != 0 || (is_ack && p.len > 0)) {
-        fail(s, H2_FRAME_SIZE_ERROR);
+        connection_error(s, H2_FRAME_SIZE_ERROR);
     } else if (p.len > (size_t)6 * H2_SETTINGS_MAX) {
-        fail(s, H2_ENHANCE_YOUR_CALM);
+        connection_error(s, H2_ENHANCE_YOUR_CALM);
     } else if (is_ack) {
         s->stream_window = s->next_stream_window; /* the peer knows it */
     } else {
@@ -427,7 +429,7 @@ static void on_settings(struct h2_session *s, struct slice p)
             on_setting(s, load_be16(p.data), load_be32(p.data + 2));
         }
         if (!s->is_terminated) {
-            s->answers++;
+            s->control_replies++;
             (void)h2_put_frame(s, 0, H2_SETTINGS, H2_FLAG_ACK, 0);
         }
         if (s->ops->on_settings != NULL) {
@@ -440,11 +442,11 @@ static void on_ping(struct h2_session *s, struct slice p)
 {
     bool is_ack = (s->frame.flags & H2_FLAG_ACK) != 0;
     if (s->frame.id != 0) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
         return;
     }
     if (!is_ack) {
-        s->answers++;
+        s->control_replies++;
         memcpy(h2_put_frame(s, 8, H2_PING, H2_FLAG_ACK, 0), p.data, 8);
     }
     if (s->ops->on_ping != NULL) {
@@ -455,11 +457,11 @@ static void on_ping(struct h2_session *s, struct slice p)
 static void on_goaway(struct h2_session *s, struct slice p)
 {
     if (s->frame.id != 0 || p.len < 8) {
-        fail(s, s->frame.id != 0 ? H2_PROTOCOL_ERROR : H2_FRAME_SIZE_ERROR);
+        connection_error(s, s->frame.id != 0 ? H2_PROTOCOL_ERROR : H2_FRAME_SIZE_ERROR);
         return;
     }
     int32_t last = (int32_t)(load_be32(p.data) & H2_ID_MAX);
-    s->is_left = true;
+    s->is_closed_to_requests = true;
     if (s->ops->on_goaway != NULL) {
         s->ops->on_goaway(s->arg, last, load_be32(p.data + 4), slice_skip(p, 8));
     }
@@ -476,23 +478,23 @@ static void on_goaway(struct h2_session *s, struct slice p)
 
 static void on_window_update(struct h2_session *s, struct slice p)
 {
-    uint32_t more = load_be32(p.data) & H2_WINDOW_MAX;
+    uint32_t increment = load_be32(p.data) & H2_WINDOW_MAX;
     struct h2_stream *st = s->frame.id == 0 ? NULL : h2_stream_find(s, s->frame.id);
     if (s->frame.id == 0) {
-        s->send_window += more;
-        if (more == 0 || s->send_window > H2_WINDOW_MAX) {
-            fail(s, more == 0 ? H2_PROTOCOL_ERROR : H2_FLOW_CONTROL_ERROR);
+        s->send_window += increment;
+        if (increment == 0 || s->send_window > H2_WINDOW_MAX) {
+            connection_error(s, increment == 0 ? H2_PROTOCOL_ERROR : H2_FLOW_CONTROL_ERROR);
         }
     } else if (is_unopened(s, s->frame.id)) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
     } else if (st != NULL && !st->is_resetting) {
-        if (more == 0 || h2_stream_send_window(st) + more > H2_WINDOW_MAX) {
-            refuse(st, more == 0 ? H2_PROTOCOL_ERROR : H2_FLOW_CONTROL_ERROR);
+        if (increment == 0 || h2_stream_send_window(st) + increment > H2_WINDOW_MAX) {
+            stream_error(st, increment == 0 ? H2_PROTOCOL_ERROR : H2_FLOW_CONTROL_ERROR);
             return;
         }
-        st->send_more += more;
-        window_note(s, st);
-        if (st->is_blocked && h2_stream_send_window(st) > 0 && !st->is_answered) {
+        st->send_delta += increment;
+        track_send_delta(s, st);
+        if (st->is_blocked && h2_stream_send_window(st) > 0 && !st->has_sent_end) {
             list_remove(&st->queue_node);
             h2_stream_make_ready(st);
         }
@@ -500,9 +502,9 @@ static void on_window_update(struct h2_session *s, struct slice p)
 }
 
 static const struct {
-    void (*take)(struct h2_session *s, struct slice p);
+    void (*handle)(struct h2_session *s, struct slice p);
     uint8_t len; /* exactly; 0: any */
-} kinds[] = {
+} frame_handlers[] = {
     [H2_HEADERS] = {on_headers, 0},
     [H2_PRIORITY] = {on_priority, 5},
     [H2_RST_STREAM] = {on_rst_stream, 4},
@@ -514,21 +516,21 @@ static const struct {
 };
 
 /* What its head already says is wrong; 0: nothing. */
-static uint32_t head_error(const struct h2_session *s)
+static uint32_t frame_header_error(const struct h2_session *s)
 {
     const struct h2_frame *f = &s->frame;
-    bool goes_on = f->type == H2_CONTINUATION;
+    bool is_continuation = f->type == H2_CONTINUATION;
     if (f->len > s->frame_max) {
         return H2_FRAME_SIZE_ERROR;
     }
     if (!s->has_settings && (f->type != H2_SETTINGS || (f->flags & H2_FLAG_ACK) != 0)) {
         return H2_PROTOCOL_ERROR;
     }
-    if (goes_on != (s->block_id != 0) || (goes_on && f->id != s->block_id) ||
+    if (is_continuation != (s->block_id != 0) || (is_continuation && f->id != s->block_id) ||
         f->type == H2_PUSH_PROMISE) {
         return H2_PROTOCOL_ERROR; /* between the parts of a header block comes nothing else */
     }
-    uint8_t len = f->type < ARRAY_LEN(kinds) ? kinds[f->type].len : 0;
+    uint8_t len = f->type < ARRAY_LEN(frame_handlers) ? frame_handlers[f->type].len : 0;
     return len != 0 && f->len != len ? H2_FRAME_SIZE_ERROR : 0;
 }
 
@@ -550,7 +552,7 @@ static void data_end(struct h2_session *s)
 {
     struct h2_stream *st = h2_stream_find(s, s->frame.id);
     s->has_frame = false;
-    if (!s->is_terminated && (s->frame.flags & H2_FLAG_END_STREAM) != 0 && hears(st) &&
+    if (!s->is_terminated && (s->frame.flags & H2_FLAG_END_STREAM) != 0 && is_receiving(st) &&
         !st->is_ended) {
         stream_ended(st);
     }
@@ -564,17 +566,17 @@ static void data_begin(struct h2_session *s)
     s->pad_left = 0;
     s->recv_window -= f->len;
     if (f->id == 0 || is_unopened(s, f->id)) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
     } else if (s->recv_window < 0) {
-        fail(s, H2_FLOW_CONTROL_ERROR);
+        connection_error(s, H2_FLOW_CONTROL_ERROR);
     } else if (st == NULL && is_known_closed(s, f->id)) {
         s->peer_reset_id = 0; /* one reset for all of its frames */
-        s->answers++;
+        s->control_replies++;
         h2_put_reset(s, f->id, H2_STREAM_CLOSED);
     } else if (st != NULL && !st->is_resetting) {
-        st->recv_more -= f->len;
-        if (st->is_ended || s->stream_window + st->recv_more < 0) {
-            refuse(st, st->is_ended ? H2_STREAM_CLOSED : H2_FLOW_CONTROL_ERROR);
+        st->recv_delta -= f->len;
+        if (st->is_ended || s->stream_window + st->recv_delta < 0) {
+            stream_error(st, st->is_ended ? H2_STREAM_CLOSED : H2_FLOW_CONTROL_ERROR);
         }
     }
     if (!s->is_terminated) {
@@ -583,31 +585,31 @@ static void data_begin(struct h2_session *s)
 }
 
 /* The length of the padding stands in front of the data. */
-static void pad_take(struct h2_session *s, struct slice *in)
+static void read_pad_length(struct h2_session *s, struct slice *in)
 {
     uint8_t pad = in->data[0];
     struct h2_stream *st = h2_stream_find(s, s->frame.id);
     *in = slice_skip(*in, 1);
     s->data_left--;
     if (pad > s->data_left) {
-        fail(s, H2_PROTOCOL_ERROR);
+        connection_error(s, H2_PROTOCOL_ERROR);
         return;
     }
     s->data_left -= pad;
     s->pad_left = pad;
     s->frame.flags &= (uint8_t)~H2_FLAG_PADDED;
-    if (hears(st)) {
+    if (is_receiving(st)) {
         h2_stream_consume(st, (size_t)pad + 1);
     }
 }
 
-static void data_take(struct h2_session *s, struct slice *in)
+static void read_data(struct h2_session *s, struct slice *in)
 {
     if ((s->frame.flags & H2_FLAG_PADDED) != 0) {
         if (s->data_left == 0) {
-            fail(s, H2_PROTOCOL_ERROR);
+            connection_error(s, H2_PROTOCOL_ERROR);
         } else if (in->len > 0) {
-            pad_take(s, in);
+            read_pad_length(s, in);
         }
         if (s->is_terminated || (s->frame.flags & H2_FLAG_PADDED) != 0) {
             return;
@@ -618,9 +620,9 @@ static void data_take(struct h2_session *s, struct slice *in)
     *in = slice_skip(*in, n);
     s->data_left -= (uint32_t)n;
     struct h2_stream *st = n > 0 ? h2_stream_find(s, s->frame.id) : NULL;
-    if (hears(st) && !st->is_ended) {
+    if (is_receiving(st) && !st->is_ended) {
         if (s->is_server && !h2_check_data(&st->check, n)) {
-            refuse(st, H2_PROTOCOL_ERROR);
+            stream_error(st, H2_PROTOCOL_ERROR);
         } else {
             st->ops->on_data(st->user, st, bytes);
         }
@@ -635,7 +637,7 @@ static void data_take(struct h2_session *s, struct slice *in)
 
 /* ---- bytes ---- */
 
-static int preface_take(struct h2_session *s, struct slice *in)
+static int read_preface(struct h2_session *s, struct slice *in)
 {
     size_t n = in->len < s->preface_left ? in->len : s->preface_left;
     if (memcmp(in->data, &H2_PREFACE[H2_PREFACE_BYTES - s->preface_left], n) != 0) {
@@ -654,7 +656,7 @@ static bool gather(struct h2_session *s, struct slice *in, size_t n, struct slic
         *in = slice_skip(*in, n);
         return true;
     }
-    if (!memory_take(s, &s->in_share, n)) {
+    if (!memory_charge(s, &s->in_charged, n)) {
         return false;
     }
     size_t more = n - s->in.len < in->len ? n - s->in.len : in->len;
@@ -664,10 +666,10 @@ static bool gather(struct h2_session *s, struct slice *in, size_t n, struct slic
     return s->in.len == n;
 }
 
-static bool head_take(struct h2_session *s, struct slice *in)
+static bool read_frame_header(struct h2_session *s, struct slice *in)
 {
     struct slice head;
-    if (!gather(s, in, H2_HEAD_BYTES, &head)) {
+    if (!gather(s, in, H2_FRAME_HEADER_BYTES, &head)) {
         return false;
     }
     s->frame = (struct h2_frame){
@@ -677,9 +679,9 @@ static bool head_take(struct h2_session *s, struct slice *in)
         .id = (int32_t)(load_be32(head.data + 5) & H2_ID_MAX),
     };
     s->in.len = 0;
-    uint32_t code = head_error(s);
+    uint32_t code = frame_header_error(s);
     if (code != 0) {
-        fail(s, code);
+        connection_error(s, code);
         return false;
     }
     s->has_frame = true;
@@ -690,18 +692,19 @@ static bool head_take(struct h2_session *s, struct slice *in)
     return !s->is_terminated;
 }
 
-static void frame_take(struct h2_session *s, struct slice *in)
+static void read_frame(struct h2_session *s, struct slice *in)
 {
     struct slice payload;
-    if (!s->has_frame && !head_take(s, in)) {
+    if (!s->has_frame && !read_frame_header(s, in)) {
         return;
     }
     if (s->frame.type == H2_DATA) {
-        data_take(s, in);
+        read_data(s, in);
     } else if (gather(s, in, s->frame.len, &payload)) {
         s->has_frame = false;
-        if (s->frame.type < ARRAY_LEN(kinds) && kinds[s->frame.type].take != NULL) {
-            kinds[s->frame.type].take(s, payload);
+        if (s->frame.type < ARRAY_LEN(frame_handlers) &&
+            frame_handlers[s->frame.type].handle != NULL) {
+            frame_handlers[s->frame.type].handle(s, payload);
         }
         if (s->in.len > 0) {
             in_clear(s);
@@ -718,40 +721,40 @@ int h2_session_recv(struct h2_session *s, struct slice bytes, uint64_t now_ms)
     }
     s->now_ms = now_ms > s->now_ms ? now_ms : s->now_ms;
     s->is_busy = true;
-    s->is_resting = s->rest.len > 0;
-    while (err == 0 && bytes.len > 0 && !s->is_terminated && !s->is_resting) {
+    s->is_paused = s->pending_input.len > 0;
+    while (err == 0 && bytes.len > 0 && !s->is_terminated && !s->is_paused) {
         if (s->preface_left > 0) {
-            err = preface_take(s, &bytes);
+            err = read_preface(s, &bytes);
         } else {
-            frame_take(s, &bytes);
+            read_frame(s, &bytes);
         }
-        if (s->answers > H2_ANSWERS_MAX) {
+        if (s->control_replies > H2_CONTROL_REPLIES_MAX) {
             err = ERR_LIMIT;
         }
     }
-    if (s->is_resting && err == 0 && !s->is_terminated) {
-        buf_append_slice(&s->rest, bytes);
+    if (s->is_paused && err == 0 && !s->is_terminated) {
+        buf_append_slice(&s->pending_input, bytes);
     }
     s->is_busy = false;
     return err;
 }
 
-void h2_session_rest(struct h2_session *s)
+void h2_session_pause(struct h2_session *s)
 {
     ensure(s->is_busy);
-    s->is_resting = true;
+    s->is_paused = true;
 }
 
-bool h2_session_has_rest(const struct h2_session *s)
+bool h2_session_has_pending_input(const struct h2_session *s)
 {
-    return s->rest.len > 0 && !s->is_terminated;
+    return s->pending_input.len > 0 && !s->is_terminated;
 }
 
-int h2_session_go_on(struct h2_session *s, uint64_t now_ms)
+int h2_session_resume(struct h2_session *s, uint64_t now_ms)
 {
-    struct buf rest = s->rest;
-    buf_init(&s->rest);
-    int err = h2_session_recv(s, buf_slice(&rest), now_ms);
-    buf_deinit(&rest);
+    struct buf pending = s->pending_input;
+    buf_init(&s->pending_input);
+    int err = h2_session_recv(s, buf_slice(&pending), now_ms);
+    buf_deinit(&pending);
     return err;
 }

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/limits.h"
-#include "http/h2_private.h"
+#include "http/h2_internal.h"
 
 enum { CONTROL_KEPT = 16384 };
 
@@ -29,7 +29,7 @@ int h2_session_create(const struct h2_options *opts, struct pool *pool,
     s->ops = ops;
     s->arg = arg;
     s->is_server = opts->is_server;
-    s->share = opts->share;
+    s->quota = opts->quota;
     s->header_list_max = or_default(opts->header_list_max, LIMIT_HEADER_LIST_BYTES);
     s->streams_max = or_default(opts->streams_max, H2_STREAMS_MAX);
     s->reset_credit = (uint64_t)H2_RESET_BURST * 1000;
@@ -77,9 +77,9 @@ void h2_session_destroy(struct h2_session *s)
 /* ---- requests of a client ---- */
 
 /* Nothing can be opened on this connection any more. */
-static bool is_over(const struct h2_session *s)
+static bool is_closing(const struct h2_session *s)
 {
-    return s->is_left || s->is_going || s->is_terminated;
+    return s->is_closed_to_requests || s->has_sent_goaway || s->is_terminated;
 }
 
 static bool can_open(const struct h2_session *s)
@@ -91,13 +91,13 @@ static void request_open(struct h2_stream *st, const struct h2_header *headers, 
                          bool has_body)
 {
     struct h2_session *s = st->session;
-    h2_stream_opened(st, s->last_id == 0 ? 1 : s->last_id + 2);
-    s->is_left |= s->last_id >= H2_ID_MAX - 1;
+    h2_stream_assign_id(st, s->last_id == 0 ? 1 : s->last_id + 2);
+    s->is_closed_to_requests |= s->last_id >= H2_ID_MAX - 1;
     h2_put_headers(s, st->id, headers, count, !has_body);
     if (has_body) {
         h2_stream_make_ready(st);
     } else {
-        st->is_answered = true;
+        st->has_sent_end = true;
     }
 }
 
@@ -112,12 +112,12 @@ static struct slice text_copy(uint8_t **at, struct slice s)
 }
 
 /* Until one of the others has ended. */
-static int request_wait(struct h2_stream *st, const struct h2_header *headers, size_t count,
-                        bool has_body)
+static int request_enqueue(struct h2_stream *st, const struct h2_header *headers, size_t count,
+                           bool has_body)
 {
     struct h2_session *s = st->session;
     size_t bytes = sizeof(struct h2_request) + count * sizeof(headers[0]);
-    size_t texts = bytes;
+    size_t text_offset = bytes;
     for (size_t i = 0; i < count; i++) {
         bytes += headers[i].is_static ? 0 : headers[i].name.len + headers[i].value.len;
     }
@@ -126,7 +126,7 @@ static int request_wait(struct h2_stream *st, const struct h2_header *headers, s
         return ERR_NOMEM;
     }
     *st->request = (struct h2_request){.has_body = has_body, .count = count};
-    uint8_t *at = (uint8_t *)st->request + texts;
+    uint8_t *at = (uint8_t *)st->request + text_offset;
     for (size_t i = 0; i < count; i++) {
         struct h2_header h = headers[i];
         if (!h.is_static) {
@@ -148,8 +148,8 @@ int h2_session_request(struct h2_session *s, const struct h2_header *headers, si
     if (st == NULL) {
         return ERR_NOMEM;
     }
-    if (is_over(s) || !can_open(s) || !list_is_empty(&s->waiting)) {
-        int err = request_wait(st, headers, count, has_body);
+    if (is_closing(s) || !can_open(s) || !list_is_empty(&s->waiting)) {
+        int err = request_enqueue(st, headers, count, has_body);
         if (err != 0) {
             h2_stream_close(st, H2_REFUSED_STREAM); /* ops not set yet: nobody hears of it */
             return err;
@@ -162,11 +162,11 @@ int h2_session_request(struct h2_session *s, const struct h2_header *headers, si
     return 0;
 }
 
-static void requests_go_on(struct h2_session *s)
+static void open_waiting_requests(struct h2_session *s)
 {
-    while (!list_is_empty(&s->waiting) && (is_over(s) || can_open(s))) {
+    while (!list_is_empty(&s->waiting) && (is_closing(s) || can_open(s))) {
         struct h2_stream *st = LIST_ENTRY(list_first(&s->waiting), struct h2_stream, queue_node);
-        if (is_over(s)) { /* it will never go out */
+        if (is_closing(s)) { /* it will never go out */
             h2_stream_close(st, H2_REFUSED_STREAM);
             continue;
         }
@@ -184,7 +184,7 @@ static void control_flush(struct h2_session *s, struct http_out *out)
 {
     http_out_append(out, buf_slice(&s->control));
     buf_clear(&s->control);
-    s->answers = 0;
+    s->control_replies = 0;
     if (s->control.cap > CONTROL_KEPT) {
         buf_deinit(&s->control);
     }
@@ -220,7 +220,7 @@ static void pull_one(struct h2_session *s, struct http_out *out)
     }
     st->is_blocked = false;
     struct http_out_mark mark = http_out_mark(out);
-    uint8_t *head = http_out_reserve(out, H2_HEAD_BYTES);
+    uint8_t *head = http_out_reserve(out, H2_FRAME_HEADER_BYTES);
     struct h2_sink sink = {.out = out, .max = H2_FRAME_BYTES};
     sink.max = sink.max > (size_t)window ? (size_t)window : sink.max;
     sink.max = sink.max > (size_t)s->send_window ? (size_t)s->send_window : sink.max;
@@ -236,13 +236,13 @@ static void pull_one(struct h2_session *s, struct http_out *out)
     if (sink.used == 0 && !is_end) {
         http_out_rollback(out, mark);
     } else {
-        h2_put_head(head, sink.used, H2_DATA, is_end ? H2_FLAG_END_STREAM : 0, st->id);
-        st->send_more -= (int64_t)sink.used;
+        h2_put_frame_header(head, sink.used, H2_DATA, is_end ? H2_FLAG_END_STREAM : 0, st->id);
+        st->send_delta -= (int64_t)sink.used;
         s->send_window -= (int64_t)sink.used;
         s->has_sent = true;
     }
     if (pull == H2_PULL_END) {
-        h2_stream_answered(st);
+        h2_stream_mark_end_sent(st);
     } else if (pull == H2_PULL_MORE && sink.used > 0) {
         h2_stream_make_ready(st);
     } else {
@@ -256,7 +256,7 @@ int h2_session_send(struct h2_session *s, struct http_out *out, size_t max)
     s->is_busy = true;
     size_t limit = out->bytes + max;
     while (h2_session_wants_write(s) && out->bytes < limit) {
-        requests_go_on(s);
+        open_waiting_requests(s);
         control_flush(s, out);
         while (!list_is_empty(&s->closing)) {
             close_one(LIST_ENTRY(list_first(&s->closing), struct h2_stream, queue_node));
@@ -277,13 +277,14 @@ bool h2_session_wants_write(const struct h2_session *s)
         return true;
     }
     bool has_body = s->send_window > 0 && !list_is_empty(&s->ready);
-    bool has_request = !list_is_empty(&s->waiting) && (is_over(s) || can_open(s));
+    bool has_request = !list_is_empty(&s->waiting) && (is_closing(s) || can_open(s));
     return has_request || (has_body && !s->is_terminated);
 }
 
 bool h2_session_is_done(const struct h2_session *s)
 {
-    return (s->is_terminated || ((s->is_going || s->is_left) && s->stream_count == 0)) &&
+    return (s->is_terminated ||
+            ((s->has_sent_goaway || s->is_closed_to_requests) && s->stream_count == 0)) &&
            !h2_session_wants_write(s);
 }
 
@@ -333,7 +334,7 @@ void h2_session_shutdown_notice(struct h2_session *s, struct slice debug)
 void h2_session_goaway(struct h2_session *s, uint32_t code, struct slice debug)
 {
     if (!s->is_terminated) {
-        s->is_going = true;
+        s->has_sent_goaway = true;
         put_goaway(s, s->is_server ? s->last_id : 0, code, debug);
     }
 }

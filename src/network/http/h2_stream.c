@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "http/h2_private.h"
+#include "http/h2_internal.h"
 
 /* ---- by id ---- */
 
@@ -39,13 +39,13 @@ struct h2_stream *h2_stream_find(struct h2_session *s, int32_t id)
 }
 
 /* Room for one more: what is gone goes out, or there is too little of it. */
-static void slots_room(struct h2_session *s)
+static void slots_reserve(struct h2_session *s)
 {
     uint32_t live = 0, total = s->slot_len - s->slot_first;
     if (s->slot_len < s->slot_cap) {
         return;
     }
-    if (total - s->slot_gone > s->slot_cap / 2 || s->slot_cap == 0) {
+    if (total - s->slot_holes > s->slot_cap / 2 || s->slot_cap == 0) {
         s->slot_cap = s->slot_cap == 0 ? 8 : s->slot_cap * 2;
         s->slots = mem_realloc_array(s->slots, s->slot_cap, sizeof(s->slots[0]));
     }
@@ -54,13 +54,13 @@ static void slots_room(struct h2_session *s)
             s->slots[live++] = s->slots[i];
         }
     }
-    s->slot_first = s->slot_gone = 0;
+    s->slot_first = s->slot_holes = 0;
     s->slot_len = live;
 }
 
 static void slot_add(struct h2_session *s, struct h2_stream *st)
 {
-    slots_room(s);
+    slots_reserve(s);
     ensure(s->slot_len == s->slot_first || s->slots[s->slot_len - 1].id < st->id);
     s->slots[s->slot_len++] = (struct h2_slot){st->id, st};
 }
@@ -70,14 +70,14 @@ static void slot_remove(struct h2_session *s, int32_t id)
     struct h2_slot *slot = slot_of(s, id);
     ensure(slot != NULL && slot->stream != NULL);
     slot->stream = NULL;
-    s->slot_gone++;
+    s->slot_holes++;
     while (s->slot_first < s->slot_len && s->slots[s->slot_first].stream == NULL) {
         s->slot_first++;
-        s->slot_gone--;
+        s->slot_holes--;
     }
     while (s->slot_first < s->slot_len && s->slots[s->slot_len - 1].stream == NULL) {
         s->slot_len--;
-        s->slot_gone--;
+        s->slot_holes--;
     }
     if (s->slot_first == s->slot_len) {
         s->slot_first = s->slot_len = 0;
@@ -97,12 +97,12 @@ struct h2_stream *h2_stream_create(struct h2_session *s, int32_t id)
     list_push_back(&s->streams, &st->node);
     s->stream_count++;
     if (id != 0) {
-        h2_stream_opened(st, id);
+        h2_stream_assign_id(st, id);
     }
     return st;
 }
 
-void h2_stream_opened(struct h2_stream *st, int32_t id)
+void h2_stream_assign_id(struct h2_stream *st, int32_t id)
 {
     struct h2_session *s = st->session;
     st->id = id;
@@ -131,7 +131,7 @@ void h2_stream_close(struct h2_stream *st, uint32_t code)
     list_remove(&st->queue_node);
     ensure(s->stream_count > 0);
     s->stream_count--;
-    http_share_give(s->share, HTTP_SHARE_STREAMS, 1);
+    client_quota_release(s->quota, CLIENT_QUOTA_STREAMS, 1);
     pool_free(s->pool, st->request);
     pool_free(s->pool, st);
 }
@@ -142,12 +142,12 @@ void h2_stream_set_ops(struct h2_stream *st, const struct h2_stream_ops *ops, vo
     st->user = user;
 }
 
-void h2_stream_say_header(struct h2_stream *st, struct slice name, struct slice value)
+void h2_stream_replay_header(struct h2_stream *st, struct slice name, struct slice value)
 {
     st->ops->on_header(st->user, st, name, value);
 }
 
-void h2_stream_say_headers_end(struct h2_stream *st, bool is_end)
+void h2_stream_replay_headers_end(struct h2_stream *st, bool is_end)
 {
     st->ops->on_headers_end(st->user, st, is_end);
 }
@@ -164,12 +164,12 @@ void h2_stream_make_ready(struct h2_stream *st)
 
 int64_t h2_stream_send_window(const struct h2_stream *st)
 {
-    return st->session->peer_window + st->send_more;
+    return st->session->peer_window + st->send_delta;
 }
 
-void h2_stream_answered(struct h2_stream *st)
+void h2_stream_mark_end_sent(struct h2_stream *st)
 {
-    st->is_answered = true;
+    st->has_sent_end = true;
     list_remove(&st->queue_node);
     list_push_back(&st->session->closing, &st->queue_node);
 }
@@ -181,15 +181,15 @@ int h2_stream_respond(struct h2_stream *st, const struct h2_header *headers, siz
     if (st->is_resetting || s->is_terminated) {
         return 0; /* nobody reads it; on_close comes */
     }
-    if (st->is_begun) {
+    if (st->has_sent_headers) {
         return ERR_EXISTS;
     }
-    st->is_begun = true;
+    st->has_sent_headers = true;
     h2_put_headers(s, st->id, headers, count, !has_body);
     if (has_body) {
         h2_stream_make_ready(st);
     } else {
-        h2_stream_answered(st);
+        h2_stream_mark_end_sent(st);
     }
     return 0;
 }
@@ -200,20 +200,20 @@ int h2_stream_trailers(struct h2_stream *st, const struct h2_header *headers, si
     if (st->is_resetting || s->is_terminated) {
         return 0;
     }
-    if (st->is_answered) {
+    if (st->has_sent_end) {
         return ERR_EXISTS;
     }
     h2_put_headers(s, st->id, headers, count, true);
     st->has_trailers = true;
     if (s->pulled != st) { /* else they follow the frame that is being filled */
-        h2_stream_answered(st);
+        h2_stream_mark_end_sent(st);
     }
     return 0;
 }
 
 void h2_stream_resume(struct h2_stream *st)
 {
-    if (st->is_idle && !st->is_resetting && !st->is_answered) {
+    if (st->is_idle && !st->is_resetting && !st->has_sent_end) {
         st->is_idle = false;
         h2_stream_make_ready(st);
     }
@@ -243,7 +243,7 @@ void h2_stream_consume(struct h2_stream *st, size_t n)
     st->consumed += (uint32_t)n;
     if (st->consumed > 0 && st->consumed >= s->stream_window / 2) {
         h2_put_u32(s, H2_WINDOW_UPDATE, st->id, st->consumed);
-        st->recv_more += st->consumed;
+        st->recv_delta += st->consumed;
         st->consumed = 0;
     }
 }

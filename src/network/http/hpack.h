@@ -28,18 +28,18 @@ enum {
 struct hpack_field {
     struct slice name;
     struct slice value;
-    uint8_t note;     /* 0, or what was left with these bytes; HPACK_NOTE_STANDARD: of the RFC */
-    uint8_t *to_keep; /* where a note may be left; NULL: the bytes are not kept */
+    uint8_t tag;       /* 0, or what was left with these bytes; HPACK_TAG_STATIC: of the RFC */
+    uint8_t *tag_slot; /* where a note may be left; NULL: the bytes are not kept */
 };
-enum { HPACK_NOTE_STANDARD = 0xff };
+enum { HPACK_TAG_STATIC = 0xff };
 
 /* ---- decoder ---- */
 
 struct hpack_entry {
-    uint32_t at; /* counted from the first byte that was ever kept */
+    uint32_t offset; /* counted from the first byte that was ever kept */
     uint16_t name_len;
     uint16_t value_len;
-    uint8_t note;
+    uint8_t tag;
 };
 
 struct hpack_decoder {
@@ -66,9 +66,9 @@ MUST_USE int hpack_decode(struct hpack_decoder *d, struct slice block,
 struct hpack_sent {
     struct slice name;
     struct slice value;
-    bool is_owned;    /* the value: the name lives for ever */
-    uint8_t standard; /* index in the RFC's table; 0: in the peer's, as its nth */
-    uint8_t nth;
+    bool is_owned;        /* the value: the name lives for ever */
+    uint8_t static_index; /* index in the RFC's table; 0: in the peer's, as its nth */
+    uint8_t dynamic_index;
 };
 
 struct hpack_encoder {
@@ -77,13 +77,13 @@ struct hpack_encoder {
     uint32_t count; /* of those in the peer's table */
     uint32_t size;
     uint32_t size_max;
-    bool must_tell; /* the peer has another bound for its table */
+    bool has_size_update; /* the peer has another bound for its table */
 };
 
 void hpack_encoder_init(struct hpack_encoder *e);
 void hpack_encoder_deinit(struct hpack_encoder *e);
 /* The peer's SETTINGS_HEADER_TABLE_SIZE. */
-void hpack_encoder_bound(struct hpack_encoder *e, uint32_t size_max);
+void hpack_encoder_set_table_size(struct hpack_encoder *e, uint32_t size_max);
 /* Appends a whole header block. */
 void hpack_encode(struct hpack_encoder *e, struct buf *out, const struct h2_header *headers,
                   size_t count);
@@ -91,11 +91,11 @@ void hpack_encode(struct hpack_encoder *e, struct buf *out, const struct h2_head
 /* ---- parts ---- */
 
 /* The standard's table, from 1 on. */
-enum { HPACK_STANDARD_COUNT = 61 };
-extern const struct hpack_standard {
+enum { HPACK_STATIC_COUNT = 61 };
+extern const struct hpack_static_entry {
     struct slice name;
     struct slice value;
-} hpack_standard[HPACK_STANDARD_COUNT + 1];
+} hpack_static_table[HPACK_STATIC_COUNT + 1];
 
 /* Appends what the Huffman code says.  False: it is none. */
 MUST_USE bool hpack_huffman_decode(struct slice code, struct buf *out);

@@ -2,7 +2,7 @@
  *
  * http/hpack_decode: header blocks into fields, and the table that the peer fills with them.
  *
- * Invariants  D1 size is the sum over the entries of name, value and ENTRY_EXTRA, at most size_max. D2
+ * Invariants  D1 size is the sum over the entries of name, value and ENTRY_OVERHEAD, at most size_max. D2
  *             the bytes of the entries follow each other in `bytes`, up to its end.
  */
 #include "http/hpack.h"
@@ -10,7 +10,7 @@
 #include "base/err.h"
 
 enum {
-    ENTRY_EXTRA = 32,
+    ENTRY_OVERHEAD = 32,
     ENTRIES_FIRST = 8,
     INTEGER_SHIFT_MAX = 21, /* more than any size that a block can have */
     SCRATCH_KEPT = 512,
@@ -37,7 +37,7 @@ static struct hpack_entry *entry_at(struct hpack_decoder *d, uint32_t n)
 
 static uint32_t entry_size(const struct hpack_entry *e)
 {
-    return (uint32_t)e->name_len + e->value_len + ENTRY_EXTRA;
+    return (uint32_t)e->name_len + e->value_len + ENTRY_OVERHEAD;
 }
 
 static void evict_to(struct hpack_decoder *d, uint32_t size)
@@ -64,9 +64,9 @@ static void entries_grow(struct hpack_decoder *d)
 }
 
 /* Room for n bytes at the end, out of what evicted entries have left at the front. */
-static void bytes_tidy(struct hpack_decoder *d, size_t n)
+static void bytes_compact(struct hpack_decoder *d, size_t n)
 {
-    size_t dead = d->count == 0 ? d->bytes.len : entry_at(d, 0)->at - d->base;
+    size_t dead = d->count == 0 ? d->bytes.len : entry_at(d, 0)->offset - d->base;
     if (d->bytes.cap - d->bytes.len < n && dead >= d->bytes.len - dead && dead > 0) {
         memmove(d->bytes.data, d->bytes.data + dead, d->bytes.len - dead);
         d->bytes.len -= dead;
@@ -77,7 +77,7 @@ static void bytes_tidy(struct hpack_decoder *d, size_t n)
 /* NULL: it is larger than the table, which is empty now. */
 static struct hpack_entry *table_add(struct hpack_decoder *d, struct slice name, struct slice value)
 {
-    size_t size = name.len + value.len + ENTRY_EXTRA;
+    size_t size = name.len + value.len + ENTRY_OVERHEAD;
     d->changes++;
     evict_to(d, size > d->size_max ? 0 : d->size_max - (uint32_t)size);
     if (size > d->size_max) {
@@ -86,9 +86,9 @@ static struct hpack_entry *table_add(struct hpack_decoder *d, struct slice name,
     if (d->count == d->cap) {
         entries_grow(d);
     }
-    bytes_tidy(d, name.len + value.len);
+    bytes_compact(d, name.len + value.len);
     struct hpack_entry *e = entry_at(d, d->count++);
-    *e = (struct hpack_entry){.at = d->base + (uint32_t)d->bytes.len,
+    *e = (struct hpack_entry){.offset = d->base + (uint32_t)d->bytes.len,
                               .name_len = (uint16_t)name.len,
                               .value_len = (uint16_t)value.len};
     buf_append_slice(&d->bytes, name);
@@ -100,24 +100,24 @@ static struct hpack_entry *table_add(struct hpack_decoder *d, struct slice name,
 /* False: there is no such index. */
 static bool field_at(struct hpack_decoder *d, uint32_t index, struct hpack_field *out)
 {
-    if (index == 0 || index > HPACK_STANDARD_COUNT + d->count) {
+    if (index == 0 || index > HPACK_STATIC_COUNT + d->count) {
         return false;
     }
-    if (index <= HPACK_STANDARD_COUNT) {
-        const struct hpack_standard *s = &hpack_standard[index];
-        *out = (struct hpack_field){s->name, s->value, HPACK_NOTE_STANDARD, NULL};
+    if (index <= HPACK_STATIC_COUNT) {
+        const struct hpack_static_entry *s = &hpack_static_table[index];
+        *out = (struct hpack_field){s->name, s->value, HPACK_TAG_STATIC, NULL};
         return true;
     }
-    struct hpack_entry *e = entry_at(d, d->count - (index - HPACK_STANDARD_COUNT));
-    const uint8_t *name = d->bytes.data + (uint32_t)(e->at - d->base);
+    struct hpack_entry *e = entry_at(d, d->count - (index - HPACK_STATIC_COUNT));
+    const uint8_t *name = d->bytes.data + (uint32_t)(e->offset - d->base);
     *out = (struct hpack_field){slice_make(name, e->name_len),
-                                slice_make(name + e->name_len, e->value_len), e->note, &e->note};
+                                slice_make(name + e->name_len, e->value_len), e->tag, &e->tag};
     return true;
 }
 
 /* ---- bytes ---- */
 
-static bool take_integer(struct slice *in, unsigned prefix_bits, uint32_t *out)
+static bool read_integer(struct slice *in, unsigned prefix_bits, uint32_t *out)
 {
     uint32_t full = (1u << prefix_bits) - 1;
     uint32_t v = in->data[0] & full;
@@ -139,14 +139,14 @@ static bool take_integer(struct slice *in, unsigned prefix_bits, uint32_t *out)
 }
 
 /* Points into the block, or into scratch, which has room. */
-static bool take_string(struct hpack_decoder *d, struct slice *in, struct slice *out)
+static bool read_string(struct hpack_decoder *d, struct slice *in, struct slice *out)
 {
     if (in->len == 0) {
         return false;
     }
     bool is_huffman = (in->data[0] & 0x80) != 0;
     uint32_t len;
-    if (!take_integer(in, 7, &len) || len > in->len) {
+    if (!read_integer(in, 7, &len) || len > in->len) {
         return false;
     }
     *out = slice_make(in->data, len);
@@ -161,37 +161,37 @@ static bool take_string(struct hpack_decoder *d, struct slice *in, struct slice 
     return true;
 }
 
-static bool take_literal(struct hpack_decoder *d, struct slice *in, unsigned prefix_bits,
-                         bool is_kept, struct hpack_field *f)
+static bool read_literal(struct hpack_decoder *d, struct slice *in, unsigned prefix_bits,
+                         bool is_indexed, struct hpack_field *f)
 {
     uint32_t index;
     *f = (struct hpack_field){SLICE_NULL, SLICE_NULL, 0, NULL};
-    if (!take_integer(in, prefix_bits, &index) || (index != 0 && !field_at(d, index, f))) {
+    if (!read_integer(in, prefix_bits, &index) || (index != 0 && !field_at(d, index, f))) {
         return false;
     }
     buf_clear(&d->scratch);
     /* A code has five bits at least, so a text has less than twice its bytes: nothing moves. */
     buf_reserve(&d->scratch, 2 * in->len + f->name.len);
-    if (index == 0 && !take_string(d, in, &f->name)) {
+    if (index == 0 && !read_string(d, in, &f->name)) {
         return false;
     }
-    if (index != 0 && is_kept) { /* its entry may have to go for the new one */
+    if (index != 0 && is_indexed) { /* its entry may have to go for the new one */
         buf_append_slice(&d->scratch, f->name);
         f->name = slice_make(d->scratch.data, f->name.len);
     }
-    if (!take_string(d, in, &f->value)) {
+    if (!read_string(d, in, &f->value)) {
         return false;
     }
-    struct hpack_entry *e = is_kept ? table_add(d, f->name, f->value) : NULL;
-    f->note = 0;
-    f->to_keep = e != NULL ? &e->note : NULL;
+    struct hpack_entry *e = is_indexed ? table_add(d, f->name, f->value) : NULL;
+    f->tag = 0;
+    f->tag_slot = e != NULL ? &e->tag : NULL;
     return true;
 }
 
-static bool take_bound(struct hpack_decoder *d, struct slice *in)
+static bool read_size_update(struct hpack_decoder *d, struct slice *in)
 {
     uint32_t size;
-    if (!take_integer(in, 5, &size) || size > HPACK_TABLE_BYTES) {
+    if (!read_integer(in, 5, &size) || size > HPACK_TABLE_BYTES) {
         return false;
     }
     d->size_max = size;
@@ -200,30 +200,30 @@ static bool take_bound(struct hpack_decoder *d, struct slice *in)
     return true;
 }
 
-static bool take_field(struct hpack_decoder *d, struct slice *in, struct hpack_field *f)
+static bool read_field(struct hpack_decoder *d, struct slice *in, struct hpack_field *f)
 {
     uint8_t first = in->data[0];
     uint32_t index;
     if ((first & 0x80) != 0) {
-        return take_integer(in, 7, &index) && field_at(d, index, f);
+        return read_integer(in, 7, &index) && field_at(d, index, f);
     }
     if ((first & 0x40) != 0) {
-        return take_literal(d, in, 6, true, f);
+        return read_literal(d, in, 6, true, f);
     }
-    return (first & 0x20) == 0 && take_literal(d, in, 4, false, f);
+    return (first & 0x20) == 0 && read_literal(d, in, 4, false, f);
 }
 
 int hpack_decode(struct hpack_decoder *d, struct slice block,
                  void (*fn)(void *arg, const struct hpack_field *f), void *arg)
 {
     while (block.len > 0 && (block.data[0] & 0xe0) == 0x20) { /* at the beginning only */
-        if (!take_bound(d, &block)) {
+        if (!read_size_update(d, &block)) {
             return ERR_MALFORMED;
         }
     }
     while (block.len > 0) {
         struct hpack_field f;
-        if (!take_field(d, &block, &f)) {
+        if (!read_field(d, &block, &f)) {
             return ERR_MALFORMED;
         }
         fn(arg, &f);

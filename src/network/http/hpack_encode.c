@@ -7,14 +7,14 @@
  */
 #include "http/hpack.h"
 
-enum { ENTRY_EXTRA = 32, KEPT_VALUE_MAX = 256 };
+enum { ENTRY_OVERHEAD = 32, INDEXED_VALUE_MAX = 256 };
 
 void hpack_encoder_init(struct hpack_encoder *e)
 {
     *e = (struct hpack_encoder){.size_max = HPACK_TABLE_BYTES};
 }
 
-static void forget_all(struct hpack_encoder *e)
+static void table_clear(struct hpack_encoder *e)
 {
     for (uint32_t i = 0; i < e->sent_count; i++) {
         if (e->sent[i].is_owned) {
@@ -26,16 +26,16 @@ static void forget_all(struct hpack_encoder *e)
 
 void hpack_encoder_deinit(struct hpack_encoder *e)
 {
-    forget_all(e);
+    table_clear(e);
 }
 
-void hpack_encoder_bound(struct hpack_encoder *e, uint32_t size_max)
+void hpack_encoder_set_table_size(struct hpack_encoder *e, uint32_t size_max)
 {
     size_max = size_max < HPACK_TABLE_BYTES ? size_max : HPACK_TABLE_BYTES;
     if (size_max != e->size_max) {
-        forget_all(e);
+        table_clear(e);
         e->size_max = size_max;
-        e->must_tell = true;
+        e->has_size_update = true;
     }
 }
 
@@ -63,9 +63,9 @@ static void put_string(struct buf *out, struct slice s)
 
 /* ---- fields ---- */
 
-static bool is_same(struct slice a, struct slice b, bool is_text)
+static bool is_same(struct slice a, struct slice b, bool compare_bytes)
 {
-    return a.len == b.len && (a.data == b.data || (is_text && slice_equal(a, b)));
+    return a.len == b.len && (a.data == b.data || (compare_bytes && slice_equal(a, b)));
 }
 
 static const struct hpack_sent *find_sent(const struct hpack_encoder *e, const struct h2_header *h)
@@ -81,15 +81,15 @@ static const struct hpack_sent *find_sent(const struct hpack_encoder *e, const s
 }
 
 /* The standard's index of the field, or of the first one with its name; 0: none. */
-static uint8_t find_standard(const struct h2_header *h, bool *out_is_whole)
+static uint8_t find_static(const struct h2_header *h, bool *out_is_exact)
 {
     uint8_t named = 0;
-    *out_is_whole = false;
-    for (uint8_t i = 1; i <= HPACK_STANDARD_COUNT; i++) {
-        if (slice_equal(hpack_standard[i].name, h->name)) {
+    *out_is_exact = false;
+    for (uint8_t i = 1; i <= HPACK_STATIC_COUNT; i++) {
+        if (slice_equal(hpack_static_table[i].name, h->name)) {
             named = named == 0 ? i : named;
-            if (slice_equal(hpack_standard[i].value, h->value)) {
-                *out_is_whole = true;
+            if (slice_equal(hpack_static_table[i].value, h->value)) {
+                *out_is_exact = true;
                 return i;
             }
         }
@@ -98,57 +98,57 @@ static uint8_t find_standard(const struct h2_header *h, bool *out_is_whole)
 }
 
 /* Of fields that are not constant only those that a client repeats with each request. */
-static bool is_worth_keeping(const struct h2_header *h, uint8_t standard)
+static bool should_index(const struct h2_header *h, uint8_t static_index)
 {
     static const uint8_t repeated[] = {1, 4, 58}; /* :authority, :path, user-agent */
-    return h->is_static || (h->value.len <= KEPT_VALUE_MAX && standard != 0 &&
-                            memchr(repeated, standard, sizeof(repeated)) != NULL);
+    return h->is_static || (h->value.len <= INDEXED_VALUE_MAX && static_index != 0 &&
+                            memchr(repeated, static_index, sizeof(repeated)) != NULL);
 }
 
-static void remember(struct hpack_encoder *e, const struct h2_header *h, uint8_t standard,
-                     bool is_whole)
+static void table_add(struct hpack_encoder *e, const struct h2_header *h, uint8_t static_index,
+                      bool is_exact)
 {
     struct hpack_sent *s = &e->sent[e->sent_count++];
     *s = (struct hpack_sent){.name = h->name, .value = h->value};
     if (!h->is_static) {
         s->is_owned = true;
-        s->name = standard != 0 ? hpack_standard[standard].name : h->name;
+        s->name = static_index != 0 ? hpack_static_table[static_index].name : h->name;
         s->value.data = (const uint8_t *)mem_strndup((const char *)h->value.data, h->value.len);
     }
-    if (is_whole) {
-        s->standard = standard;
+    if (is_exact) {
+        s->static_index = static_index;
         return;
     }
-    s->nth = (uint8_t)e->count++;
-    e->size += (uint32_t)(h->name.len + h->value.len + ENTRY_EXTRA);
+    s->dynamic_index = (uint8_t)e->count++;
+    e->size += (uint32_t)(h->name.len + h->value.len + ENTRY_OVERHEAD);
 }
 
 static void put_new(struct hpack_encoder *e, struct buf *out, const struct h2_header *h)
 {
-    bool is_whole;
-    uint8_t standard = find_standard(h, &is_whole);
-    bool has_room = e->sent_count < HPACK_SENT_MAX &&
-                    e->size + h->name.len + h->value.len + ENTRY_EXTRA <= e->size_max;
-    bool is_kept = has_room && is_worth_keeping(h, standard);
-    if (is_whole) {
-        buf_append_byte(out, 0x80 | standard);
+    bool is_exact;
+    uint8_t static_index = find_static(h, &is_exact);
+    bool fits = e->sent_count < HPACK_SENT_MAX &&
+                e->size + h->name.len + h->value.len + ENTRY_OVERHEAD <= e->size_max;
+    bool is_indexed = fits && should_index(h, static_index);
+    if (is_exact) {
+        buf_append_byte(out, 0x80 | static_index);
     } else {
-        put_integer(out, is_kept ? 0x40 : 0, is_kept ? 6 : 4, standard);
-        if (standard == 0) {
+        put_integer(out, is_indexed ? 0x40 : 0, is_indexed ? 6 : 4, static_index);
+        if (static_index == 0) {
             put_string(out, h->name);
         }
         put_string(out, h->value);
     }
-    if (is_kept) {
-        remember(e, h, standard, is_whole);
+    if (is_indexed) {
+        table_add(e, h, static_index, is_exact);
     }
 }
 
 void hpack_encode(struct hpack_encoder *e, struct buf *out, const struct h2_header *headers,
                   size_t count)
 {
-    if (e->must_tell) {
-        e->must_tell = false;
+    if (e->has_size_update) {
+        e->has_size_update = false;
         put_integer(out, 0x20, 5, 0); /* all that it has goes */
         put_integer(out, 0x20, 5, e->size_max);
     }
@@ -157,8 +157,9 @@ void hpack_encode(struct hpack_encoder *e, struct buf *out, const struct h2_head
         if (s == NULL) {
             put_new(e, out, &headers[i]);
         } else {
-            uint32_t index =
-                s->standard != 0 ? s->standard : HPACK_STANDARD_COUNT + e->count - s->nth;
+            uint32_t index = s->static_index != 0
+                                 ? s->static_index
+                                 : HPACK_STATIC_COUNT + e->count - s->dynamic_index;
             buf_append_byte(out, (uint8_t)(0x80 | index));
         }
     }

@@ -9,7 +9,7 @@
         SLICE_LIT(name), SLICE_LIT(value)                                                          \
     }
 
-const struct hpack_standard hpack_standard[HPACK_STANDARD_COUNT + 1] = {
+const struct hpack_static_entry hpack_static_table[HPACK_STATIC_COUNT + 1] = {
     FIELD("", ""), /* there is no 0 */
     FIELD(":authority", ""),
     FIELD(":method", "GET"),
@@ -104,7 +104,7 @@ static const uint8_t code_order[256] = {
 };
 
 /* The byte whose code begins the window of CODE_MAX bits; *out_len: how long it is, 0: none does. */
-static uint8_t first_byte(uint32_t window, unsigned *out_len)
+static uint8_t decode_symbol(uint32_t window, unsigned *out_len)
 {
     uint32_t code = 0, at = 0;
     for (unsigned len = CODE_MIN; len <= CODE_MAX; len++) {
@@ -123,24 +123,25 @@ static uint8_t first_byte(uint32_t window, unsigned *out_len)
 bool hpack_huffman_decode(struct slice in, struct buf *out)
 {
     uint64_t bits = 0; /* the lowest `have` are to be looked at */
-    unsigned have = 0;
+    unsigned bit_count = 0;
     for (;;) {
-        while (have <= 56 && in.len > 0) {
+        while (bit_count <= 56 && in.len > 0) {
             bits = bits << 8 | in.data[0];
-            have += 8;
+            bit_count += 8;
             in = slice_skip(in, 1);
         }
         /* Behind the end stand ones: that is how it is padded, and how no code begins. */
         const uint32_t ones = (1u << CODE_MAX) - 1;
-        uint32_t window = have >= CODE_MAX
-                              ? (uint32_t)(bits >> (have - CODE_MAX)) & ones
-                              : ((uint32_t)(bits << (CODE_MAX - have)) & ones) | (ones >> have);
+        uint32_t window =
+            bit_count >= CODE_MAX
+                ? (uint32_t)(bits >> (bit_count - CODE_MAX)) & ones
+                : ((uint32_t)(bits << (CODE_MAX - bit_count)) & ones) | (ones >> bit_count);
         unsigned len;
-        uint8_t byte = first_byte(window, &len);
-        if (len == 0 || len > have) {
-            return have < 8 && window == ones;
+        uint8_t byte = decode_symbol(window, &len);
+        if (len == 0 || len > bit_count) {
+            return bit_count < 8 && window == ones;
         }
         buf_append_byte(out, byte);
-        have -= len;
+        bit_count -= len;
     }
 }

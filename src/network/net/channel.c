@@ -8,7 +8,7 @@
  */
 #include "base/limits.h"
 #include "base/pool.h"
-#include "net/link.h"
+#include "net/transport.h"
 #include "net/channel.h"
 
 enum {
@@ -19,7 +19,7 @@ enum {
 };
 
 struct net_channel {
-    struct net_link link;
+    struct net_transport transport;
     struct net_scratch scratch;
     struct env *env;
     const struct net_channel_events *events;
@@ -28,20 +28,20 @@ struct net_channel {
     struct grpc_client *client; /* NULL: down or destroyed */
     char *addr;
     uint64_t connect_timeout_ms;
-    struct env_timer timer; /* connecting: the limit; up: keepalive */
-    const char *why;        /* text of the end that we decided */
-    int why_err;
-    bool is_ready;  /* the link is: what waits may be sent */
-    bool is_served; /* the server's first bytes have come: only now is it up, for its owner */
-    bool is_open;   /* on_closed has not come */
+    struct env_timer timer;   /* connecting: the limit; up: keepalive */
+    const char *close_reason; /* text of the end that we decided */
+    int close_err;
+    bool is_ready; /* the link is: what waits may be sent */
+    bool is_up;    /* the server's first bytes have come: only now is it up, for its owner */
+    bool is_open;  /* on_closed has not come */
     bool is_deferred;
     bool is_destroyed;
-    int busy; /* inside the session or on_down: destroying waits */
+    int callback_depth; /* inside the session or on_down: destroying waits */
 };
 
-static void shell_free(struct net_channel *ch)
+static void maybe_free(struct net_channel *ch)
 {
-    if (ch->is_open || ch->is_deferred || ch->busy > 0 || !ch->is_destroyed) {
+    if (ch->is_open || ch->is_deferred || ch->callback_depth > 0 || !ch->is_destroyed) {
         return;
     }
     net_scratch_deinit(&ch->scratch);
@@ -66,25 +66,25 @@ static void end_calls(struct net_channel *ch, const char *text)
 
 static void enter(struct net_channel *ch)
 {
-    ch->busy++;
+    ch->callback_depth++;
 }
 
 /* Destroyed from inside: what destroy could not do happens now. */
 static void leave(struct net_channel *ch)
 {
-    if (--ch->busy == 0 && ch->is_destroyed) {
+    if (--ch->callback_depth == 0 && ch->is_destroyed) {
         end_calls(ch, "grpc: the client connection is closing");
-        shell_free(ch);
+        maybe_free(ch);
     }
 }
 
-static void close_because(struct net_channel *ch, int err, const char *why)
+static void close_with_error(struct net_channel *ch, int err, const char *reason)
 {
-    if (ch->why == NULL) {
-        ch->why = why;
-        ch->why_err = err;
+    if (ch->close_reason == NULL) {
+        ch->close_reason = reason;
+        ch->close_err = err;
     }
-    net_link_close(&ch->link, 0);
+    net_transport_close(&ch->transport, 0);
 }
 
 /* ---- writing ---- */
@@ -95,12 +95,12 @@ static bool flush_once(struct net_channel *ch)
     http_out_reset(out);
     int err = grpc_client_send(ch->client, out, CHANNEL_FLUSH_BYTES);
     bool wrote = out->bytes > 0;
-    net_link_write(&ch->link, out);
+    net_transport_write(&ch->transport, out);
     http_out_reset(out);
     if (err != 0) {
-        close_because(ch, err, "http2 session failed");
+        close_with_error(ch, err, "http2 session failed");
     }
-    return wrote && !ch->link.is_closing;
+    return wrote && !ch->transport.is_closing;
 }
 
 static void want_write(void *arg);
@@ -110,24 +110,24 @@ static void flush(void *arg)
     struct net_channel *ch = arg;
     ch->is_deferred = false;
     if (ch->is_destroyed) {
-        shell_free(ch);
+        maybe_free(ch);
         return;
     }
-    if (!ch->is_ready || ch->link.is_closing || ch->client == NULL) {
+    if (!ch->is_ready || ch->transport.is_closing || ch->client == NULL) {
         return;
     }
     enter(ch);
     int rounds = 0;
     bool more = true;
-    while (more && net_link_queued(&ch->link) < LIMIT_CONN_OUT_BYTES) {
+    while (more && net_transport_queued(&ch->transport) < LIMIT_CONN_OUT_BYTES) {
         if (rounds++ == CHANNEL_FLUSH_ROUNDS) {
             want_write(ch);
             break;
         }
         more = flush_once(ch);
     }
-    if (!ch->link.is_closing && grpc_client_is_done(ch->client)) {
-        close_because(ch, ERR_CLOSED, "connection closed by the server");
+    if (!ch->transport.is_closing && grpc_client_is_done(ch->client)) {
+        close_with_error(ch, ERR_CLOSED, "connection closed by the server");
     }
     leave(ch);
 }
@@ -148,7 +148,7 @@ static void rearm(struct net_channel *ch)
     uint64_t now = env_mono_ms(ch->env);
     uint64_t next = grpc_client_tick(ch->client, now);
     if (next == 0) {
-        close_because(ch, ERR_TIMED_OUT, "keepalive ping failed to receive ACK within timeout");
+        close_with_error(ch, ERR_TIMED_OUT, "keepalive ping failed to receive ACK within timeout");
         return;
     }
     ch->env->exec->ops->timer_start(ch->env->exec, &ch->timer, next > now ? next - now : 0);
@@ -157,19 +157,19 @@ static void rearm(struct net_channel *ch)
 static void timer_fire(struct env_timer *t)
 {
     struct net_channel *ch = container_of(t, struct net_channel, timer);
-    if (ch->is_destroyed || ch->link.is_closing) {
+    if (ch->is_destroyed || ch->transport.is_closing) {
         return;
     }
-    if (!ch->is_served) {
-        close_because(ch, ERR_TIMED_OUT, "connection timed out");
+    if (!ch->is_up) {
+        close_with_error(ch, ERR_TIMED_OUT, "connection timed out");
         return;
     }
     rearm(ch);
 }
 
-static void on_ready(struct net_link *l)
+static void on_ready(struct net_transport *t)
 {
-    struct net_channel *ch = container_of(l, struct net_channel, link);
+    struct net_channel *ch = container_of(t, struct net_channel, transport);
     if (ch->is_destroyed) {
         return;
     }
@@ -179,9 +179,9 @@ static void on_ready(struct net_link *l)
 
 /* A server that closes at once, or refuses our certificate after its own handshake was over, must
  * not look like one that served: what is sent to it could not be tried elsewhere. */
-static void become_served(struct net_channel *ch)
+static void become_up(struct net_channel *ch)
 {
-    ch->is_served = true;
+    ch->is_up = true;
     timer_stop(ch);
     rearm(ch);
     if (ch->events->on_up != NULL) {
@@ -189,73 +189,73 @@ static void become_served(struct net_channel *ch)
     }
 }
 
-static void on_bytes(struct net_link *l, struct slice bytes)
+static void on_bytes(struct net_transport *t, struct slice bytes)
 {
-    struct net_channel *ch = container_of(l, struct net_channel, link);
+    struct net_channel *ch = container_of(t, struct net_channel, transport);
     if (ch->client == NULL) {
         return;
     }
     enter(ch);
     int err = grpc_client_recv(ch->client, bytes);
     if (err != 0) {
-        close_because(ch, err, "http2 session failed");
-    } else if (!ch->is_served && !ch->is_destroyed) {
-        become_served(ch);
+        close_with_error(ch, err, "http2 session failed");
+    } else if (!ch->is_up && !ch->is_destroyed) {
+        become_up(ch);
     }
     leave(ch);
 }
 
-static void on_eof(struct net_link *l)
+static void on_eof(struct net_transport *t)
 {
-    struct net_channel *ch = container_of(l, struct net_channel, link);
-    close_because(ch, ERR_CLOSED, ch->is_served ? "error reading from server: EOF" : "EOF");
+    struct net_channel *ch = container_of(t, struct net_channel, transport);
+    close_with_error(ch, ERR_CLOSED, ch->is_up ? "error reading from server: EOF" : "EOF");
 }
 
-static void on_drain(struct net_link *l)
+static void on_drain(struct net_transport *t)
 {
-    want_write(container_of(l, struct net_channel, link));
+    want_write(container_of(t, struct net_channel, transport));
 }
 
-static const char *why_down(const struct net_channel *ch, int err)
+static const char *down_reason(const struct net_channel *ch, int err)
 {
-    const char *tls = net_link_tls_error(&ch->link);
-    if (ch->why != NULL || tls[0] != '\0') {
-        return ch->why != NULL ? ch->why : tls;
+    const char *tls = net_transport_tls_error(&ch->transport);
+    if (ch->close_reason != NULL || tls[0] != '\0') {
+        return ch->close_reason != NULL ? ch->close_reason : tls;
     }
-    bool is_reset = ch->link.is_connected && err == ERR_NET;
+    bool is_reset = ch->transport.is_connected && err == ERR_NET;
     return is_reset ? "read: connection reset by peer" : err_text(err);
 }
 
 /* As grpc-go says it, by how far the connection came. */
 static void down_text(const struct net_channel *ch, int err, struct buf *out)
 {
-    const char *why = why_down(ch, err);
-    if (ch->is_served) {
-        buf_append_cstr(out, why);
-    } else if (!ch->link.is_connected) {
+    const char *reason = down_reason(ch, err);
+    if (ch->is_up) {
+        buf_append_cstr(out, reason);
+    } else if (!ch->transport.is_connected) {
         buf_printf(out,
                    "connection error: desc = \"transport: Error while dialing: dial tcp %s: %s\"",
-                   ch->addr, why);
+                   ch->addr, reason);
     } else if (!ch->is_ready) {
         buf_printf(out,
                    "connection error: desc = \"transport: authentication handshake failed: %s\"",
-                   why);
+                   reason);
     } else {
-        buf_printf(out, "connection error: desc = \"error reading server preface: %s\"", why);
+        buf_printf(out, "connection error: desc = \"error reading server preface: %s\"", reason);
     }
 }
 
-static void on_closed(struct net_link *l, int err)
+static void on_closed(struct net_transport *t, int err)
 {
-    struct net_channel *ch = container_of(l, struct net_channel, link);
+    struct net_channel *ch = container_of(t, struct net_channel, transport);
     ch->is_open = false;
     timer_stop(ch);
     if (ch->is_destroyed) {
-        shell_free(ch);
+        maybe_free(ch);
         return;
     }
-    if (ch->why_err != 0) {
-        err = ch->why_err;
+    if (ch->close_err != 0) {
+        err = ch->close_err;
     } else if (err == 0) {
         err = ERR_CLOSED;
     }
@@ -270,7 +270,7 @@ static void on_closed(struct net_link *l, int err)
     buf_deinit(&text);
 }
 
-static const struct net_link_ops link_ops = {
+static const struct net_transport_ops transport_ops = {
     .on_ready = on_ready,
     .on_bytes = on_bytes,
     .on_eof = on_eof,
@@ -295,7 +295,7 @@ static const struct grpc_client_ops client_ops = {
     .on_goaway = on_goaway,
 };
 
-static int client_make(struct net_channel *ch, const struct net_channel_options *o)
+static int client_create(struct net_channel *ch, const struct net_channel_options *o)
 {
     struct grpc_client_options co = {
         .authority = o->authority != NULL ? o->authority : o->addr,
@@ -329,18 +329,18 @@ int net_channel_open(const struct net_channel_options *o, struct net_channel **o
         o->connect_timeout_ms != 0 ? o->connect_timeout_ms : CHANNEL_CONNECT_MS;
     ch->timer.fire = timer_fire;
     net_scratch_init(&ch->scratch);
-    int err = client_make(ch, o);
+    int err = client_create(ch, o);
     if (err != 0 && tls != NULL) {
         tls->ops->destroy(tls);
     }
     if (err == 0) {
-        err = net_link_connect(&ch->link, ch->env, ch->addr, ch->connect_timeout_ms, tls,
-                               &ch->scratch, &link_ops);
+        err = net_transport_connect(&ch->transport, ch->env, ch->addr, ch->connect_timeout_ms, tls,
+                                    &ch->scratch, &transport_ops);
     }
     if (err != 0) {
         end_calls(ch, "");
         ch->is_destroyed = true;
-        shell_free(ch);
+        maybe_free(ch);
         return err;
     }
     ch->is_open = true;
@@ -358,11 +358,11 @@ void net_channel_destroy(struct net_channel *ch)
     ch->is_destroyed = true;
     timer_stop(ch);
     if (ch->is_open) {
-        net_link_close(&ch->link, 0);
+        net_transport_close(&ch->transport, 0);
     }
-    if (ch->busy == 0) {
+    if (ch->callback_depth == 0) {
         end_calls(ch, "grpc: the client connection is closing");
-        shell_free(ch);
+        maybe_free(ch);
     }
 }
 
@@ -373,11 +373,12 @@ struct grpc_client *net_channel_client(struct net_channel *ch)
 
 bool net_channel_is_up(const struct net_channel *ch)
 {
-    return ch->is_served && ch->client != NULL;
+    return ch->is_up && ch->client != NULL;
 }
 
-int64_t net_channel_peer_end_s(const struct net_channel *ch)
+int64_t net_channel_peer_cert_expiry_s(const struct net_channel *ch)
 {
-    const struct net_tls *tls = ch->link.tls;
-    return tls == NULL || tls->ops->peer_end_s == NULL ? 0 : tls->ops->peer_end_s(tls);
+    const struct net_tls *tls = ch->transport.tls;
+    return tls == NULL || tls->ops->peer_cert_expiry_s == NULL ? 0
+                                                               : tls->ops->peer_cert_expiry_s(tls);
 }

@@ -57,6 +57,6 @@ void net_channel_destroy(struct net_channel *ch);
 struct grpc_client *net_channel_client(struct net_channel *ch);
 bool net_channel_is_up(const struct net_channel *ch);
 /* When the server's certificate ends, in seconds since the epoch; 0: it has shown none. */
-int64_t net_channel_peer_end_s(const struct net_channel *ch);
+int64_t net_channel_peer_cert_expiry_s(const struct net_channel *ch);
 
 #endif

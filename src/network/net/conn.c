@@ -13,71 +13,71 @@
 
 #include "base/limits.h"
 #include "base/log.h"
-#include "net/server_private.h"
+#include "net/internal.h"
 
 enum { TLS_HANDSHAKE_TYPE = 22 }; /* first byte of a TLS connection */
 
-static const struct net_link_ops link_ops;
+static const struct net_transport_ops transport_ops;
 
 static void timer_fire(struct env_timer *t);
 
 /* ---- life ---- */
 
-static void refuse(struct net_server *s, struct env_conn *conn)
+static void reject(struct net_server *s, struct env_conn *conn)
 {
     s->stats.conns_refused++;
     conn->ops->close(conn, 0);
 }
 
-static void refused_data(void *arg, struct slice bytes)
+static void rejected_data(void *arg, struct slice bytes)
 {
     (void)arg;
     (void)bytes;
 }
 
-static void refused_event(void *arg)
+static void rejected_event(void *arg)
 {
     (void)arg;
 }
 
-static void refused_close(void *arg, int err)
+static void rejected_close(void *arg, int err)
 {
     (void)arg;
     (void)err;
 }
 
-static const struct env_conn_events refused_events = {
-    .on_data = refused_data,
-    .on_eof = refused_event,
-    .on_drain = refused_event,
-    .on_close = refused_close,
+static const struct env_conn_events rejected_events = {
+    .on_data = rejected_data,
+    .on_eof = rejected_event,
+    .on_drain = rejected_event,
+    .on_close = rejected_close,
 };
 
 /* Who says nothing after connecting has less time than who is in the middle of a request head. */
 static uint64_t silence_deadline_ms(const struct net_server *s)
 {
     uint64_t max_ms = s->opts.header_timeout_ms;
-    return env_mono_ms(s->env) + (max_ms < LIMIT_SILENT_MS ? max_ms : LIMIT_SILENT_MS);
+    return env_mono_ms(s->env) + (max_ms < LIMIT_FIRST_BYTE_MS ? max_ms : LIMIT_FIRST_BYTE_MS);
 }
 
 static void handshake_begin(struct net_conn *c)
 {
     c->header_deadline_ms = env_mono_ms(c->server->env) + LIMIT_TLS_HANDSHAKE_MS;
-    net_shake_begin(c);
+    net_handshake_begin(c);
 }
 
-static void on_flight(struct net_link *link, struct slice bytes)
+static void on_handshake_data(struct net_transport *transport, struct slice bytes)
 {
-    net_shake_fly(container_of(link, struct net_conn, link), bytes);
+    net_handshake_offload(container_of(transport, struct net_conn, transport), bytes);
 }
 
-static void on_asked(struct net_link *link)
+static void on_dns_check(struct net_transport *transport)
 {
-    struct net_conn *c = container_of(link, struct net_conn, link);
+    struct net_conn *c = container_of(transport, struct net_conn, transport);
     if (c->listener->opts.address_has_name != NULL) {
-        net_shake_ask(c);
+        net_handshake_check_dns(c);
     } else {
-        net_link_answer(link, false);
+        net_transport_dns_check_done(transport, false);
     }
 }
 
@@ -92,15 +92,15 @@ static struct net_conn *conn_create(struct net_listener *l, struct env_conn *con
     c->timer.fire = timer_fire;
     list_push_back(&s->conns, &c->node);
     list_node_init(&c->dirty_node);
-    list_node_init(&c->shake_node);
-    list_node_init(&c->end_node);
+    list_node_init(&c->handshake_node);
+    list_node_init(&c->closing_node);
     return c;
 }
 
 static void conn_free(struct net_conn *c)
 {
     list_remove(&c->node);
-    http_share_leave(&c->share);
+    client_quota_leave(&c->quota);
     buf_deinit(&c->sniffed);
     mem_free(c->peer);
     mem_free(c);
@@ -109,29 +109,29 @@ static void conn_free(struct net_conn *c)
 void net_conn_accept(struct net_listener *l, struct env_conn *conn)
 {
     struct net_server *s = l->server;
-    conn->events = &refused_events;
+    conn->events = &rejected_events;
     conn->arg = NULL;
     if (s->is_stopping) {
-        refuse(s, conn);
+        reject(s, conn);
         return;
     }
     struct net_conn *c = conn_create(l, conn);
     struct net_tls *tls = NULL;
     bool is_tls_only = l->opts.tls != NULL && !l->opts.has_plain;
-    bool is_taken = net_conn_has_room(c);
-    if (is_taken && is_tls_only) {
+    bool is_admitted = net_conn_admit(c);
+    if (is_admitted && is_tls_only) {
         tls = l->opts.tls->create(l->opts.tls->arg, c->peer);
-        is_taken = tls != NULL;
+        is_admitted = tls != NULL;
     }
-    if (!is_taken) {
+    if (!is_admitted) {
         conn_free(c);
-        refuse(s, conn);
+        reject(s, conn);
         return;
     }
     s->stats.conns_accepted++;
     s->stats.conns_open++;
     c->header_deadline_ms = silence_deadline_ms(s);
-    net_link_attach(&c->link, conn, tls, &s->scratch, &link_ops);
+    net_transport_attach(&c->transport, conn, tls, &s->scratch, &transport_ops);
     if (tls != NULL) {
         handshake_begin(c);
     }
@@ -140,9 +140,9 @@ void net_conn_accept(struct net_listener *l, struct env_conn *conn)
 
 static void count_bytes(struct net_conn *c)
 {
-    c->server->stats.bytes_in += c->link.bytes_in;
-    c->server->stats.bytes_out += c->link.bytes_out;
-    c->link.bytes_in = c->link.bytes_out = 0;
+    c->server->stats.bytes_in += c->transport.bytes_in;
+    c->server->stats.bytes_out += c->transport.bytes_out;
+    c->transport.bytes_in = c->transport.bytes_out = 0;
 }
 
 /* Each call that ends is told to whoever knows it, so that a client's tens of thousands take more
@@ -150,20 +150,20 @@ static void count_bytes(struct net_conn *c)
 static bool sessions_destroy(struct net_conn *c)
 {
     struct net_server *s = c->server;
-    if (c->h2 != NULL && grpc_conn_stream_count(c->h2) > NET_CALLS_ENDED) {
-        if (!list_node_is_linked(&c->end_node)) {
-            list_push_back(&s->ending, &c->end_node);
-            net_server_turn_soon(s);
+    if (c->h2 != NULL && grpc_conn_stream_count(c->h2) > NET_CANCEL_BATCH) {
+        if (!list_node_is_linked(&c->closing_node)) {
+            list_push_back(&s->closing, &c->closing_node);
+            net_server_schedule_flush(s);
         }
         return false;
     }
-    list_remove(&c->end_node);
+    list_remove(&c->closing_node);
     grpc_conn_destroy(c->h2);
     c->h2 = NULL;
     if (c->req != NULL) {
         struct net_http_req *req = c->req;
         c->req = NULL;
-        net_http_req_gone(req);
+        net_http_req_disconnected(req);
     }
     h1_server_destroy(c->h1);
     c->h1 = NULL;
@@ -172,12 +172,12 @@ static bool sessions_destroy(struct net_conn *c)
 
 void net_conn_close(struct net_conn *c, uint64_t flush_ms)
 {
-    if (c->link.is_closing) {
+    if (c->transport.is_closing) {
         return;
     }
     (void)sessions_destroy(c);
-    net_shake_end(c);
-    net_link_close(&c->link, flush_ms);
+    net_handshake_end(c);
+    net_transport_close(&c->transport, flush_ms);
 }
 
 static void conn_end(struct net_conn *c)
@@ -195,35 +195,35 @@ static void conn_end(struct net_conn *c)
     s->stats.conns_open--;
     count_bytes(c);
     conn_free(c);
-    net_server_conn_gone(s);
+    net_server_on_conn_freed(s);
 }
 
-static void on_closed(struct net_link *link, int err)
+static void on_closed(struct net_transport *transport, int err)
 {
     (void)err;
-    struct net_conn *c = container_of(link, struct net_conn, link);
-    c->is_gone = true;
-    net_shake_end(c);
-    link->tls = NULL; /* it goes now, and requests may have a while to live */
+    struct net_conn *c = container_of(transport, struct net_conn, transport);
+    c->is_socket_closed = true;
+    net_handshake_end(c);
+    transport->tls = NULL; /* it goes now, and requests may have a while to live */
     conn_end(c);
 }
 
-void net_conns_end(struct net_server *s)
+void net_conns_cancel_calls(struct net_server *s)
 {
-    if (list_is_empty(&s->ending)) {
+    if (list_is_empty(&s->closing)) {
         return;
     }
-    struct net_conn *c = LIST_ENTRY(list_first(&s->ending), struct net_conn, end_node);
-    bool is_over = grpc_conn_end_some(c->h2, NET_CALLS_ENDED);
-    if (is_over) {
-        list_remove(&c->end_node);
+    struct net_conn *c = LIST_ENTRY(list_first(&s->closing), struct net_conn, closing_node);
+    bool is_done = grpc_conn_cancel_calls(c->h2, NET_CANCEL_BATCH);
+    if (is_done) {
+        list_remove(&c->closing_node);
     }
-    if (!list_is_empty(&s->ending)) {
-        net_server_turn_soon(s);
+    if (!list_is_empty(&s->closing)) {
+        net_server_schedule_flush(s);
     }
-    if (is_over && c->is_gone) {
+    if (is_done && c->is_socket_closed) {
         conn_end(c); /* the server may go with its last one */
-    } else if (is_over) {
+    } else if (is_done) {
         (void)sessions_destroy(c);
     }
 }
@@ -270,7 +270,7 @@ static void on_http_request(void *arg, struct h2_stream *st)
 
 static void on_want_write(void *arg)
 {
-    net_conn_dirty(arg);
+    net_conn_mark_dirty(arg);
 }
 
 static const struct grpc_conn_ops h2_ops = {
@@ -283,12 +283,12 @@ static bool start_h2(struct net_conn *c)
     if ((c->listener->opts.accept & NET_ACCEPT_GRPC) == 0 || c->server->opts.grpc == NULL) {
         return false;
     }
-    struct net_tls *tls = c->link.tls;
+    struct net_tls *tls = c->transport.tls;
     struct grpc_conn_options o = {
         .is_mixed = tls != NULL,
         .peer = c->peer,
         .common_name = tls != NULL ? tls->ops->peer_common_name(tls) : NULL,
-        .share = &c->share,
+        .quota = &c->quota,
     };
     if (grpc_conn_create(c->server->opts.grpc, &o, &h2_ops, c, &c->h2) != 0) {
         return false;
@@ -297,7 +297,7 @@ static bool start_h2(struct net_conn *c)
     c->header_deadline_ms = 0;
     c->tick_ms = grpc_conn_tick(c->h2, env_mono_ms(c->server->env));
     net_conn_rearm(c);
-    net_conn_dirty(c);
+    net_conn_mark_dirty(c);
     return true;
 }
 
@@ -327,10 +327,10 @@ static bool maybe_start_tls(struct net_conn *c, struct slice bytes)
         net_conn_close(c, 0);
         return true;
     }
-    net_link_start_tls(&c->link, tls);
+    net_transport_start_tls(&c->transport, tls);
     handshake_begin(c);
     net_conn_rearm(c);
-    net_link_feed(&c->link, bytes);
+    net_transport_feed(&c->transport, bytes);
     return true;
 }
 
@@ -351,40 +351,41 @@ static bool is_tls_on_plain(struct net_conn *c, struct slice bytes)
 
 static void session_recv(struct net_conn *c, struct slice bytes);
 
-static void choose(struct net_conn *c, struct slice bytes)
+static void detect_protocol(struct net_conn *c, struct slice bytes)
 {
     if (is_tls_on_plain(c, bytes)) {
         net_conn_close(c, 0);
         return;
     }
     buf_append_slice(&c->sniffed, bytes);
-    enum sniff what = sniff(buf_slice(&c->sniffed));
-    if (what == SNIFF_MORE) {
+    enum sniff result = sniff(buf_slice(&c->sniffed));
+    if (result == SNIFF_MORE) {
         return;
     }
-    bool ok = what == SNIFF_H2 ? start_h2(c) : what == SNIFF_H1 ? start_h1(c) : false;
+    bool ok = result == SNIFF_H2 ? start_h2(c) : result == SNIFF_H1 ? start_h1(c) : false;
     if (!ok) {
         net_conn_close(c, 0);
         return;
     }
-    struct buf held = c->sniffed;
+    struct buf sniffed = c->sniffed;
     buf_init(&c->sniffed);
-    session_recv(c, buf_slice(&held));
-    buf_deinit(&held);
+    session_recv(c, buf_slice(&sniffed));
+    buf_deinit(&sniffed);
 }
 
 /* After a TLS handshake ALPN decides; without ALPN it is HTTP/1 (client-api 4.1). */
-static void on_ready(struct net_link *link)
+static void on_ready(struct net_transport *transport)
 {
-    struct net_conn *c = container_of(link, struct net_conn, link);
-    if (link->tls == NULL) {
+    struct net_conn *c = container_of(transport, struct net_conn, transport);
+    if (transport->tls == NULL) {
         return;
     }
-    net_shake_end(c);
+    net_handshake_end(c);
     c->header_deadline_ms = silence_deadline_ms(c->server);
-    c->is_heard = false;
-    http_share_name(&c->share, slice_cstr(link->tls->ops->peer_common_name(link->tls)), false);
-    bool is_h2 = strcmp(link->tls->ops->alpn(link->tls), "h2") == 0;
+    c->has_received = false;
+    client_quota_set_identity(
+        &c->quota, slice_cstr(transport->tls->ops->peer_common_name(transport->tls)), false);
+    bool is_h2 = strcmp(transport->tls->ops->alpn(transport->tls), "h2") == 0;
     if (!(is_h2 ? start_h2(c) : start_h1(c))) {
         net_conn_close(c, 0);
     } else {
@@ -405,56 +406,57 @@ static void session_recv(struct net_conn *c, struct slice bytes)
     }
     c->body_bytes += bytes.len;
     h1_server_recv(c->h1, bytes);
-    c->begun.head = h1_server_input_bytes(c->h1);
-    if (!net_begun_add(c, &c->begun, h1_server_wants_more(c->h1) ? bytes.len : 0)) {
+    c->request_memory.headers = h1_server_input_bytes(c->h1);
+    if (!net_request_memory_add(c, &c->request_memory,
+                                h1_server_is_receiving(c->h1) ? bytes.len : 0)) {
         net_conn_close(c, 0);
         return;
     }
     net_conn_rearm(c);
-    net_conn_dirty(c);
+    net_conn_mark_dirty(c);
 }
 
-static void on_bytes(struct net_link *link, struct slice bytes)
+static void on_bytes(struct net_transport *transport, struct slice bytes)
 {
-    struct net_conn *c = container_of(link, struct net_conn, link);
-    if (!c->is_heard && c->proto != PROTO_H2) {
-        c->is_heard = true;
+    struct net_conn *c = container_of(transport, struct net_conn, transport);
+    if (!c->has_received && c->proto != PROTO_H2) {
+        c->has_received = true;
         c->header_deadline_ms = env_mono_ms(c->server->env) + c->server->opts.header_timeout_ms;
         net_conn_rearm(c);
     }
     if (c->proto != PROTO_NONE) {
         session_recv(c, bytes);
     } else if (bytes.len > 0 && !maybe_start_tls(c, bytes)) {
-        choose(c, bytes);
+        detect_protocol(c, bytes);
     }
 }
 
 /* What was answered already leaves first; what is not, is given up: as Go's server, which takes the
  * end of input for the end of the client. */
-static void on_eof(struct net_link *link)
+static void on_eof(struct net_transport *transport)
 {
-    struct net_conn *c = container_of(link, struct net_conn, link);
+    struct net_conn *c = container_of(transport, struct net_conn, transport);
     if (c->proto == PROTO_NONE) {
         net_conn_close(c, 0);
         return;
     }
     c->is_eof = true;
-    net_conn_dirty(c);
+    net_conn_mark_dirty(c);
 }
 
-static void on_drain(struct net_link *link)
+static void on_drain(struct net_transport *transport)
 {
-    net_conn_dirty(container_of(link, struct net_conn, link));
+    net_conn_mark_dirty(container_of(transport, struct net_conn, transport));
 }
 
-static const struct net_link_ops link_ops = {
+static const struct net_transport_ops transport_ops = {
     .on_ready = on_ready,
     .on_bytes = on_bytes,
     .on_eof = on_eof,
     .on_drain = on_drain,
     .on_closed = on_closed,
-    .on_flight = on_flight,
-    .on_asked = on_asked,
+    .on_handshake_data = on_handshake_data,
+    .on_dns_check = on_dns_check,
 };
 
 /* ---- writing ---- */
@@ -471,7 +473,7 @@ static size_t flush_once(struct net_conn *c, size_t max)
         h1_server_send(c->h1, out);
     }
     size_t bytes = out->bytes;
-    net_link_write(&c->link, out);
+    net_transport_write(&c->transport, out);
     if (c->h1 != NULL) {
         h1_server_sent(c->h1);
     }
@@ -479,7 +481,7 @@ static size_t flush_once(struct net_conn *c, size_t max)
     if (err != 0) {
         net_conn_close(c, NET_CLOSE_FLUSH_MS);
     }
-    return c->link.is_closing ? 0 : bytes;
+    return c->transport.is_closing ? 0 : bytes;
 }
 
 static bool session_is_done(const struct net_conn *c)
@@ -491,36 +493,39 @@ static bool session_is_done(const struct net_conn *c)
 static void set_pause(struct net_conn *c)
 {
     /* Where no more is written no more is read: answers would only gather behind it. */
-    bool is_full = net_link_queued(&c->link) >= LIMIT_UNSENT_SMALL;
-    bool no_read =
-        c->h1 != NULL ? !h1_server_wants_read(c->h1) : c->h2 != NULL && grpc_conn_has_rest(c->h2);
-    net_link_pause(&c->link, is_full || no_read);
+    bool is_full = net_transport_queued(&c->transport) >= LIMIT_UNSENT_SOCKET;
+    bool no_read = c->h1 != NULL ? !h1_server_wants_read(c->h1)
+                                 : c->h2 != NULL && grpc_conn_has_pending_input(c->h2);
+    net_transport_pause(&c->transport, is_full || no_read);
 }
 
 void net_conn_flush(struct net_conn *c)
 {
-    if (c->link.is_closing) {
+    if (c->transport.is_closing) {
         return;
     }
     size_t sent = 0, bytes = 1;
-    size_t room = net_unsent_room(c);
-    bool is_broken = c->h2 != NULL && grpc_conn_has_rest(c->h2) && grpc_conn_go_on(c->h2) != 0;
+    size_t budget = net_conn_flush_budget(c);
+    bool is_broken =
+        c->h2 != NULL && grpc_conn_has_pending_input(c->h2) && grpc_conn_resume(c->h2) != 0;
     count_bytes(c);
-    while (bytes > 0 && sent < room && net_link_queued(&c->link) < LIMIT_UNSENT_SMALL) {
-        bytes = flush_once(c, room - sent); /* until the session has no more */
+    while (bytes > 0 && sent < budget &&
+           net_transport_queued(&c->transport) < LIMIT_UNSENT_SOCKET) {
+        bytes = flush_once(c, budget - sent); /* until the session has no more */
         sent += bytes;
     }
-    if (c->link.is_closing) {
+    if (c->transport.is_closing) {
         return;
     }
-    if (sent >= room) {
-        net_conn_dirty(c); /* there may be more: behind the others, and what they send meanwhile */
+    if (sent >= budget) {
+        net_conn_mark_dirty(
+            c); /* there may be more: behind the others, and what they send meanwhile */
     }
-    net_unsent_count(c);
+    net_conn_charge_unsent(c);
     count_bytes(c);
     if (c->h1 != NULL) {
-        c->begun.head = h1_server_input_bytes(c->h1);
-        is_broken = !net_begun_count(c, &c->begun);
+        c->request_memory.headers = h1_server_input_bytes(c->h1);
+        is_broken = !net_request_memory_charge(c, &c->request_memory);
     }
     if (c->req != NULL) {
         net_http_req_maybe_writable(c->req);
@@ -531,8 +536,8 @@ void net_conn_flush(struct net_conn *c)
         net_conn_close(c, NET_CLOSE_FLUSH_MS);
         return;
     }
-    if (c->h2 != NULL && grpc_conn_has_rest(c->h2)) {
-        net_conn_dirty(c); /* the others first */
+    if (c->h2 != NULL && grpc_conn_has_pending_input(c->h2)) {
+        net_conn_mark_dirty(c); /* the others first */
     }
     set_pause(c);
 }
@@ -543,16 +548,16 @@ void net_conn_rearm(struct net_conn *c)
 {
     struct env *env = c->server->env;
     if (c->proto == PROTO_H1) {
-        bool waits = c->h1 != NULL && c->req == NULL && !h1_server_is_done(c->h1) &&
-                     (!h1_server_is_idle(c->h1) || !c->is_heard);
+        bool awaits_headers = c->h1 != NULL && c->req == NULL && !h1_server_is_done(c->h1) &&
+                              (!h1_server_is_idle(c->h1) || !c->has_received);
         bool was_in_body = c->is_in_body;
-        c->is_in_body = c->h1 != NULL && c->req != NULL && h1_server_wants_more(c->h1);
-        if (c->is_in_body && was_in_body && c->body_bytes < LIMIT_REQUEST_PACE_BYTES) {
+        c->is_in_body = c->h1 != NULL && c->req != NULL && h1_server_is_receiving(c->h1);
+        if (c->is_in_body && was_in_body && c->body_bytes < LIMIT_REQUEST_PROGRESS_BYTES) {
             /* A byte a minute is no progress. */
         } else if (c->is_in_body) {
             c->body_bytes = 0;
             c->header_deadline_ms = env_mono_ms(env) + LIMIT_REQUEST_STALL_MS;
-        } else if (!waits) {
+        } else if (!awaits_headers) {
             c->header_deadline_ms = 0;
         } else if (c->header_deadline_ms == 0) {
             c->header_deadline_ms = env_mono_ms(env) + c->server->opts.header_timeout_ms;
@@ -573,12 +578,12 @@ static void timer_fire(struct env_timer *t)
 {
     struct net_conn *c = container_of(t, struct net_conn, timer);
     uint64_t now = env_mono_ms(c->server->env);
-    if (c->link.is_closing) {
+    if (c->transport.is_closing) {
         return;
     }
     if (c->header_deadline_ms != 0 && now >= c->header_deadline_ms) {
-        if (list_node_is_linked(&c->shake_node)) {
-            net_shake_reject(c, "TLS handshake timeout");
+        if (list_node_is_linked(&c->handshake_node)) {
+            net_handshake_reject(c, "TLS handshake timeout");
         }
         net_conn_close(c, 0);
         return;
@@ -595,7 +600,7 @@ static void timer_fire(struct env_timer *t)
 
 void net_conn_drain(struct net_conn *c)
 {
-    if (c->link.is_closing || c->is_draining) {
+    if (c->transport.is_closing || c->is_draining) {
         return;
     }
     c->is_draining = true;
@@ -603,7 +608,7 @@ void net_conn_drain(struct net_conn *c)
         grpc_conn_drain(c->h2);
     } else if (c->h1 != NULL) {
         h1_server_drain(c->h1);
-        net_conn_dirty(c);
+        net_conn_mark_dirty(c);
     } else {
         net_conn_close(c, 0);
     }

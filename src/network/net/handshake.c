@@ -14,16 +14,16 @@
  *             finished takes milliseconds.
  * Invariants  I1 a TLS object is one thread's at any time. I2 a server has stopped only when
  *             nothing flies any more.
- * Thread      the loop; flight_run the net lane, lookup_run the work lane.
+ * Thread      the loop; handshake_job_run the net lane, lookup_run the work lane.
  */
 #include "base/limits.h"
-#include "net/server_private.h"
+#include "net/internal.h"
 
 /* ---- flights ---- */
 
-struct net_flight {
+struct net_handshake_job {
     struct env_job job;
-    struct list_node node; /* of server->flights_waiting */
+    struct list_node node; /* of server->handshake_queue */
     struct net_server *server;
     struct net_conn *conn; /* NULL: gone */
     struct net_tls *tls;
@@ -32,10 +32,10 @@ struct net_flight {
     struct buf cipher;
     int err;
     bool is_running;
-    const char *why; /* given up while it runs, to be told; NULL: nothing to tell */
+    const char *reject_reason; /* given up while it runs, to be told; NULL: nothing to tell */
 };
 
-static void flight_free(struct net_flight *f)
+static void handshake_job_free(struct net_handshake_job *f)
 {
     buf_deinit(&f->in);
     buf_deinit(&f->plain);
@@ -43,75 +43,77 @@ static void flight_free(struct net_flight *f)
     mem_free(f);
 }
 
-static void flight_run(struct env_job *job)
+static void handshake_job_run(struct env_job *job)
 {
-    struct net_flight *f = container_of(job, struct net_flight, job);
+    struct net_handshake_job *f = container_of(job, struct net_handshake_job, job);
     f->err = f->tls->ops->feed(f->tls, buf_slice(&f->in), &f->plain, &f->cipher);
 }
 
-static void flights_next(struct net_server *s)
+static void submit_handshake_jobs(struct net_server *s)
 {
-    while (s->flight_count < LIMIT_TLS_FLIGHTS && !list_is_empty(&s->flights_waiting)) {
-        struct net_flight *f = LIST_ENTRY(list_first(&s->flights_waiting), struct net_flight, node);
+    while (s->handshake_jobs < LIMIT_TLS_FLIGHTS && !list_is_empty(&s->handshake_queue)) {
+        struct net_handshake_job *f =
+            LIST_ENTRY(list_first(&s->handshake_queue), struct net_handshake_job, node);
         list_remove(&f->node);
         f->is_running = true;
-        s->flight_count++;
-        s->env->exec->ops->submit(s->env->exec, ENV_LANE_NET, &f->job);
+        s->handshake_jobs++;
+        s->env->exec->ops->submit(s->env->exec, ENV_THREAD_NET, &f->job);
     }
 }
 
 /* Nobody waits for it. */
-static void flight_drop(struct net_flight *f)
+static void handshake_job_discard(struct net_handshake_job *f)
 {
-    if (f->why != NULL) {
-        f->tls->ops->reject(f->tls, f->why);
+    if (f->reject_reason != NULL) {
+        f->tls->ops->reject(f->tls, f->reject_reason);
     }
     f->tls->ops->destroy(f->tls);
-    flight_free(f);
+    handshake_job_free(f);
 }
 
-static void flight_done(struct env_job *job)
+static void handshake_job_done(struct env_job *job)
 {
-    struct net_flight *f = container_of(job, struct net_flight, job);
+    struct net_handshake_job *f = container_of(job, struct net_handshake_job, job);
     struct net_server *s = f->server;
     struct net_conn *c = f->conn;
-    s->flight_count--;
-    flights_next(s);
+    s->handshake_jobs--;
+    submit_handshake_jobs(s);
     if (c == NULL) {
-        flight_drop(f);
-        net_server_conn_gone(s); /* it may have been the last thing */
+        handshake_job_discard(f);
+        net_server_on_conn_freed(s); /* it may have been the last thing */
         return;
     }
-    c->flight = NULL;
-    net_link_land(&c->link, f->err, buf_slice(&f->plain), buf_slice(&f->cipher));
-    flight_free(f);
+    c->handshake_job = NULL;
+    net_transport_handshake_done(&c->transport, f->err, buf_slice(&f->plain),
+                                 buf_slice(&f->cipher));
+    handshake_job_free(f);
 }
 
-void net_shake_fly(struct net_conn *c, struct slice bytes)
+void net_handshake_offload(struct net_conn *c, struct slice bytes)
 {
     struct net_server *s = c->server;
-    struct net_flight *f = mem_zalloc(sizeof(*f));
-    f->job = (struct env_job){.run = flight_run, .done = flight_done};
+    struct net_handshake_job *f = mem_zalloc(sizeof(*f));
+    f->job = (struct env_job){.run = handshake_job_run, .done = handshake_job_done};
     f->server = s;
     f->conn = c;
-    f->tls = c->link.tls;
+    f->tls = c->transport.tls;
     buf_append_slice(&f->in, bytes);
-    c->flight = f;
-    list_push_back(&s->flights_waiting, &f->node);
-    flights_next(s);
+    c->handshake_job = f;
+    list_push_back(&s->handshake_queue, &f->node);
+    submit_handshake_jobs(s);
 }
 
-static void flight_forget(struct net_conn *c)
+static void handshake_job_detach(struct net_conn *c)
 {
-    struct net_flight *f = c->flight;
-    c->flight = NULL;
+    struct net_handshake_job *f = c->handshake_job;
+    c->handshake_job = NULL;
     if (f == NULL) {
         return;
     }
     f->conn = NULL;
     if (!f->is_running) {
         list_remove(&f->node);
-        flight_drop(f);
+        handshake_job_discard(f);
     }
 }
 
@@ -125,7 +127,7 @@ struct net_lookup {
     bool (*has_name)(const char *address, const char *names, size_t names_len);
     struct buf address;
     struct buf names;
-    bool is_yes;
+    bool is_match;
 };
 
 static void lookup_free(struct net_lookup *l)
@@ -138,7 +140,7 @@ static void lookup_free(struct net_lookup *l)
 static void lookup_run(struct env_job *job)
 {
     struct net_lookup *l = container_of(job, struct net_lookup, job);
-    l->is_yes = l->has_name(buf_cstr(&l->address), (const char *)l->names.data, l->names.len);
+    l->is_match = l->has_name(buf_cstr(&l->address), (const char *)l->names.data, l->names.len);
 }
 
 static void lookup_next(struct net_server *s)
@@ -146,7 +148,7 @@ static void lookup_next(struct net_server *s)
     if (s->lookup == NULL && !list_is_empty(&s->lookups)) {
         s->lookup = LIST_ENTRY(list_first(&s->lookups), struct net_lookup, node);
         list_remove(&s->lookup->node);
-        s->env->exec->ops->submit(s->env->exec, ENV_LANE_WORK, &s->lookup->job);
+        s->env->exec->ops->submit(s->env->exec, ENV_THREAD_WORKER, &s->lookup->job);
     }
 }
 
@@ -154,7 +156,7 @@ static void lookup_done(struct env_job *job)
 {
     struct net_lookup *l = container_of(job, struct net_lookup, job);
     struct net_conn *c = l->conn;
-    bool is_yes = l->is_yes;
+    bool is_match = l->is_match;
     if (l->server != NULL) {
         l->server->lookup = NULL;
         lookup_next(l->server);
@@ -162,11 +164,11 @@ static void lookup_done(struct env_job *job)
     lookup_free(l);
     if (c != NULL) {
         c->lookup = NULL;
-        net_link_answer(&c->link, is_yes);
+        net_transport_dns_check_done(&c->transport, is_match);
     }
 }
 
-void net_shake_ask(struct net_conn *c)
+void net_handshake_check_dns(struct net_conn *c)
 {
     struct net_server *s = c->server;
     struct net_lookup *l = mem_zalloc(sizeof(*l));
@@ -175,14 +177,14 @@ void net_shake_ask(struct net_conn *c)
     l->server = s;
     l->conn = c;
     l->has_name = c->listener->opts.address_has_name;
-    (void)c->link.tls->ops->asks(c->link.tls, &address, &l->names);
+    (void)c->transport.tls->ops->needs_dns_check(c->transport.tls, &address, &l->names);
     buf_append_cstr(&l->address, address);
     c->lookup = l;
     list_push_back(&s->lookups, &l->node);
     lookup_next(s);
 }
 
-static void lookup_forget(struct net_conn *c)
+static void lookup_detach(struct net_conn *c)
 {
     struct net_lookup *l = c->lookup;
     c->lookup = NULL;
@@ -198,49 +200,51 @@ static void lookup_forget(struct net_conn *c)
 
 /* ---- all of them ---- */
 
-void net_shakes_init(struct net_server *s)
+void net_handshakes_init(struct net_server *s)
 {
-    list_init(&s->shakes);
-    list_init(&s->flights_waiting);
+    list_init(&s->handshakes);
+    list_init(&s->handshake_queue);
     list_init(&s->lookups);
 }
 
-void net_shakes_deinit(struct net_server *s)
+void net_handshakes_deinit(struct net_server *s)
 {
-    ensure(list_is_empty(&s->shakes) && list_is_empty(&s->flights_waiting) && s->flight_count == 0);
+    ensure(list_is_empty(&s->handshakes) && list_is_empty(&s->handshake_queue) &&
+           s->handshake_jobs == 0);
     ensure(list_is_empty(&s->lookups));
     if (s->lookup != NULL) {
         s->lookup->server = NULL; /* it ends by itself */
     }
 }
 
-void net_shake_reject(struct net_conn *c, const char *why)
+void net_handshake_reject(struct net_conn *c, const char *reason)
 {
-    if (c->flight != NULL) {
-        c->flight->why = why;
+    if (c->handshake_job != NULL) {
+        c->handshake_job->reject_reason = reason;
     } else {
-        c->link.tls->ops->reject(c->link.tls, why);
+        c->transport.tls->ops->reject(c->transport.tls, reason);
     }
 }
 
-void net_shake_begin(struct net_conn *c)
+void net_handshake_begin(struct net_conn *c)
 {
     struct net_server *s = c->server;
-    if (s->shake_count >= LIMIT_TLS_HANDSHAKES) {
-        struct net_conn *oldest = LIST_ENTRY(list_first(&s->shakes), struct net_conn, shake_node);
-        net_shake_reject(oldest, "too many handshakes are under way");
+    if (s->handshake_count >= LIMIT_TLS_HANDSHAKES) {
+        struct net_conn *oldest =
+            LIST_ENTRY(list_first(&s->handshakes), struct net_conn, handshake_node);
+        net_handshake_reject(oldest, "too many handshakes are under way");
         net_conn_close(oldest, 0);
     }
-    list_push_back(&s->shakes, &c->shake_node);
-    s->shake_count++;
+    list_push_back(&s->handshakes, &c->handshake_node);
+    s->handshake_count++;
 }
 
-void net_shake_end(struct net_conn *c)
+void net_handshake_end(struct net_conn *c)
 {
-    if (list_node_is_linked(&c->shake_node)) {
-        list_remove(&c->shake_node);
-        c->server->shake_count--;
+    if (list_node_is_linked(&c->handshake_node)) {
+        list_remove(&c->handshake_node);
+        c->server->handshake_count--;
     }
-    flight_forget(c);
-    lookup_forget(c);
+    handshake_job_detach(c);
+    lookup_detach(c);
 }

@@ -25,7 +25,7 @@
 #include "base/buf.h"
 #include "base/slice.h"
 
-struct http_share;
+struct client_quota;
 struct net_http_req;
 
 struct net_http_header {
@@ -36,13 +36,13 @@ struct net_http_header {
 struct net_http_handler {
     /* "/metrics" matches itself; "/v3/" (with the slash) everything below; "/" everything. */
     const char *prefix;
-    bool is_whole;
+    bool buffers_body;
     void (*on_request)(void *arg, struct net_http_req *req);
     void (*on_body)(void *arg, struct net_http_req *req, struct slice bytes); /* not whole */
     void (*on_end)(void *arg, struct net_http_req *req);                      /* not whole */
     /* The client has gone before the answer was finished; the last call.  May be NULL when the
      * handler always answers from inside its callbacks. */
-    void (*on_gone)(void *arg, struct net_http_req *req);
+    void (*on_disconnect)(void *arg, struct net_http_req *req);
     void (*on_writable)(void *arg, struct net_http_req *req);
     void *arg;
 };
@@ -59,12 +59,12 @@ bool net_http_header_at(const struct net_http_req *req, size_t i, struct slice *
 /* The whole body (is_whole handlers). */
 struct slice net_http_body(const struct net_http_req *req);
 const char *net_http_peer(const struct net_http_req *req);
-/* Of the request's connection (http/share.h). */
-struct http_share *net_http_share(const struct net_http_req *req);
+/* Of the request's connection (http/client_quota.h). */
+struct client_quota *net_http_quota(const struct net_http_req *req);
 /* Declares that the handler now keeps `bytes` of memory for this request, replacing the previous figure.
  * The client is charged until the request is over. Returns false if the figure grew and the client is
  * over its share; the handler must then end the request. */
-bool net_http_hold(struct net_http_req *req, size_t bytes);
+bool net_http_charge_memory(struct net_http_req *req, size_t bytes);
 const char *net_http_peer_common_name(const struct net_http_req *req);
 bool net_http_is_tls(const struct net_http_req *req);
 /* Over TLS, with a certificate of the other end that was verified. */
@@ -91,7 +91,7 @@ void net_http_finish(struct net_http_req *req);
 /* Ends the connection (HTTP/1) or the stream (HTTP/2) without finishing the answer. */
 void net_http_abort(struct net_http_req *req);
 /* The same, but what was written so far is sent (HTTP/1). */
-void net_http_cut(struct net_http_req *req);
+void net_http_truncate(struct net_http_req *req);
 /* Streamed bodies: stops on_body until resumed; the client's window closes. */
 void net_http_body_pause(struct net_http_req *req);
 void net_http_body_resume(struct net_http_req *req);

@@ -12,12 +12,12 @@
 #include "base/url.h"
 
 #include "base/limits.h"
-#include "net/link.h"
+#include "net/transport.h"
 
 enum { HTTP_CLIENT_CONNECT_MS = 20000, TUNNEL_HEAD_BYTES_MAX = 16384 };
 
 struct net_http_client {
-    struct net_link link;
+    struct net_transport transport;
     struct net_scratch scratch;
     struct env *env;
     const struct net_http_client_events *events;
@@ -29,8 +29,8 @@ struct net_http_client {
     struct net_tls *tunnel_tls; /* starts when the proxy has accepted CONNECT; NULL: not waiting */
     struct buf tunnel_head;     /* the CONNECT request until it is sent, then the response */
     char tunnel_error[64];
-    int why_err;
-    int telling; /* depth of events being told */
+    int close_err;
+    int callback_depth; /* depth of events being told */
     bool is_up;
     bool is_open;
     bool is_blocked;
@@ -38,9 +38,9 @@ struct net_http_client {
     bool is_destroyed;
 };
 
-static void shell_free(struct net_http_client *c)
+static void maybe_free(struct net_http_client *c)
 {
-    if (c->is_open || c->is_deferred || c->telling > 0 || !c->is_destroyed) {
+    if (c->is_open || c->is_deferred || c->callback_depth > 0 || !c->is_destroyed) {
         return;
     }
     if (c->tunnel_tls != NULL) {
@@ -60,12 +60,12 @@ static void timer_stop(struct net_http_client *c)
     }
 }
 
-static void close_because(struct net_http_client *c, int err)
+static void close_with_error(struct net_http_client *c, int err)
 {
-    if (c->why_err == 0) {
-        c->why_err = err;
+    if (c->close_err == 0) {
+        c->close_err = err;
     }
-    net_link_close(&c->link, 0);
+    net_transport_close(&c->transport, 0);
 }
 
 /* ---- writing ---- */
@@ -77,23 +77,23 @@ static void flush(void *arg)
     struct net_http_client *c = arg;
     c->is_deferred = false;
     if (c->is_destroyed) {
-        shell_free(c);
+        maybe_free(c);
         return;
     }
-    if (!c->is_up || c->link.is_closing) {
+    if (!c->is_up || c->transport.is_closing) {
         return;
     }
     struct http_out *out = &c->scratch.out;
     http_out_reset(out);
     h1_client_send(c->h1, out);
-    net_link_write(&c->link, out);
+    net_transport_write(&c->transport, out);
     h1_client_sent(c->h1);
     http_out_reset(out);
     if (h1_client_is_done(c->h1) && !h1_client_is_busy(c->h1)) {
-        close_because(c, ERR_CLOSED);
+        close_with_error(c, ERR_CLOSED);
         return;
     }
-    if (c->is_blocked && net_link_queued(&c->link) < LIMIT_CONN_OUT_BYTES / 2) {
+    if (c->is_blocked && net_transport_queued(&c->transport) < LIMIT_CONN_OUT_BYTES / 2) {
         c->is_blocked = false;
         if (c->events->on_writable != NULL) {
             c->events->on_writable(c->arg);
@@ -159,7 +159,7 @@ static void tunnel_prepare(struct net_http_client *c, const struct net_http_clie
 static void tunnel_request(struct net_http_client *c)
 {
     struct slice request = buf_slice(&c->tunnel_head);
-    c->link.conn->ops->write(c->link.conn, &request, 1);
+    c->transport.conn->ops->write(c->transport.conn, &request, 1);
     buf_clear(&c->tunnel_head);
 }
 
@@ -179,12 +179,12 @@ static void tunnel_receive(struct net_http_client *c, struct slice bytes)
         (void)snprintf(c->tunnel_error, sizeof(c->tunnel_error),
                        "the proxy rejected CONNECT with status %.3s",
                        is_http ? head + STATUS_AT : "???");
-        close_because(c, ERR_REFUSED);
+        close_with_error(c, ERR_REFUSED);
         return;
     }
-    net_link_start_tls(&c->link, c->tunnel_tls);
+    net_transport_start_tls(&c->transport, c->tunnel_tls);
     c->tunnel_tls = NULL;
-    net_link_feed(&c->link, SLICE_NULL);
+    net_transport_feed(&c->transport, SLICE_NULL);
 }
 
 /* ---- link events ---- */
@@ -193,13 +193,13 @@ static void timer_fire(struct env_timer *t)
 {
     struct net_http_client *c = container_of(t, struct net_http_client, timer);
     if (!c->is_up && !c->is_destroyed) {
-        close_because(c, ERR_TIMED_OUT);
+        close_with_error(c, ERR_TIMED_OUT);
     }
 }
 
-static void on_ready(struct net_link *l)
+static void on_ready(struct net_transport *t)
 {
-    struct net_http_client *c = container_of(l, struct net_http_client, link);
+    struct net_http_client *c = container_of(t, struct net_http_client, transport);
     if (c->tunnel_tls != NULL) {
         tunnel_request(c);
         return;
@@ -215,9 +215,9 @@ static void on_ready(struct net_link *l)
     }
 }
 
-static void on_bytes(struct net_link *l, struct slice bytes)
+static void on_bytes(struct net_transport *t, struct slice bytes)
 {
-    struct net_http_client *c = container_of(l, struct net_http_client, link);
+    struct net_http_client *c = container_of(t, struct net_http_client, transport);
     if (c->is_destroyed) {
         return;
     }
@@ -225,48 +225,48 @@ static void on_bytes(struct net_link *l, struct slice bytes)
         tunnel_receive(c, bytes);
         return;
     }
-    c->telling++;
+    c->callback_depth++;
     int err = h1_client_recv(c->h1, bytes);
-    c->telling--;
+    c->callback_depth--;
     if (c->is_destroyed) {
-        shell_free(c);
+        maybe_free(c);
     } else if (err != 0) {
-        close_because(c, err);
+        close_with_error(c, err);
     } else {
         want_write(c);
     }
 }
 
-static void on_eof(struct net_link *l)
+static void on_eof(struct net_transport *t)
 {
-    struct net_http_client *c = container_of(l, struct net_http_client, link);
-    c->telling++;
+    struct net_http_client *c = container_of(t, struct net_http_client, transport);
+    c->callback_depth++;
     int err = h1_client_eof(c->h1);
-    c->telling--;
-    close_because(c, err != 0 ? err : ERR_CLOSED);
-    shell_free(c);
+    c->callback_depth--;
+    close_with_error(c, err != 0 ? err : ERR_CLOSED);
+    maybe_free(c);
 }
 
-static void on_drain(struct net_link *l)
+static void on_drain(struct net_transport *t)
 {
-    want_write(container_of(l, struct net_http_client, link));
+    want_write(container_of(t, struct net_http_client, transport));
 }
 
-static void on_closed(struct net_link *l, int err)
+static void on_closed(struct net_transport *t, int err)
 {
-    struct net_http_client *c = container_of(l, struct net_http_client, link);
+    struct net_http_client *c = container_of(t, struct net_http_client, transport);
     c->is_open = false;
     timer_stop(c);
     if (!c->is_destroyed) {
-        err = c->why_err != 0 ? c->why_err : err != 0 ? err : ERR_CLOSED;
-        c->telling++;
+        err = c->close_err != 0 ? c->close_err : err != 0 ? err : ERR_CLOSED;
+        c->callback_depth++;
         c->events->on_down(c->arg, err);
-        c->telling--;
+        c->callback_depth--;
     }
-    shell_free(c);
+    maybe_free(c);
 }
 
-static const struct net_link_ops link_ops = {
+static const struct net_transport_ops transport_ops = {
     .on_ready = on_ready,
     .on_bytes = on_bytes,
     .on_eof = on_eof,
@@ -301,10 +301,11 @@ int net_http_client_open(const struct net_http_client_options *o, struct net_htt
         tls = NULL;
     }
     const char *addr = o->proxy_addr != NULL ? o->proxy_addr : o->addr;
-    int err = net_link_connect(&c->link, c->env, addr, timeout_ms, tls, &c->scratch, &link_ops);
+    int err = net_transport_connect(&c->transport, c->env, addr, timeout_ms, tls, &c->scratch,
+                                    &transport_ops);
     if (err != 0) {
         c->is_destroyed = true;
-        shell_free(c);
+        maybe_free(c);
         return err;
     }
     c->is_open = true;
@@ -321,9 +322,9 @@ void net_http_client_destroy(struct net_http_client *c)
     c->is_destroyed = true;
     timer_stop(c);
     if (c->is_open) {
-        net_link_close(&c->link, 0);
+        net_transport_close(&c->transport, 0);
     }
-    shell_free(c);
+    maybe_free(c);
 }
 
 void net_http_client_begin(struct net_http_client *c, const char *method, const char *target,
@@ -360,7 +361,7 @@ void net_http_client_request(struct net_http_client *c, const char *method, cons
 
 bool net_http_client_can_write(struct net_http_client *c)
 {
-    if (h1_client_queued(c->h1) + net_link_queued(&c->link) < LIMIT_CONN_OUT_BYTES) {
+    if (h1_client_queued(c->h1) + net_transport_queued(&c->transport) < LIMIT_CONN_OUT_BYTES) {
         return true;
     }
     c->is_blocked = true;
@@ -369,13 +370,13 @@ bool net_http_client_can_write(struct net_http_client *c)
 
 bool net_http_client_can_begin(const struct net_http_client *c)
 {
-    return c->is_open && !c->link.is_closing && !h1_client_is_busy(c->h1) &&
+    return c->is_open && !c->transport.is_closing && !h1_client_is_busy(c->h1) &&
            !h1_client_is_done(c->h1);
 }
 
 const char *net_http_client_tls_error(const struct net_http_client *c)
 {
-    return c->tunnel_error[0] != '\0' ? c->tunnel_error : net_link_tls_error(&c->link);
+    return c->tunnel_error[0] != '\0' ? c->tunnel_error : net_transport_tls_error(&c->transport);
 }
 
 int net_http_client_dial(struct env *env, const struct net_tls_factory *tls, const char *url,

@@ -2,14 +2,14 @@
  *
  * net/http_h1: HTTP requests over an HTTP/1.1 session: one at a time, conn->req.
  */
-#include "net/server_private.h"
+#include "net/internal.h"
 
 /* conn->req is forgotten before the session learns of the answer's end, because it may start the
  * next request at once. */
-static struct h1_server *let_go(struct net_http_req *req)
+static struct h1_server *detach(struct net_http_req *req)
 {
     if (req->conn->req == req) {
-        req->memory->held = 0;
+        req->memory->buffered = 0;
         req->conn->req = NULL;
     }
     return req->conn->h1;
@@ -18,7 +18,7 @@ static struct h1_server *let_go(struct net_http_req *req)
 static void h1_respond(struct net_http_req *req, int status, const struct h1_header *headers,
                        size_t count, struct slice body)
 {
-    h1_server_respond(let_go(req), status, headers, count, body);
+    h1_server_respond(detach(req), status, headers, count, body);
 }
 
 static void h1_begin(struct net_http_req *req, int status, const struct h1_header *headers,
@@ -34,22 +34,22 @@ static void h1_write(struct net_http_req *req, struct slice bytes)
 
 static void h1_finish(struct net_http_req *req)
 {
-    h1_server_finish(let_go(req));
+    h1_server_finish(detach(req));
 }
 
 static void h1_abort(struct net_http_req *req)
 {
-    h1_server_abort(let_go(req));
+    h1_server_abort(detach(req));
 }
 
-static void h1_cut(struct net_http_req *req)
+static void h1_truncate(struct net_http_req *req)
 {
-    h1_server_cut(let_go(req));
+    h1_server_truncate(detach(req));
 }
 
 static size_t h1_queued(const struct net_http_req *req)
 {
-    return h1_server_queued(req->conn->h1) + net_link_queued(&req->conn->link);
+    return h1_server_queued(req->conn->h1) + net_transport_queued(&req->conn->transport);
 }
 
 static void h1_body_pause(struct net_http_req *req, bool paused)
@@ -73,7 +73,7 @@ static const struct net_http_backend h1_backend = {
     .write = h1_write,
     .finish = h1_finish,
     .abort = h1_abort,
-    .cut = h1_cut,
+    .truncate = h1_truncate,
     .queued = h1_queued,
     .body_pause = h1_body_pause,
     .upgrade = h1_upgrade,
@@ -84,10 +84,10 @@ static void on_request(void *arg, const struct h1_head *head)
     struct net_conn *c = arg;
     ensure(c->req == NULL);
     c->header_deadline_ms = 0;
-    c->asked_ms = env_mono_ms(c->server->env);
+    c->last_request_ms = env_mono_ms(c->server->env);
     c->req =
         net_http_req_create(c, &h1_backend, head->method, head->target, head->headers, head->count);
-    c->req->memory = &c->begun;
+    c->req->memory = &c->request_memory;
     net_http_req_start(c->req);
 }
 
@@ -109,7 +109,7 @@ static void on_end(void *arg)
 
 static void on_want_write(void *arg)
 {
-    net_conn_dirty(arg);
+    net_conn_mark_dirty(arg);
 }
 
 const struct h1_server_ops net_h1_ops = {

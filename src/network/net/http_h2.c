@@ -14,7 +14,7 @@
 #include "base/trim.h"
 #include "http/h1_head.h"
 #include "http/h2.h"
-#include "net/server_private.h"
+#include "net/internal.h"
 
 enum { H2_REQ_HEADERS_MAX = 1024 };
 
@@ -32,23 +32,23 @@ struct h2_req {
     size_t count;
     size_t cap;
     struct buf out;
-    size_t out_at;
-    size_t counted; /* of it, in conn->pages */
+    size_t out_offset;
+    size_t out_counted; /* of it, in conn->pages */
     bool is_head;
     bool is_finished; /* the answer */
     bool is_paused;
     size_t unconsumed;
-    struct net_begun begun;
-    struct env_timer stall; /* the request is not complete */
-    size_t moved_bytes;     /* since it was started */
+    struct net_request_memory memory;
+    struct env_timer idle_timer; /* the request is not complete */
+    size_t progress_bytes;       /* since it was started */
 };
 
 /* What waits in r->out, as its connection knows it. */
-static void pages_count(struct h2_req *r)
+static void count_output(struct h2_req *r)
 {
-    size_t now = r->out.len - r->out_at;
-    r->conn->pages += now - r->counted;
-    r->counted = now;
+    size_t queued = r->out.len - r->out_offset;
+    r->conn->h2_response_bytes += queued - r->out_counted;
+    r->out_counted = queued;
 }
 
 /* ---- request ---- */
@@ -59,33 +59,33 @@ static struct env_exec *exec_of(const struct h2_req *r)
 }
 
 /* More of the request has come, and it is not all: it must go on. */
-static void stall_watch(struct h2_req *r, size_t bytes)
+static void idle_timer_update(struct h2_req *r, size_t bytes)
 {
-    r->moved_bytes += bytes;
-    if (!r->stall.is_active || r->moved_bytes >= LIMIT_REQUEST_PACE_BYTES) {
-        r->moved_bytes = 0;
-        exec_of(r)->ops->timer_start(exec_of(r), &r->stall, LIMIT_REQUEST_STALL_MS);
+    r->progress_bytes += bytes;
+    if (!r->idle_timer.is_active || r->progress_bytes >= LIMIT_REQUEST_PROGRESS_BYTES) {
+        r->progress_bytes = 0;
+        exec_of(r)->ops->timer_start(exec_of(r), &r->idle_timer, LIMIT_REQUEST_STALL_MS);
     }
 }
 
-static void stall_forget(struct h2_req *r)
+static void idle_timer_stop(struct h2_req *r)
 {
-    if (r->stall.is_active) {
-        exec_of(r)->ops->timer_stop(exec_of(r), &r->stall);
+    if (r->idle_timer.is_active) {
+        exec_of(r)->ops->timer_stop(exec_of(r), &r->idle_timer);
     }
 }
 
-static void on_stall(struct env_timer *t)
+static void on_idle_timeout(struct env_timer *t)
 {
-    struct h2_req *r = container_of(t, struct h2_req, stall);
+    struct h2_req *r = container_of(t, struct h2_req, idle_timer);
     if (r->is_paused) {
-        stall_watch(r, 0); /* it waits for us */
+        idle_timer_update(r, 0); /* it waits for us */
         return;
     }
-    http_share_refused(&r->conn->share, HTTP_SHARE_BYTES, HTTP_SHARE_STALLED,
-                       env_mono_ms(r->conn->server->env));
+    client_quota_log_rejection(&r->conn->quota, CLIENT_QUOTA_PARTIAL_BYTES, CLIENT_QUOTA_STALLED,
+                               env_mono_ms(r->conn->server->env));
     h2_stream_reset(r->stream, H2_CANCEL);
-    net_conn_dirty(r->conn);
+    net_conn_mark_dirty(r->conn);
 }
 
 static void on_header(void *user, struct h2_stream *st, struct slice name, struct slice value)
@@ -95,13 +95,13 @@ static void on_header(void *user, struct h2_stream *st, struct slice name, struc
     if (r->headers != NULL || r->count >= H2_REQ_HEADERS_MAX) {
         return; /* trailers, or more than anybody needs */
     }
-    ARRAY_ROOM(r->spans, r->count, r->cap, 16);
+    ARRAY_RESERVE(r->spans, r->count, r->cap, 16);
     r->spans[r->count++] = (struct span){r->text.len, name.len, r->text.len + name.len, value.len};
     buf_append_slice(&r->text, name);
     buf_append_slice(&r->text, value);
 }
 
-static struct slice header_take(const struct h2_req *r, size_t i, struct slice *out_value)
+static struct slice header_at(const struct h2_req *r, size_t i, struct slice *out_value)
 {
     const struct span *s = &r->spans[i];
     *out_value = slice_make(r->text.data + s->value_at, s->value_len);
@@ -123,7 +123,7 @@ static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
     size_t n = 0;
     for (size_t i = 0; i < r->count; i++) {
         struct slice value;
-        struct slice name = header_take(r, i, &value);
+        struct slice name = header_at(r, i, &value);
         if (slice_equal(name, SLICE_LIT(":method"))) {
             method = value;
         } else if (slice_equal(name, SLICE_LIT(":path"))) {
@@ -137,10 +137,11 @@ static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
     r->is_head = slice_equal(method, SLICE_LIT("HEAD"));
     r->req = net_http_req_create(r->conn, &h2_backend, method, target, r->headers, n);
     r->req->stream = r;
-    r->req->memory = &r->begun;
-    r->begun.head = r->text.cap + r->cap * (sizeof(*r->spans) + sizeof(*r->headers));
+    r->req->memory = &r->memory;
+    r->memory.headers = r->text.cap + r->cap * (sizeof(*r->spans) + sizeof(*r->headers));
     /* Some bytes ask for a page of a hundred kilobytes. */
-    if (!net_begun_count(r->conn, &r->begun) || r->conn->pages >= LIMIT_CONN_OUT_BYTES) {
+    if (!net_request_memory_charge(r->conn, &r->memory) ||
+        r->conn->h2_response_bytes >= LIMIT_CONN_OUT_BYTES) {
         h2_stream_reset(st, H2_REFUSED_STREAM);
         return;
     }
@@ -158,47 +159,48 @@ static void consume(struct h2_req *r)
 static void on_data(void *user, struct h2_stream *st, struct slice bytes)
 {
     struct h2_req *r = user;
-    if (r->req != NULL && bytes.len > 0 && !net_begun_add(r->conn, &r->begun, bytes.len)) {
+    if (r->req != NULL && bytes.len > 0 &&
+        !net_request_memory_add(r->conn, &r->memory, bytes.len)) {
         h2_stream_reset(st, H2_REFUSED_STREAM);
         return;
     }
     r->unconsumed += bytes.len;
-    stall_watch(r, bytes.len);
+    idle_timer_update(r, bytes.len);
     if (r->req != NULL) {
         net_http_req_body(r->req, bytes);
     }
     if (!r->is_paused) {
         consume(r);
     }
-    grpc_conn_spent(r->conn->h2, "HTTP requests");
+    grpc_conn_account_time(r->conn->h2, "HTTP requests");
 }
 
 static void on_end(void *user, struct h2_stream *st)
 {
     (void)st;
     struct h2_req *r = user;
-    stall_forget(r);
-    (void)net_begun_add(r->conn, &r->begun, 0);
+    idle_timer_stop(r);
+    (void)net_request_memory_add(r->conn, &r->memory, 0);
     if (r->req != NULL) {
         net_http_req_end(r->req);
     }
-    grpc_conn_spent(r->conn->h2, "HTTP requests");
+    grpc_conn_account_time(r->conn->h2, "HTTP requests");
 }
 
 static enum h2_pull on_pull(void *user, struct h2_stream *st, struct h2_sink *sink)
 {
     (void)st;
     struct h2_req *r = user;
-    size_t have = r->out.len - r->out_at;
-    size_t n = have < sink->max ? have : sink->max;
-    h2_sink_append(sink, slice_make(r->out.data + r->out_at, n));
-    r->out_at += n;
-    pages_count(r);
-    if (n < have) {
+    size_t available = r->out.len - r->out_offset;
+    size_t n = available < sink->max ? available : sink->max;
+    h2_sink_append(sink, slice_make(r->out.data + r->out_offset, n));
+    r->out_offset += n;
+    count_output(r);
+    if (n < available) {
         return H2_PULL_MORE;
     }
     buf_clear_and_trim(&r->out);
-    r->out_at = 0;
+    r->out_offset = 0;
     if (r->is_finished) {
         return H2_PULL_END;
     }
@@ -214,18 +216,18 @@ static void on_close(void *user, struct h2_stream *st, uint32_t code)
     (void)code;
     struct h2_req *r = user;
     r->stream = NULL;
-    stall_forget(r);
+    idle_timer_stop(r);
     if (r->req != NULL) {
         struct net_http_req *req = r->req;
         r->req = NULL;
-        net_http_req_gone(req);
+        net_http_req_disconnected(req);
     }
-    r->begun.head = r->begun.held = 0;
-    (void)net_begun_add(r->conn, &r->begun, 0);
+    r->memory.headers = r->memory.buffered = 0;
+    (void)net_request_memory_add(r->conn, &r->memory, 0);
     buf_deinit(&r->text);
     buf_deinit(&r->out);
-    r->out_at = 0;
-    pages_count(r);
+    r->out_offset = 0;
+    count_output(r);
     mem_free(r->spans);
     mem_free(r->headers);
     mem_free(r);
@@ -245,24 +247,24 @@ void net_h2_request_begin(struct net_conn *c, struct h2_stream *st)
     struct h2_req *r = mem_zalloc(sizeof(*r));
     r->conn = c;
     r->stream = st;
-    r->stall.fire = on_stall;
-    stall_watch(r, 0);
+    r->idle_timer.fire = on_idle_timeout;
+    idle_timer_update(r, 0);
     h2_stream_set_ops(st, &stream_ops, r);
 }
 
 /* ---- answer ---- */
 
-enum { H2_ANSWER_HEADERS_MAX = 56 };
+enum { H2_RESPONSE_HEADERS_MAX = 56 };
 
 /* Lower case, and none of the headers that HTTP/2 forbids. */
 static void submit(struct h2_req *r, int status, const struct h1_header *headers, size_t count,
                    bool has_body)
 {
-    struct h2_header h[H2_ANSWER_HEADERS_MAX];
+    struct h2_header h[H2_RESPONSE_HEADERS_MAX];
     char status_text[16];
     struct buf names = BUF_INIT;
     size_t total = 0;
-    ensure(count < H2_ANSWER_HEADERS_MAX);
+    ensure(count < H2_RESPONSE_HEADERS_MAX);
     for (size_t i = 0; i < count; i++) {
         total += headers[i].name.len;
     }
@@ -286,50 +288,50 @@ static void submit(struct h2_req *r, int status, const struct h1_header *headers
         h2_stream_reset(r->stream, H2_INTERNAL_ERROR);
     }
     buf_deinit(&names);
-    net_conn_dirty(r->conn);
+    net_conn_mark_dirty(r->conn);
 }
 
-static struct h2_req *let_go(struct net_http_req *req)
+static struct h2_req *detach(struct net_http_req *req)
 {
     struct h2_req *r = req->stream;
     r->req = NULL;
-    r->begun.held = 0;
-    (void)net_begun_count(r->conn, &r->begun);
+    r->memory.buffered = 0;
+    (void)net_request_memory_charge(r->conn, &r->memory);
     return r;
 }
 
-static void b_begin(struct net_http_req *req, int status, const struct h1_header *headers,
-                    size_t count)
+static void backend_op_begin(struct net_http_req *req, int status, const struct h1_header *headers,
+                             size_t count)
 {
     submit(req->stream, status, headers, count, true);
 }
 
-static void b_write(struct net_http_req *req, struct slice bytes)
+static void backend_op_write(struct net_http_req *req, struct slice bytes)
 {
     struct h2_req *r = req->stream;
     if (!r->is_head) {
         buf_append_slice(&r->out, bytes);
-        pages_count(r);
+        count_output(r);
         h2_stream_resume(r->stream);
-        net_conn_dirty(r->conn);
+        net_conn_mark_dirty(r->conn);
     }
 }
 
-static void b_finish(struct net_http_req *req)
+static void backend_op_finish(struct net_http_req *req)
 {
-    struct h2_req *r = let_go(req);
+    struct h2_req *r = detach(req);
     r->is_finished = true;
     h2_stream_resume(r->stream);
-    net_conn_dirty(r->conn);
+    net_conn_mark_dirty(r->conn);
 }
 
-static void b_respond(struct net_http_req *req, int status, const struct h1_header *headers,
-                      size_t count, struct slice body)
+static void backend_op_respond(struct net_http_req *req, int status,
+                               const struct h1_header *headers, size_t count, struct slice body)
 {
-    struct h2_req *r = let_go(req);
-    struct h1_header all[H2_ANSWER_HEADERS_MAX];
+    struct h2_req *r = detach(req);
+    struct h1_header all[H2_RESPONSE_HEADERS_MAX];
     char length[24];
-    ensure(count + 1 < H2_ANSWER_HEADERS_MAX);
+    ensure(count + 1 < H2_RESPONSE_HEADERS_MAX);
     memcpy(all, headers, count * sizeof(*all));
     int len = snprintf(length, sizeof(length), "%zu", body.len);
     all[count++] = (struct h1_header){SLICE_LIT("content-length"), slice_make(length, (size_t)len)};
@@ -337,37 +339,38 @@ static void b_respond(struct net_http_req *req, int status, const struct h1_head
     bool has_body = !r->is_head && body.len > 0;
     if (has_body) {
         buf_append_slice(&r->out, body);
-        pages_count(r);
+        count_output(r);
     }
     submit(r, status, all, count, has_body);
 }
 
-static void b_abort(struct net_http_req *req)
+static void backend_op_abort(struct net_http_req *req)
 {
-    struct h2_req *r = let_go(req);
+    struct h2_req *r = detach(req);
     h2_stream_reset(r->stream, H2_INTERNAL_ERROR);
-    net_conn_dirty(r->conn);
+    net_conn_mark_dirty(r->conn);
 }
 
-static size_t b_queued(const struct net_http_req *req)
+static size_t backend_op_queued(const struct net_http_req *req)
 {
     const struct h2_req *r = req->stream;
     /* Once the connection has a backlog, each of its streams may queue only one piece. */
-    size_t own = r->out.len - r->out_at;
-    return own > 0 ? r->conn->pages : 0;
+    size_t queued = r->out.len - r->out_offset;
+    return queued > 0 ? r->conn->h2_response_bytes : 0;
 }
 
-static void b_body_pause(struct net_http_req *req, bool paused)
+static void backend_op_body_pause(struct net_http_req *req, bool paused)
 {
     struct h2_req *r = req->stream;
     r->is_paused = paused;
     if (!paused) {
         consume(r);
-        net_conn_dirty(r->conn);
+        net_conn_mark_dirty(r->conn);
     }
 }
 
-static bool b_upgrade(struct net_http_req *req, const struct h1_header *headers, size_t count)
+static bool backend_op_upgrade(struct net_http_req *req, const struct h1_header *headers,
+                               size_t count)
 {
     (void)req;
     (void)headers;
@@ -376,13 +379,13 @@ static bool b_upgrade(struct net_http_req *req, const struct h1_header *headers,
 }
 
 static const struct net_http_backend h2_backend = {
-    .respond = b_respond,
-    .begin = b_begin,
-    .write = b_write,
-    .finish = b_finish,
-    .abort = b_abort,
-    .cut = b_abort,
-    .queued = b_queued,
-    .body_pause = b_body_pause,
-    .upgrade = b_upgrade,
+    .respond = backend_op_respond,
+    .begin = backend_op_begin,
+    .write = backend_op_write,
+    .finish = backend_op_finish,
+    .abort = backend_op_abort,
+    .truncate = backend_op_abort,
+    .queued = backend_op_queued,
+    .body_pause = backend_op_body_pause,
+    .upgrade = backend_op_upgrade,
 };

@@ -3,7 +3,7 @@
  * net/server: listeners, the list of connections, the flush at the end of a turn, stopping.
  */
 #include "base/limits.h"
-#include "net/server_private.h"
+#include "net/internal.h"
 
 struct net_server *net_server_create(const struct net_server_options *opts)
 {
@@ -13,12 +13,12 @@ struct net_server *net_server_create(const struct net_server_options *opts)
     if (s->opts.header_timeout_ms == 0) {
         s->opts.header_timeout_ms = LIMIT_HEADER_TIMEOUT_MS;
     }
-    s->shares = http_shares_create(&opts->share);
+    s->quotas = client_quota_table_create(&opts->quota);
     list_init(&s->listeners);
     list_init(&s->conns);
     list_init(&s->dirty);
-    list_init(&s->ending);
-    net_shakes_init(s);
+    list_init(&s->closing);
+    net_handshakes_init(s);
     net_scratch_init(&s->scratch);
     return s;
 }
@@ -31,7 +31,7 @@ static void server_free(struct net_server *s)
         mem_free(l);
     }
     net_scratch_deinit(&s->scratch);
-    http_shares_destroy(s->shares);
+    client_quota_table_destroy(s->quotas);
     mem_free(s);
 }
 
@@ -41,7 +41,7 @@ void net_server_destroy(struct net_server *s)
         return;
     }
     ensure(list_is_empty(&s->conns));
-    net_shakes_deinit(s);
+    net_handshakes_deinit(s);
     LIST_FOREACH (&s->listeners, n) {
         net_listener_close(LIST_ENTRY(n, struct net_listener, node));
     }
@@ -89,16 +89,16 @@ void net_listener_close(struct net_listener *l)
     }
 }
 
-void net_listener_hold(struct net_listener *l, bool is_held)
+void net_listener_set_paused(struct net_listener *l, bool is_paused)
 {
     if (l->listener != NULL) {
-        l->listener->ops->hold(l->listener, is_held);
+        l->listener->ops->set_paused(l->listener, is_paused);
     }
 }
 
-void net_server_press(struct net_server *s, bool is_pressed)
+void net_server_set_memory_pressure(struct net_server *s, bool is_under_pressure)
 {
-    http_shares_press(s->shares, is_pressed);
+    client_quota_table_set_pressure(s->quotas, is_under_pressure);
 }
 
 const struct net_server_stats *net_server_stats(const struct net_server *s)
@@ -109,9 +109,9 @@ const struct net_server_stats *net_server_stats(const struct net_server *s)
 /* ---- the end of a turn ---- */
 
 static void flush_dirty(void *arg);
-static void drained_maybe(struct net_server *s);
+static void maybe_drained(struct net_server *s);
 
-void net_server_turn_soon(struct net_server *s)
+void net_server_schedule_flush(struct net_server *s)
 {
     if (!s->is_deferred) {
         s->is_deferred = true;
@@ -127,90 +127,91 @@ static void flush_dirty(void *arg)
         server_free(s);
         return;
     }
-    struct list now;
-    net_crowd_thin(s);
-    list_init(&now);
-    list_splice_back(&now, &s->dirty); /* who gets dirty again meanwhile waits for the next turn */
-    s->flush_end_ms = env_mono_ms(s->env) + LIMIT_FLUSH_TURN_MS;
-    while (!list_is_empty(&now) && env_mono_ms(s->env) < s->flush_end_ms) {
-        struct net_conn *c = LIST_ENTRY(list_first(&now), struct net_conn, dirty_node);
+    struct list batch;
+    net_evict_clients(s);
+    list_init(&batch);
+    list_splice_back(&batch,
+                     &s->dirty); /* who gets dirty again meanwhile waits for the next turn */
+    s->flush_deadline_ms = env_mono_ms(s->env) + LIMIT_FLUSH_MS_PER_ITER;
+    while (!list_is_empty(&batch) && env_mono_ms(s->env) < s->flush_deadline_ms) {
+        struct net_conn *c = LIST_ENTRY(list_first(&batch), struct net_conn, dirty_node);
         list_remove(&c->dirty_node);
         net_conn_flush(c);
     }
-    env_spent(s->env, "writing to connections");
-    drained_maybe(s);
-    if (!list_is_empty(&now)) { /* first in the next turn */
-        list_splice_back(&now, &s->dirty);
-        list_splice_back(&s->dirty, &now);
-        net_server_turn_soon(s);
+    env_record_lap(s->env, "writing to connections");
+    maybe_drained(s);
+    if (!list_is_empty(&batch)) { /* first in the next turn */
+        list_splice_back(&batch, &s->dirty);
+        list_splice_back(&s->dirty, &batch);
+        net_server_schedule_flush(s);
     }
-    net_conns_end(s);
+    net_conns_cancel_calls(s);
 }
 
-void net_conn_dirty(struct net_conn *c)
+void net_conn_mark_dirty(struct net_conn *c)
 {
     struct net_server *s = c->server;
     if (list_node_is_linked(&c->dirty_node)) {
         return;
     }
     list_push_back(&s->dirty, &c->dirty_node);
-    net_server_turn_soon(s);
+    net_server_schedule_flush(s);
 }
 
 /* ---- stopping ---- */
 
 static void maybe_stopped(struct net_server *s)
 {
-    if (!s->is_stopping || !list_is_empty(&s->conns) || s->flight_count > 0 ||
+    if (!s->is_stopping || !list_is_empty(&s->conns) || s->handshake_jobs > 0 ||
         s->on_stopped == NULL) {
         return;
     }
     void (*fn)(void *arg) = s->on_stopped;
     s->on_stopped = NULL;
-    s->env->exec->ops->timer_stop(s->env->exec, &s->grace);
+    s->env->exec->ops->timer_stop(s->env->exec, &s->grace_timer);
     fn(s->stopped_arg);
 }
 
-void net_server_conn_gone(struct net_server *s)
+void net_server_on_conn_freed(struct net_server *s)
 {
     if (s->on_drained != NULL) {
-        net_server_turn_soon(s); /* one look for all that go in this turn */
+        net_server_schedule_flush(s); /* one look for all that go in this turn */
     }
     maybe_stopped(s);
 }
 
-static bool knows_its_last(const struct net_conn *c)
+static bool is_conn_drained(const struct net_conn *c)
 {
-    return c->link.is_closing || (c->h2 != NULL && grpc_conn_is_drained(c->h2)) ||
-           (c->h1 != NULL && !h1_server_wants_more(c->h1));
+    return c->transport.is_closing || (c->h2 != NULL && grpc_conn_is_drained(c->h2)) ||
+           (c->h1 != NULL && !h1_server_is_receiving(c->h1));
 }
 
-static void drained_maybe(struct net_server *s)
+static void maybe_drained(struct net_server *s)
 {
     if (s->on_drained == NULL) {
         return;
     }
     LIST_FOREACH (&s->conns, n) {
-        if (s->notice.is_active && !knows_its_last(LIST_ENTRY(n, struct net_conn, node))) {
+        if (s->drain_timer.is_active && !is_conn_drained(LIST_ENTRY(n, struct net_conn, node))) {
             return;
         }
     }
     void (*fn)(void *arg) = s->on_drained;
     s->on_drained = NULL;
-    s->env->exec->ops->timer_stop(s->env->exec, &s->notice);
+    s->env->exec->ops->timer_stop(s->env->exec, &s->drain_timer);
     fn(s->drained_arg);
 }
 
-static void notice_over(struct env_timer *t)
+static void on_drain_timeout(struct env_timer *t)
 {
-    struct net_server *s = container_of(t, struct net_server, notice);
+    struct net_server *s = container_of(t, struct net_server, drain_timer);
     LIST_FOREACH (&s->conns, n) {
         struct net_conn *c = LIST_ENTRY(n, struct net_conn, node);
         if (c->h2 != NULL) {
             grpc_conn_drain_end(c->h2);
         }
     }
-    net_server_turn_soon(s);
+    net_server_schedule_flush(s);
 }
 
 void net_server_drain(struct net_server *s, void (*on_drained)(void *arg), void *arg)
@@ -226,21 +227,21 @@ void net_server_drain(struct net_server *s, void (*on_drained)(void *arg), void 
         net_conn_drain(LIST_ENTRY(n, struct net_conn, node));
     }
     if (on_drained != NULL) {
-        s->notice.fire = notice_over;
-        s->env->exec->ops->timer_start(s->env->exec, &s->notice, LIMIT_DRAIN_MS);
-        net_server_turn_soon(s);
+        s->drain_timer.fire = on_drain_timeout;
+        s->env->exec->ops->timer_start(s->env->exec, &s->drain_timer, LIMIT_DRAIN_MS);
+        net_server_schedule_flush(s);
     }
 }
 
-static void grace_over(struct env_timer *t)
+static void on_grace_timeout(struct env_timer *t)
 {
-    struct net_server *s = container_of(t, struct net_server, grace);
+    struct net_server *s = container_of(t, struct net_server, grace_timer);
     LIST_FOREACH (&s->conns, n) {
         net_conn_close(LIST_ENTRY(n, struct net_conn, node), 0);
     }
 }
 
-static void stopped_soon(void *arg)
+static void check_stopped(void *arg)
 {
     maybe_stopped(arg);
 }
@@ -257,9 +258,9 @@ void net_server_stop(struct net_server *s, uint64_t grace_ms, void (*on_stopped)
     }
     ensure(s->on_drained == NULL);
     if (list_is_empty(&s->conns)) {
-        s->env->exec->ops->defer(s->env->exec, stopped_soon, s);
+        s->env->exec->ops->defer(s->env->exec, check_stopped, s);
         return;
     }
-    s->grace.fire = grace_over;
-    s->env->exec->ops->timer_start(s->env->exec, &s->grace, grace_ms);
+    s->grace_timer.fire = on_grace_timeout;
+    s->env->exec->ops->timer_start(s->env->exec, &s->grace_timer, grace_ms);
 }

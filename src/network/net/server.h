@@ -12,7 +12,7 @@
  * Ownership   The server owns listeners and connections; grpc_server, handlers and TLS factories
  *             are the caller's and outlive it.
  * Thread      net (the loop of env).
- * Limits      those of http/share.h, LIMIT_CONN_OUT_BYTES, LIMIT_SILENT_MS,
+ * Limits      those of http/client_quota.h, LIMIT_CONN_OUT_BYTES, LIMIT_FIRST_BYTE_MS,
  *             LIMIT_HEADER_TIMEOUT_MS.
  * Failure     listen reports ERR_*; a bad connection is closed, never the server.
  * See         client-api 4.1, 4.6.
@@ -35,9 +35,9 @@ enum net_accept {
 
 struct net_server_options {
     struct env *env;
-    struct grpc_server *grpc;        /* NULL: HTTP only */
-    struct http_share_options share; /* what its clients share */
-    uint64_t header_timeout_ms;      /* 0: LIMIT_HEADER_TIMEOUT_MS */
+    struct grpc_server *grpc;          /* NULL: HTTP only */
+    struct client_quota_options quota; /* what its clients share */
+    uint64_t header_timeout_ms;        /* 0: LIMIT_HEADER_TIMEOUT_MS */
 };
 
 struct net_server_stats {
@@ -75,7 +75,7 @@ int net_server_listen(struct net_server *s, const char *addr, const struct net_l
 const char *net_listener_name(const struct net_listener *l); /* address really bound */
 void net_listener_close(struct net_listener *l);
 /* As env_listener_ops.hold. */
-void net_listener_hold(struct net_listener *l, bool is_held);
+void net_listener_set_paused(struct net_listener *l, bool is_paused);
 /* No new connections, and each that is there is told which of its requests is the last; on_drained
  * once when all know it, or after LIMIT_DRAIN_MS.  All that was begun goes on; net_server_stop must
  * follow. */
@@ -86,8 +86,8 @@ void net_server_stop(struct net_server *s, uint64_t grace_ms, void (*on_stopped)
                      void *arg);
 /* Only after on_stopped, or when nothing was ever accepted. */
 void net_server_destroy(struct net_server *s);
-/* Memory is short, or no longer: clients that hold much get no more (http/share.h). */
-void net_server_press(struct net_server *s, bool is_pressed);
+/* Memory is short, or no longer: clients that hold much get no more (http/client_quota.h). */
+void net_server_set_memory_pressure(struct net_server *s, bool is_under_pressure);
 const struct net_server_stats *net_server_stats(const struct net_server *s);
 
 #endif

@@ -22,7 +22,7 @@ struct net_tls_ops {
      * side has closed in order; what is in `in` came before. */
     int (*feed)(struct net_tls *t, struct slice bytes, struct buf *in, struct buf *out);
     /* Encrypts; appends to out.  Only after is_ready. */
-    int (*seal)(struct net_tls *t, const struct slice *parts, size_t count, struct buf *out);
+    int (*encrypt)(struct net_tls *t, const struct slice *parts, size_t count, struct buf *out);
     /* close_notify, best effort. */
     void (*shutdown)(struct net_tls *t, struct buf *out);
     bool (*is_ready)(const struct net_tls *t);
@@ -37,16 +37,16 @@ struct net_tls_ops {
     bool (*is_valid_for)(const struct net_tls *t, const char *address);
     /* When the certificate ends that the other side has shown, in seconds since the epoch; 0: none.
      * NULL: never. */
-    int64_t (*peer_end_s)(const struct net_tls *t);
+    int64_t (*peer_cert_expiry_s)(const struct net_tls *t);
     /* Why the last call failed, for the log. */
     const char *(*error_text)(const struct net_tls *t);
     /* Accepted side: the handshake is given up, say so in the log. */
-    void (*reject)(struct net_tls *t, const char *why);
+    void (*reject)(struct net_tls *t, const char *reason);
     /* Accepted side: the handshake is over but for a question that blocks: has host, an address,
      * one of names (NUL behind each)?  NULL: never. */
-    bool (*asks)(const struct net_tls *t, const char **host, struct buf *names);
+    bool (*needs_dns_check)(const struct net_tls *t, const char **host, struct buf *names);
     /* Yes: is_ready; the next feed goes on, also with no bytes.  No: failed. */
-    void (*answer)(struct net_tls *t, bool is_yes);
+    void (*dns_check_done)(struct net_tls *t, bool is_match);
     void (*destroy)(struct net_tls *t);
 };
 

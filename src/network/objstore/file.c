@@ -4,7 +4,7 @@
  *
  * Problem     A share whose server is gone holds whoever touches it for ever, and cannot be asked
  *             whether it does.
- * Design      Each call is a job of ENV_LANE_BACKUP (file_task.h).  Nobody waits for a job: when
+ * Design      Each call is a job of ENV_THREAD_BACKUP (file_task.h).  Nobody waits for a job: when
  *             its time is up the call is answered, and the job stays behind until the share lets
  *             it go.  Meanwhile new calls are refused at once, so that nothing piles up.
  * Invariants  I1  A job belongs to the store until `done`, answered or not.
@@ -15,34 +15,34 @@
 #include <stdio.h>
 
 #include "objstore/file_task.h"
-#include "objstore/private.h"
+#include "objstore/internal.h"
 
 struct file_store {
-    struct object_store base;
+    struct objstore base;
     struct env *env;
     char *url;
     char *root; /* within url */
     size_t jobs;
-    size_t late; /* of them: answered because their time was up */
+    size_t timed_out_jobs; /* of them: answered because their time was up */
     bool is_closed;
     bool has_put;
 };
 
 struct file_job {
     struct env_job job;
-    struct object_pending pending;
+    struct objstore_pending pending;
     struct file_store *store;
     void (*run)(struct file_task *t); /* NULL: refused */
-    bool is_late;
+    bool is_timed_out;
     struct file_task task;
 };
 
-static struct file_store *store_of(struct object_store *o)
+static struct file_store *store_of(struct objstore *o)
 {
     return container_of(o, struct file_store, base);
 }
 
-static void store_unref(struct file_store *s)
+static void store_maybe_free(struct file_store *s)
 {
     if (s->is_closed && s->jobs == 0) {
         mem_free(s->url);
@@ -53,27 +53,27 @@ static void store_unref(struct file_store *s)
 static void job_free(struct file_job *j)
 {
     rcbuf_unref(j->task.body);
-    object_call_deinit(&j->task.answer);
+    objstore_call_deinit(&j->task.result);
     mem_free(j);
 }
 
 /* ---- a call ---- */
 
-static void on_late(struct object_pending *p)
+static void on_timeout(struct objstore_pending *p)
 {
     struct file_job *j = container_of(p, struct file_job, pending);
     struct file_store *s = j->store;
-    struct object_call *c = object_pending_detach(p);
-    (void)object_answer_fail(c, ERR_NET,
-                             "%s: the share does not answer; look at its server and its mount "
-                             "(everything but backups goes on)",
-                             s->url);
+    struct objstore_call *c = objstore_pending_detach(p);
+    (void)objstore_result_fail(c, ERR_NET,
+                               "%s: the share does not answer; look at its server and its mount "
+                               "(everything but backups goes on)",
+                               s->url);
     if (j->run == NULL) {
         job_free(j);
     } else {
-        atomic_store(&j->task.is_over, true);
-        j->is_late = true;
-        s->late++;
+        atomic_store(&j->task.is_abandoned, true);
+        j->is_timed_out = true;
+        s->timed_out_jobs++;
     }
     c->on_done(c);
 }
@@ -81,7 +81,7 @@ static void on_late(struct object_pending *p)
 static void job_run(struct env_job *job)
 {
     struct file_job *j = container_of(job, struct file_job, job);
-    if (!atomic_load(&j->task.is_over) && file_task_link_check(&j->task) == 0) {
+    if (!atomic_load(&j->task.is_abandoned) && file_task_link_check(&j->task) == 0) {
         j->run(&j->task);
     }
 }
@@ -90,14 +90,14 @@ static void job_done(struct env_job *job)
 {
     struct file_job *j = container_of(job, struct file_job, job);
     struct file_store *s = j->store;
-    struct object_call *c = object_pending_detach(&j->pending);
+    struct objstore_call *c = objstore_pending_detach(&j->pending);
     if (c != NULL) {
-        object_answer_move(c, &j->task.answer);
+        objstore_result_move(c, &j->task.result);
     }
-    s->late -= j->is_late ? 1 : 0;
+    s->timed_out_jobs -= j->is_timed_out ? 1 : 0;
     s->jobs--;
     job_free(j);
-    store_unref(s); /* a call that is still there keeps it open */
+    store_maybe_free(s); /* a call that is still there keeps it open */
     if (c != NULL) {
         c->on_done(c);
     }
@@ -115,83 +115,84 @@ static struct file_job *job_create(struct file_store *s, const char *name)
     return j;
 }
 
-static void job_submit(struct file_job *j, void (*run)(struct file_task *t), struct object_call *c)
+static void job_submit(struct file_job *j, void (*run)(struct file_task *t),
+                       struct objstore_call *c)
 {
     struct file_store *s = j->store;
-    if (s->late > 0 || s->jobs == LIMIT_OBJECT_CALLS) {
-        object_pending_begin(&j->pending, s->env, c, 0, on_late);
+    if (s->timed_out_jobs > 0 || s->jobs == LIMIT_OBJECT_CALLS) {
+        objstore_pending_begin(&j->pending, s->env, c, 0, on_timeout);
         return;
     }
-    object_pending_begin(&j->pending, s->env, c, c->timeout_ms, on_late);
+    objstore_pending_begin(&j->pending, s->env, c, c->timeout_ms, on_timeout);
     j->run = run;
     s->jobs++;
-    s->env->exec->ops->submit(s->env->exec, ENV_LANE_BACKUP, &j->job);
+    s->env->exec->ops->submit(s->env->exec, ENV_THREAD_BACKUP, &j->job);
 }
 
 /* ---- the table ---- */
 
-static void file_put(struct object_store *o, const char *name, struct rcbuf *body,
-                     struct object_call *c)
+static void file_put(struct objstore *o, const char *name, struct rcbuf *body,
+                     struct objstore_call *c)
 {
     struct file_store *s = store_of(o);
     struct file_job *j = job_create(s, name);
     j->task.body = rcbuf_ref(body);
-    s->env->rand->ops->fill(s->env->rand, &j->task.number, sizeof(j->task.number));
+    s->env->rand->ops->fill(s->env->rand, &j->task.temp_id, sizeof(j->task.temp_id));
     s->has_put = true;
     job_submit(j, file_task_put, c);
 }
 
-static void file_get(struct object_store *o, const char *name, struct object_call *c)
+static void file_get(struct objstore *o, const char *name, struct objstore_call *c)
 {
     job_submit(job_create(store_of(o), name), file_task_get, c);
 }
 
-static void file_list(struct object_store *o, const char *under, const char *after, bool folders,
-                      struct object_call *c)
+static void file_list(struct objstore *o, const char *parent, const char *after, bool dirs_only,
+                      struct objstore_call *c)
 {
-    struct file_job *j = job_create(store_of(o), under);
+    struct file_job *j = job_create(store_of(o), parent);
     (void)snprintf(j->task.after, sizeof(j->task.after), "%s", after == NULL ? "" : after);
-    j->task.folders = folders;
-    j->task.cleans = store_of(o)->has_put;
+    j->task.dirs_only = dirs_only;
+    j->task.removes_stale_temps = store_of(o)->has_put;
     job_submit(j, file_task_list, c);
 }
 
-static void file_remove(struct object_store *o, const char *name, struct object_call *c)
+static void file_remove(struct objstore *o, const char *name, struct objstore_call *c)
 {
     job_submit(job_create(store_of(o), name), file_task_remove, c);
 }
 
-static void file_cancel(struct object_store *o, struct object_call *c)
+static void file_cancel(struct objstore *o, struct objstore_call *c)
 {
     (void)o;
     struct file_job *j =
-        container_of((struct object_pending *)c->pending, struct file_job, pending);
-    (void)object_pending_detach(&j->pending);
+        container_of((struct objstore_pending *)c->pending, struct file_job, pending);
+    (void)objstore_pending_detach(&j->pending);
     if (j->run == NULL) {
         job_free(j);
     } else {
-        atomic_store(&j->task.is_over, true);
+        atomic_store(&j->task.is_abandoned, true);
     }
 }
 
-static void file_close(struct object_store *o)
+static void file_close(struct objstore *o)
 {
     struct file_store *s = store_of(o);
     s->is_closed = true;
-    store_unref(s);
+    store_maybe_free(s);
 }
 
-static const struct object_ops file_ops = {file_put,    file_get,    file_list,
-                                           file_remove, file_cancel, file_close};
+static const struct objstore_ops file_ops = {file_put,    file_get,    file_list,
+                                             file_remove, file_cancel, file_close};
 
-int object_file_open(struct env *env, const char *path, struct object_store **out, struct buf *why)
+int objstore_file_open(struct env *env, const char *path, struct objstore **out, struct buf *error)
 {
     size_t len = strlen(path);
     while (len > 0 && path[len - 1] == '/') {
         len--;
     }
     if (path[0] != '/' || len == 0 || strpbrk(path, "?#%") != NULL) {
-        buf_printf(why,
+        buf_printf(error,
                    "\"file://%s\" names no folder: it is file:// and an absolute path without "
                    "'?', '#' or '%%', as in file:///mnt/backups/prod",
                    path);
@@ -203,7 +204,7 @@ int object_file_open(struct env *env, const char *path, struct object_store **ou
     s->url = (char *)(uintptr_t)buf_cstr(&url);
     s->root = s->url + 7;
     s->env = env;
-    s->base = (struct object_store){&file_ops, s->url};
+    s->base = (struct objstore){&file_ops, s->url};
     *out = &s->base;
     return 0;
 }

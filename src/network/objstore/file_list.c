@@ -12,23 +12,23 @@
 
 #include "base/array.h"
 #include "objstore/file_task.h"
-#include "objstore/private.h"
+#include "objstore/internal.h"
 
-enum { LEFTOVER_MS = 86400000, TMP_NAME_BYTES = 1 + 16 + 4 };
+enum { STALE_TEMP_MS = 86400000, TMP_NAME_BYTES = 1 + 16 + 4 };
 
 struct entry {
     char *name;
-    bool is_seen, is_there;
+    bool has_stat, exists;
     struct env_stat stat;
 };
 
 /* An entry as a file or as a folder. */
 struct item {
     struct entry *entry;
-    bool as_folder;
+    bool as_dir;
 };
 
-struct folder {
+struct directory {
     struct file_task *task;
     const char *name; /* "" is the root */
     struct entry *entries;
@@ -37,13 +37,13 @@ struct folder {
 
 /* ---- names of one folder ---- */
 
-static bool is_leftover(const char *name)
+static bool is_temp_name(const char *name)
 {
     return strlen(name) == TMP_NAME_BYTES && name[0] == '.' &&
            strspn(name + 1, "0123456789abcdef") == 16 && strcmp(name + 17, ".tmp") == 0;
 }
 
-static const char *path_in(const struct folder *f, const char *name, struct buf *out)
+static const char *path_in(const struct directory *f, const char *name, struct buf *out)
 {
     (void)file_task_path(f->task, f->name, out);
     buf_printf(out, "/%s", name);
@@ -52,14 +52,14 @@ static const char *path_in(const struct folder *f, const char *name, struct buf 
 
 /* Of a put that was killed.  One under way elsewhere that is a day old will fail and be repeated.
  */
-static void leftover_remove(const struct folder *f, const char *name)
+static void remove_if_stale(const struct directory *f, const char *name)
 {
     struct env *env = f->task->env;
     struct buf path = BUF_INIT;
     struct env_stat st;
     int64_t now_ms = env->clock->ops->wall_ns(env->clock) / 1000000;
-    if (env->disk->ops->stat(env->disk, path_in(f, name, &path), &st) == 0 && st.changed_ms != 0 &&
-        now_ms - st.changed_ms > LEFTOVER_MS) {
+    if (env->disk->ops->stat(env->disk, path_in(f, name, &path), &st) == 0 && st.mtime_ms != 0 &&
+        now_ms - st.mtime_ms > STALE_TEMP_MS) {
         (void)env->disk->ops->unlink(env->disk, buf_cstr(&path));
         if (f->name[0] != '\0') { /* it may have been all that kept the folder */
             (void)env->disk->ops->rmdir(env->disk, file_task_path(f->task, f->name, &path));
@@ -70,15 +70,15 @@ static void leftover_remove(const struct folder *f, const char *name)
 
 static int on_name(void *arg, const char *name)
 {
-    struct folder *f = arg;
-    if (f->task->cleans && is_leftover(name)) {
-        leftover_remove(f, name);
+    struct directory *f = arg;
+    if (f->task->removes_stale_temps && is_temp_name(name)) {
+        remove_if_stale(f, name);
     }
-    if (!object_name_is_valid(name) ||
+    if (!objstore_name_is_valid(name) ||
         strlen(f->name) + 1 + strlen(name) > LIMIT_OBJECT_NAME_BYTES) {
         return 0;
     }
-    ARRAY_ROOM(f->entries, f->count, f->cap, 64);
+    ARRAY_RESERVE(f->entries, f->count, f->cap, 64);
     f->entries[f->count++] = (struct entry){.name = mem_strdup(name)};
     return 0;
 }
@@ -91,62 +91,61 @@ static int item_compare(const void *left, const void *right)
         x++;
         y++;
     }
-    int c = *x != '\0' ? *x : (a->as_folder ? '/' : 0),
-        d = *y != '\0' ? *y : (b->as_folder ? '/' : 0);
-    return c != d ? c - d : (int)a->as_folder - (int)b->as_folder;
+    int c = *x != '\0' ? *x : (a->as_dir ? '/' : 0), d = *y != '\0' ? *y : (b->as_dir ? '/' : 0);
+    return c != d ? c - d : (int)a->as_dir - (int)b->as_dir;
 }
 
 /* ---- the walk ---- */
 
-static int folder_walk(struct file_task *t, const char *name);
+static int dir_walk(struct file_task *t, const char *name);
 
 /* False: all that it can give has been given by earlier answers. */
-static bool is_wanted(const struct file_task *t, const char *whole, bool as_folder)
+static bool is_after_cursor(const struct file_task *t, const char *full_name, bool as_dir)
 {
-    return strcmp(whole, t->after) > 0 ||
-           (as_folder && !t->folders && strncmp(whole, t->after, strlen(whole)) == 0);
+    return strcmp(full_name, t->after) > 0 ||
+           (as_dir && !t->dirs_only && strncmp(full_name, t->after, strlen(full_name)) == 0);
 }
 
-static int entry_look(struct folder *f, struct entry *e)
+static int entry_stat(struct directory *f, struct entry *e)
 {
     struct env_disk *disk = f->task->env->disk;
-    if (e->is_seen) {
+    if (e->has_stat) {
         return 0;
     }
     struct buf path = BUF_INIT;
     int err = disk->ops->stat(disk, path_in(f, e->name, &path), &e->stat);
     buf_deinit(&path);
-    e->is_seen = true;
-    e->is_there = err == 0;
+    e->has_stat = true;
+    e->exists = err == 0;
     bool is_gone = err == ERR_NOT_FOUND || err == ERR_INVALID; /* or a loop of links */
     return err == 0 || is_gone ? 0 : file_task_fail(f->task, err, "look at", e->name);
 }
 
-static int item_visit(struct folder *f, const struct item *i)
+static int item_visit(struct directory *f, const struct item *i)
 {
     struct file_task *t = f->task;
-    char whole[LIMIT_OBJECT_NAME_BYTES + 2];
-    (void)snprintf(whole, sizeof(whole), "%s%s%s%s", f->name, f->name[0] == '\0' ? "" : "/",
-                   i->entry->name, i->as_folder ? "/" : "");
-    if (!is_wanted(t, whole, i->as_folder) || (t->folders && !i->as_folder)) {
+    char full_name[LIMIT_OBJECT_NAME_BYTES + 2];
+    (void)snprintf(full_name, sizeof(full_name), "%s%s%s%s", f->name, f->name[0] == '\0' ? "" : "/",
+                   i->entry->name, i->as_dir ? "/" : "");
+    if (!is_after_cursor(t, full_name, i->as_dir) || (t->dirs_only && !i->as_dir)) {
         return 0;
     }
-    int err = entry_look(f, i->entry);
+    int err = entry_stat(f, i->entry);
     const struct env_stat *st = &i->entry->stat;
     /* A link is listed but not entered.  Hiding it could hide the newest data; reading it fails. */
-    bool is_folder = st->is_dir && (t->folders || !st->is_link);
-    if (err != 0 || !i->entry->is_there || is_folder != i->as_folder) {
+    bool is_dir = st->is_dir && (t->dirs_only || !st->is_link);
+    if (err != 0 || !i->entry->exists || is_dir != i->as_dir) {
         return err;
     }
-    if (i->as_folder && !t->folders) {
-        whole[strlen(whole) - 1] = '\0';
-        return folder_walk(t, whole);
+    if (i->as_dir && !t->dirs_only) {
+        full_name[strlen(full_name) - 1] = '\0';
+        return dir_walk(t, full_name);
     }
-    (void)object_answer_name(&t->answer, whole, i->as_folder || st->is_link ? 0 : st->size);
+    (void)objstore_result_add_entry(&t->result, full_name, i->as_dir || st->is_link ? 0 : st->size);
     return 0;
 }
 
-static int items_visit(struct folder *f)
+static int items_visit(struct directory *f)
 {
     struct item *items = mem_alloc_array(2 * f->count + 1, sizeof(items[0]));
     for (size_t i = 0; i < f->count; i++) {
@@ -156,7 +155,7 @@ static int items_visit(struct folder *f)
     qsort(items, 2 * f->count, sizeof(items[0]), item_compare);
     int err = 0;
     for (size_t i = 0; err == 0 && i < 2 * f->count; i++) {
-        if (f->task->answer.is_more || atomic_load(&f->task->is_over)) {
+        if (f->task->result.has_more || atomic_load(&f->task->is_abandoned)) {
             break;
         }
         err = item_visit(f, &items[i]);
@@ -166,10 +165,10 @@ static int items_visit(struct folder *f)
 }
 
 /* Calls itself once a '/' of a name, whose length has a bound. */
-static int folder_walk(struct file_task *t, const char *name)
+static int dir_walk(struct file_task *t, const char *name)
 {
     struct env_disk *disk = t->env->disk;
-    struct folder f = {.task = t, .name = name};
+    struct directory f = {.task = t, .name = name};
     struct buf path = BUF_INIT;
     int err = disk->ops->list(disk, file_task_path(t, name, &path), on_name, &f);
     if (err == ERR_NOT_FOUND) { /* removed since, or never there */
@@ -189,5 +188,5 @@ static int folder_walk(struct file_task *t, const char *name)
 
 void file_task_list(struct file_task *t)
 {
-    (void)folder_walk(t, t->name);
+    (void)dir_walk(t, t->name);
 }

@@ -3,9 +3,9 @@
 
 #include <inttypes.h>
 
-#include "objstore/private.h"
+#include "objstore/internal.h"
 
-enum { FILE_MODE = 0600, FOLDER_MODE = 0700 };
+enum { FILE_MODE = 0600, DIR_MODE = 0700 };
 
 /* ---- errors ---- */
 
@@ -15,7 +15,7 @@ struct advice {
     const char *text;
 };
 
-static const struct advice advices[] = {
+static const struct advice advice_table[] = {
     {ERR_NO_SPACE, ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
     {ERR_ACCESS, ERR_ACCESS,
      "this user needs read and write access (under systemd, add the directory to ReadWritePaths=); "
@@ -26,16 +26,16 @@ static const struct advice advices[] = {
     {ERR_CLOSED, ERR_NET, "look at the share's server"},
 };
 
-int file_task_fail(struct file_task *t, int err, const char *doing, const char *name)
+int file_task_fail(struct file_task *t, int err, const char *action, const char *name)
 {
     struct env_disk *disk = t->env->disk;
     struct advice a = {err, ERR_IO, "look at the share, its mount and the kernel's log"};
-    for (size_t i = 0; i < ARRAY_LEN(advices); i++) {
-        a = advices[i].disk_err == err ? advices[i] : a;
+    for (size_t i = 0; i < ARRAY_LEN(advice_table); i++) {
+        a = advice_table[i].disk_err == err ? advice_table[i] : a;
     }
-    return object_answer_fail(&t->answer, a.err, "%s: cannot %s %s: %s; %s", t->url, doing,
-                              name[0] == '\0' ? "the folder" : name, disk->ops->last_text(disk),
-                              a.text);
+    return objstore_result_fail(&t->result, a.err, "%s: cannot %s %s: %s; %s", t->url, action,
+                                name[0] == '\0' ? "the folder" : name,
+                                disk->ops->last_error_text(disk), a.text);
 }
 
 int file_task_root_check(struct file_task *t)
@@ -43,10 +43,11 @@ int file_task_root_check(struct file_task *t)
     struct env_stat st;
     int err = t->env->disk->ops->stat(t->env->disk, t->root, &st);
     if (err == ERR_NOT_FOUND || (err == 0 && !st.is_dir)) {
-        return object_answer_fail(&t->answer, ERR_NET,
-                                  "%s: there is no folder %s: mount the share, or make the folder "
-                                  "if it is to be new",
-                                  t->url, t->root);
+        return objstore_result_fail(
+            &t->result, ERR_NET,
+            "%s: there is no folder %s: mount the share, or make the folder "
+            "if it is to be new",
+            t->url, t->root);
     }
     return err == 0 ? 0 : file_task_fail(t, err, "open", "");
 }
@@ -78,11 +79,11 @@ int file_task_link_check(struct file_task *t)
             }
             err = !st.is_link
                       ? 0
-                      : object_answer_fail(&t->answer, ERR_IO,
-                                           "%s: %.*s is a symbolic link, and links inside a "
-                                           "repository are not followed; move its target "
-                                           "there instead",
-                                           t->url, (int)len, t->name);
+                      : objstore_result_fail(&t->result, ERR_IO,
+                                             "%s: %.*s is a symbolic link, and links inside a "
+                                             "repository are not followed; move its target "
+                                             "there instead",
+                                             t->url, (int)len, t->name);
         }
     }
     buf_deinit(&path);
@@ -90,28 +91,28 @@ int file_task_link_check(struct file_task *t)
 }
 
 /* Best effort: on SMB the mount options decide.  A member that lacks access reports that itself. */
-static void share(const struct file_task *t, const char *path)
+static void grant_group_access(const struct file_task *t, const char *path)
 {
     struct env_disk *disk = t->env->disk;
-    if (disk->ops->share != NULL) {
-        (void)disk->ops->share(disk, path, t->root);
+    if (disk->ops->inherit_group != NULL) {
+        (void)disk->ops->inherit_group(disk, path, t->root);
     }
 }
 
 /* Existing directories too: the root's permissions may have changed since they were created. */
-static void folders_share(const struct file_task *t)
+static void dirs_grant_group_access(const struct file_task *t)
 {
     struct buf path = BUF_INIT;
     for (const char *at = t->name; (at = strchr(at, '/')) != NULL; at++) {
         buf_clear(&path);
         buf_printf(&path, "%s/%.*s", t->root, (int)(at - t->name), t->name);
-        share(t, buf_cstr(&path));
+        grant_group_access(t, buf_cstr(&path));
     }
     buf_deinit(&path);
 }
 
 /* The folders of t->name below the root. */
-static int folders_make(struct file_task *t)
+static int dirs_create(struct file_task *t)
 {
     struct env_disk *disk = t->env->disk;
     int err = file_task_root_check(t);
@@ -119,9 +120,10 @@ static int folders_make(struct file_task *t)
     for (const char *at = t->name; err == 0 && (at = strchr(at, '/')) != NULL; at++) {
         buf_clear(&path);
         buf_printf(&path, "%s/%.*s", t->root, (int)(at - t->name), t->name);
-        err = disk->ops->mkdir(disk, buf_cstr(&path), FOLDER_MODE);
+        err = disk->ops->mkdir(disk, buf_cstr(&path), DIR_MODE);
         if (err == 0) {
-            share(t, buf_cstr(&path)); /* first, so that the next level inherits the group */
+            grant_group_access(
+                t, buf_cstr(&path)); /* first, so that the next level inherits the group */
             err = env_sync_parent_of_copy(disk, buf_cstr(&path));
         }
         err = err == 0 || err == ERR_EXISTS ? 0 : file_task_fail(t, err, "make the folder of", at);
@@ -136,13 +138,13 @@ static int file_write(struct file_task *t, const char *path, struct slice body)
 {
     struct env_disk *disk = t->env->disk;
     struct env_file *f;
-    int err = disk->ops->open(disk, path,
-                              ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL | ENV_OPEN_GENTLE,
-                              FILE_MODE, &f);
+    int err = disk->ops->open(
+        disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL | ENV_OPEN_BACKGROUND,
+        FILE_MODE, &f);
     if (err != 0) {
         return err;
     }
-    share(t, path);
+    grant_group_access(t, path);
     err = body.len == 0 ? 0 : f->ops->write_at(f, &body, 1, 0);
     err = err == 0 ? f->ops->sync(f) : err;
     f->ops->close(f);
@@ -171,20 +173,20 @@ static int file_publish(struct file_task *t, const char *tmp, const char *path)
 static int put_as(struct file_task *t, const char *tmp, const char *path)
 {
     struct env_disk *disk = t->env->disk;
-    folders_share(t);
+    dirs_grant_group_access(t);
     int err = file_write(t, tmp, rcbuf_slice(t->body));
     if (err == ERR_NOT_FOUND) {
-        err = folders_make(t);
+        err = dirs_create(t);
         if (err != 0) {
             return err;
         }
         err = file_write(t, tmp, rcbuf_slice(t->body));
     }
-    if (err == 0 && !atomic_load(&t->is_over)) {
+    if (err == 0 && !atomic_load(&t->is_abandoned)) {
         err = file_publish(t, tmp, path);
     }
     if (err == ERR_EXISTS) {
-        (void)object_answer_fail(&t->answer, err, "%s: %s is there already", t->url, t->name);
+        (void)objstore_result_fail(&t->result, err, "%s: %s is there already", t->url, t->name);
     } else if (err != 0) {
         err = file_task_fail(t, err, "write", t->name);
     }
@@ -199,13 +201,13 @@ static void put_existing(struct file_task *t, const char *tmp, const char *path,
     struct env_disk *disk = t->env->disk;
     int err = is_dir ? 0 : file_write(t, tmp, SLICE_NULL);
     if (is_dir) {
-        (void)object_answer_fail(&t->answer, ERR_IO, "%s: cannot write %s: it is a directory",
-                                 t->url, t->name);
+        (void)objstore_result_fail(&t->result, ERR_IO, "%s: cannot write %s: it is a directory",
+                                   t->url, t->name);
     } else if (err != 0) {
         (void)file_task_fail(t, err, "write", t->name);
     } else {
-        (void)object_answer_fail(&t->answer, ERR_EXISTS, "%s: %s is there already", t->url,
-                                 t->name);
+        (void)objstore_result_fail(&t->result, ERR_EXISTS, "%s: %s is there already", t->url,
+                                   t->name);
     }
     (void)disk->ops->unlink(disk, tmp);
     (void)env_sync_parent(disk, path); /* an earlier put may have ended before this step */
@@ -216,16 +218,16 @@ void file_task_put(struct file_task *t)
     struct env_disk *disk = t->env->disk;
     struct buf path = BUF_INIT, tmp = BUF_INIT;
     (void)file_task_path(t, t->name, &path);
-    char *folder = env_path_dir(buf_cstr(&path));
-    buf_printf(&tmp, "%s/.%016" PRIx64 ".tmp", folder, t->number);
+    char *dir = env_path_dir(buf_cstr(&path));
+    buf_printf(&tmp, "%s/.%016" PRIx64 ".tmp", dir, t->temp_id);
     struct env_stat st;
     if (disk->ops->stat(disk, buf_cstr(&path), &st) == 0) {
         put_existing(t, buf_cstr(&tmp), buf_cstr(&path), st.is_dir);
     } else if (put_as(t, buf_cstr(&tmp), buf_cstr(&path)) == 0 &&
                disk->ops->stat(disk, buf_cstr(&path), &st) == 0) {
-        t->answer.store_ms = st.changed_ms;
+        t->result.server_time_ms = st.mtime_ms;
     }
-    mem_free(folder);
+    mem_free(dir);
     buf_deinit(&path);
     buf_deinit(&tmp);
 }
@@ -240,22 +242,22 @@ static int file_read(struct file_task *t, struct env_file *f)
         return file_task_fail(t, err, "read", t->name);
     }
     if (size > LIMIT_OBJECT_BYTES) {
-        return object_answer_fail(&t->answer, ERR_TOO_LARGE,
-                                  "%s: %s has %" PRIu64 " bytes, none of ours has more than %u",
-                                  t->url, t->name, size, LIMIT_OBJECT_BYTES);
+        return objstore_result_fail(&t->result, ERR_TOO_LARGE,
+                                    "%s: %s has %" PRIu64 " bytes, none of ours has more than %u",
+                                    t->url, t->name, size, LIMIT_OBJECT_BYTES);
     }
     struct rcbuf *bytes = rcbuf_try_create((size_t)size);
     if (bytes == NULL) {
-        return object_answer_fail(&t->answer, ERR_IO,
-                                  "%s: no memory for the %" PRIu64 " bytes of %s", t->url, size,
-                                  t->name);
+        return objstore_result_fail(&t->result, ERR_IO,
+                                    "%s: no memory for the %" PRIu64 " bytes of %s", t->url, size,
+                                    t->name);
     }
     err = f->ops->read_at(f, bytes->data, (size_t)size, 0, &bytes->len);
     if (err != 0) {
         rcbuf_unref(bytes);
         return file_task_fail(t, err, "read", t->name);
     }
-    t->answer.bytes = bytes;
+    t->result.bytes = bytes;
     return 0;
 }
 
@@ -272,22 +274,23 @@ void file_task_get(struct file_task *t)
     } else if (err != ERR_NOT_FOUND) {
         (void)file_task_fail(t, err, "read", t->name);
     } else if (file_task_root_check(t) == 0) {
-        (void)object_answer_fail(&t->answer, ERR_NOT_FOUND, "%s: there is no %s", t->url, t->name);
+        (void)objstore_result_fail(&t->result, ERR_NOT_FOUND, "%s: there is no %s", t->url,
+                                   t->name);
     }
     buf_deinit(&path);
 }
 
 /* Folders that are empty now go, up to the root; the first that is not ends it. */
-static void folders_prune(struct file_task *t, const char *path)
+static void dirs_prune(struct file_task *t, const char *path)
 {
     struct env_disk *disk = t->env->disk;
-    char *folder = env_path_dir(path);
-    while (strlen(folder) > strlen(t->root) && disk->ops->rmdir(disk, folder) == 0) {
-        char *up = env_path_dir(folder);
-        mem_free(folder);
-        folder = up;
+    char *dir = env_path_dir(path);
+    while (strlen(dir) > strlen(t->root) && disk->ops->rmdir(disk, dir) == 0) {
+        char *parent = env_path_dir(dir);
+        mem_free(dir);
+        dir = parent;
     }
-    mem_free(folder);
+    mem_free(dir);
 }
 
 void file_task_remove(struct file_task *t)
@@ -297,7 +300,7 @@ void file_task_remove(struct file_task *t)
     int err = disk->ops->unlink(disk, file_task_path(t, t->name, &path));
     if (err == 0) {
         err = env_sync_parent_of_copy(disk, buf_cstr(&path));
-        folders_prune(t, buf_cstr(&path));
+        dirs_prune(t, buf_cstr(&path));
     }
     if (err == ERR_NOT_FOUND) {
         (void)file_task_root_check(t);

@@ -10,7 +10,7 @@
  *             The root may be a symbolic link.  Links below it are never followed: an operation on a
  *             name that leads through one fails.  Directories are checked just before their use, so a
  *             writer to the repository can still race that check; the file itself cannot be raced.
- * Thread      ENV_LANE_BACKUP; the main loop only sets is_over.
+ * Thread      ENV_THREAD_BACKUP; the main loop only sets is_over.
  */
 #ifndef OBJSTORE_FILE_TASK_H
 #define OBJSTORE_FILE_TASK_H
@@ -25,12 +25,12 @@ struct file_task {
     const char *root; /* absolute, without a slash at its end */
     char name[LIMIT_OBJECT_NAME_BYTES + 2];
     char after[LIMIT_OBJECT_NAME_BYTES + 2]; /* list */
-    bool folders;                            /* list */
-    bool cleans;                             /* list: removes what killed puts have left */
-    uint64_t number;                         /* put: makes the file's first name unique */
+    bool dirs_only;                          /* list */
+    bool removes_stale_temps;                /* list: removes what killed puts have left */
+    uint64_t temp_id;                        /* put: makes the file's first name unique */
     struct rcbuf *body;                      /* put: a reference */
-    atomic_bool is_over;                     /* nobody waits any more: nothing new is begun */
-    struct object_call answer;               /* gathered here, moved to the call on the main loop */
+    atomic_bool is_abandoned;                /* nobody waits any more: nothing new is begun */
+    struct objstore_call result;             /* gathered here, moved to the call on the main loop */
 };
 
 void file_task_put(struct file_task *t);
@@ -39,7 +39,7 @@ void file_task_list(struct file_task *t);
 void file_task_remove(struct file_task *t);
 
 /* For file_list.c: says what the disk said last, and what to do; returns the error. */
-int file_task_fail(struct file_task *t, int err, const char *doing, const char *name);
+int file_task_fail(struct file_task *t, int err, const char *action, const char *name);
 /* Before each operation: fails if a part of t->name is a symbolic link. */
 int file_task_link_check(struct file_task *t);
 /* Something was not found: is the whole store? */

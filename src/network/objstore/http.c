@@ -4,34 +4,34 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 
-enum { ANSWER_MIN_BYTES = 4096 };
+enum { RESPONSE_MIN_BYTES = 4096 };
 
-struct object_http {
+struct objstore_http {
     struct env *env;
     const char *addr;
     const char *host;
     const struct net_tls_factory *tls;
-    const struct object_proxy *proxy;
+    const struct objstore_proxy *proxy;
     struct list idle; /* the last used first */
     size_t idle_count;
 };
 
-struct object_http_conn {
+struct objstore_http_conn {
     struct list_node node; /* of idle */
-    struct object_http *http;
+    struct objstore_http *http;
     struct net_http_client *client;
-    struct object_ask *ask; /* NULL: idle */
-    struct env_timer more;  /* the next piece of the body, in the next turn */
-    uint64_t idle_ms;       /* since when */
-    bool is_old;            /* it has answered before */
-    bool is_heard;          /* this ask has had a head */
+    struct objstore_http_request *request; /* NULL: idle */
+    struct env_timer chunk_timer;          /* the next piece of the body, in the next turn */
+    uint64_t idle_since_ms;                /* since when */
+    bool is_reused;                        /* it has answered before */
+    bool has_response;                     /* this ask has had a head */
 };
 
 /* ---- the date ---- */
 
-int64_t http_date_read(struct slice text)
+int64_t http_date_parse(struct slice text)
 {
     static const char months[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
     char copy[32], month[4];
@@ -56,88 +56,89 @@ int64_t http_date_read(struct slice text)
 
 /* ---- connections ---- */
 
-static void conn_unlist(struct object_http_conn *c)
+static void idle_remove(struct objstore_http_conn *c)
 {
     list_remove(&c->node);
     c->http->idle_count--;
 }
 
-static void conn_destroy(struct object_http_conn *c)
+static void conn_destroy(struct objstore_http_conn *c)
 {
-    c->http->env->exec->ops->timer_stop(c->http->env->exec, &c->more);
+    c->http->env->exec->ops->timer_stop(c->http->env->exec, &c->chunk_timer);
     net_http_client_destroy(c->client);
     mem_free(c);
 }
 
 /* The ask is over for the connection, which is kept if it can be. */
-static struct object_ask *conn_release(struct object_http_conn *c)
+static struct objstore_http_request *conn_release(struct objstore_http_conn *c)
 {
-    struct object_http *h = c->http;
-    struct object_ask *a = c->ask;
-    a->conn = NULL;
-    c->ask = NULL;
-    if (!net_http_client_can_begin(c->client) || h->idle_count == OBJECT_HTTP_IDLE) {
+    struct objstore_http *h = c->http;
+    struct objstore_http_request *req = c->request;
+    req->conn = NULL;
+    c->request = NULL;
+    if (!net_http_client_can_begin(c->client) || h->idle_count == OBJSTORE_HTTP_IDLE) {
         conn_destroy(c);
-        return a;
+        return req;
     }
-    h->env->exec->ops->timer_stop(h->env->exec, &c->more);
-    c->is_old = true;
-    c->idle_ms = env_mono_ms(h->env);
+    h->env->exec->ops->timer_stop(h->env->exec, &c->chunk_timer);
+    c->is_reused = true;
+    c->idle_since_ms = env_mono_ms(h->env);
     list_push_front(&h->idle, &c->node);
     h->idle_count++;
-    return a;
+    return req;
 }
 
 /* ---- the request ---- */
 
-static void body_send(struct object_http_conn *c)
+static void body_send(struct objstore_http_conn *c)
 {
-    struct object_ask *a = c->ask;
-    size_t left = a->body.len - a->sent;
+    struct objstore_http_request *req = c->request;
+    size_t left = req->body.len - req->sent;
     if (left == 0 || !net_http_client_can_write(c->client)) {
         return;
     }
-    size_t n = left < OBJECT_PIECE_BYTES ? left : OBJECT_PIECE_BYTES;
-    net_http_client_write(c->client, slice_make(a->body.data + a->sent, n));
-    a->sent += n;
-    if (a->sent == a->body.len) {
+    size_t n = left < OBJSTORE_HTTP_CHUNK_BYTES ? left : OBJSTORE_HTTP_CHUNK_BYTES;
+    net_http_client_write(c->client, slice_make(req->body.data + req->sent, n));
+    req->sent += n;
+    if (req->sent == req->body.len) {
         net_http_client_finish(c->client);
     } else {
-        c->http->env->exec->ops->timer_start(c->http->env->exec, &c->more, 0);
+        c->http->env->exec->ops->timer_start(c->http->env->exec, &c->chunk_timer, 0);
     }
 }
 
-static void on_more(struct env_timer *t)
+static void on_chunk_timer(struct env_timer *t)
 {
-    body_send(container_of(t, struct object_http_conn, more));
+    body_send(container_of(t, struct objstore_http_conn, chunk_timer));
 }
 
 static void on_writable(void *arg)
 {
-    struct object_http_conn *c = arg;
-    if (c->ask != NULL) {
+    struct objstore_http_conn *c = arg;
+    if (c->request != NULL) {
         body_send(c);
     }
 }
 
-static void ask_begin(struct object_http_conn *c, struct object_ask *a)
+static void request_begin(struct objstore_http_conn *c, struct objstore_http_request *req)
 {
-    c->ask = a;
-    c->is_heard = false;
-    a->conn = c;
-    a->sent = 0;
-    struct h1_header *headers = mem_alloc_array(a->count + 1, sizeof(*headers));
+    c->request = req;
+    c->has_response = false;
+    req->conn = c;
+    req->sent = 0;
+    struct h1_header *headers = mem_alloc_array(req->count + 1, sizeof(*headers));
     size_t count = 0;
-    for (; count < a->count; count++) {
-        headers[count] = a->headers[count];
+    for (; count < req->count; count++) {
+        headers[count] = req->headers[count];
     }
     if (c->http->tls == NULL && c->http->proxy->authorization != NULL) {
         headers[count++] = (struct h1_header){SLICE_LIT("Proxy-Authorization"),
                                               slice_cstr(c->http->proxy->authorization)};
     }
-    net_http_client_begin(c->client, a->method, a->target, headers, count, (int64_t)a->body.len);
+    net_http_client_begin(c->client, req->method, req->target, headers, count,
+                          (int64_t)req->body.len);
     mem_free(headers);
-    if (a->body.len == 0) {
+    if (req->body.len == 0) {
         net_http_client_finish(c->client);
     } else {
         body_send(c);
@@ -148,91 +149,92 @@ static void ask_begin(struct object_http_conn *c, struct object_ask *a)
 
 static void on_response(void *arg, const struct h1_head *head)
 {
-    struct object_http_conn *c = arg;
-    struct object_ask *a = c->ask;
+    struct objstore_http_conn *c = arg;
+    struct objstore_http_request *req = c->request;
     uint64_t len = 0;
-    c->is_heard = true;
-    a->status = head->status;
-    a->date_s = http_date_read(h1_head_get(head, "Date"));
+    c->has_response = true;
+    req->status = head->status;
+    req->date_s = http_date_parse(h1_head_get(head, "Date"));
     struct slice region = h1_head_get(head, "x-amz-bucket-region");
-    (void)snprintf(a->region, sizeof(a->region), "%.*s", (int)region.len,
+    (void)snprintf(req->region, sizeof(req->region), "%.*s", (int)region.len,
                    region.len == 0 ? "" : (const char *)region.data);
-    if (gotext_parse_uint(h1_head_get(head, "Content-Length"), 10, 64, &len) == 0 && len > 0 &&
-        len <= a->answer_max) {
-        a->answer = rcbuf_try_create((size_t)len);
+    if (gocompat_parse_uint(h1_head_get(head, "Content-Length"), 10, 64, &len) == 0 && len > 0 &&
+        len <= req->response_max) {
+        req->response = rcbuf_try_create((size_t)len);
     }
 }
 
-static void ask_fail(struct object_http_conn *c, int err)
+static void request_fail(struct objstore_http_conn *c, int err)
 {
-    struct object_ask *a = c->ask;
-    a->conn = NULL;
+    struct objstore_http_request *req = c->request;
+    req->conn = NULL;
     conn_destroy(c);
-    a->on_end(a, err);
+    req->on_end(req, err);
 }
 
 /* Room for more bytes behind those that are there. */
-static bool answer_reserve(struct object_ask *a, size_t more)
+static bool response_reserve(struct objstore_http_request *req, size_t more)
 {
-    size_t len = a->answer == NULL ? 0 : a->answer->len;
-    if (more > a->answer_max - len) {
+    size_t len = req->response == NULL ? 0 : req->response->len;
+    if (more > req->response_max - len) {
         return false;
     }
-    if (a->answer != NULL && a->answer->cap - len >= more) {
+    if (req->response != NULL && req->response->cap - len >= more) {
         return true;
     }
-    size_t cap = 2 * (len + more) < ANSWER_MIN_BYTES ? ANSWER_MIN_BYTES : 2 * (len + more);
+    size_t cap = 2 * (len + more) < RESPONSE_MIN_BYTES ? RESPONSE_MIN_BYTES : 2 * (len + more);
     struct rcbuf *larger = rcbuf_try_create(cap);
     if (larger == NULL) {
         return false;
     }
     if (len > 0) {
-        memcpy(larger->data, a->answer->data, len);
+        memcpy(larger->data, req->response->data, len);
     }
     larger->len = len;
-    rcbuf_unref(a->answer);
-    a->answer = larger;
+    rcbuf_unref(req->response);
+    req->response = larger;
     return true;
 }
 
 static void on_body(void *arg, struct slice bytes)
 {
-    struct object_http_conn *c = arg;
-    struct object_ask *a = c->ask;
-    if (a == NULL || bytes.len == 0) {
+    struct objstore_http_conn *c = arg;
+    struct objstore_http_request *req = c->request;
+    if (req == NULL || bytes.len == 0) {
         return;
     }
-    if (!answer_reserve(a, bytes.len)) {
-        ask_fail(c, ERR_TOO_LARGE);
+    if (!response_reserve(req, bytes.len)) {
+        request_fail(c, ERR_TOO_LARGE);
         return;
     }
-    memcpy(a->answer->data + a->answer->len, bytes.data, bytes.len);
-    a->answer->len += bytes.len;
+    memcpy(req->response->data + req->response->len, bytes.data, bytes.len);
+    req->response->len += bytes.len;
 }
 
 static void on_end(void *arg)
 {
-    struct object_ask *a = conn_release(arg);
-    a->on_end(a, 0);
+    struct objstore_http_request *req = conn_release(arg);
+    req->on_end(req, 0);
 }
 
-static int conn_open(struct object_http *h, struct object_ask *a);
+static int conn_open(struct objstore_http *h, struct objstore_http_request *req);
 
 static void on_down(void *arg, int err)
 {
-    struct object_http_conn *c = arg;
-    struct object_ask *a = c->ask;
-    if (a == NULL) {
-        conn_unlist(c);
+    struct objstore_http_conn *c = arg;
+    struct objstore_http_request *req = c->request;
+    if (req == NULL) {
+        idle_remove(c);
         conn_destroy(c);
         return;
     }
-    (void)snprintf(a->why, sizeof(a->why), "%s", net_http_client_tls_error(c->client));
-    if (c->is_old && !c->is_heard && conn_open(c->http, a) == 0) {
+    (void)snprintf(req->tls_error, sizeof(req->tls_error), "%s",
+                   net_http_client_tls_error(c->client));
+    if (c->is_reused && !c->has_response && conn_open(c->http, req) == 0) {
         conn_destroy(c); /* closed while it was idle: the ask goes on elsewhere */
         return;
     }
-    ask_fail(c, err);
+    request_fail(c, err);
 }
 
 static const struct net_http_client_events client_events = {
@@ -245,9 +247,9 @@ static const struct net_http_client_events client_events = {
 
 /* ---- life ---- */
 
-static int conn_open(struct object_http *h, struct object_ask *a)
+static int conn_open(struct objstore_http *h, struct objstore_http_request *req)
 {
-    struct object_http_conn *c = mem_zalloc(sizeof(*c));
+    struct objstore_http_conn *c = mem_zalloc(sizeof(*c));
     struct net_http_client_options o = {.env = h->env,
                                         .addr = h->addr,
                                         .host = h->host,
@@ -262,62 +264,62 @@ static int conn_open(struct object_http *h, struct object_ask *a)
         return err;
     }
     c->http = h;
-    c->more.fire = on_more;
-    ask_begin(c, a);
+    c->chunk_timer.fire = on_chunk_timer;
+    request_begin(c, req);
     return 0;
 }
 
-int object_http_ask(struct object_http *h, struct object_ask *a)
+int objstore_http_send(struct objstore_http *h, struct objstore_http_request *req)
 {
-    object_ask_deinit(a);
-    a->status = 0;
-    a->date_s = 0;
-    a->why[0] = a->region[0] = '\0';
+    objstore_http_request_deinit(req);
+    req->status = 0;
+    req->date_s = 0;
+    req->tls_error[0] = req->region[0] = '\0';
     while (!list_is_empty(&h->idle)) {
-        struct object_http_conn *c =
-            LIST_ENTRY(list_first(&h->idle), struct object_http_conn, node);
-        conn_unlist(c);
-        if (env_mono_ms(h->env) - c->idle_ms < OBJECT_HTTP_IDLE_MS &&
+        struct objstore_http_conn *c =
+            LIST_ENTRY(list_first(&h->idle), struct objstore_http_conn, node);
+        idle_remove(c);
+        if (env_mono_ms(h->env) - c->idle_since_ms < OBJSTORE_HTTP_IDLE_MS &&
             net_http_client_can_begin(c->client)) {
-            ask_begin(c, a);
+            request_begin(c, req);
             return 0;
         }
         conn_destroy(c);
     }
-    return conn_open(h, a);
+    return conn_open(h, req);
 }
 
-void object_http_cancel(struct object_ask *a)
+void objstore_http_cancel(struct objstore_http_request *req)
 {
-    struct object_http_conn *c = a->conn;
+    struct objstore_http_conn *c = req->conn;
     if (c != NULL) {
-        a->conn = NULL;
+        req->conn = NULL;
         conn_destroy(c);
     }
 }
 
-void object_ask_deinit(struct object_ask *a)
+void objstore_http_request_deinit(struct objstore_http_request *req)
 {
-    rcbuf_unref(a->answer);
-    a->answer = NULL;
+    rcbuf_unref(req->response);
+    req->response = NULL;
 }
 
-struct object_http *object_http_create(struct env *env, const char *addr, const char *host,
-                                       const struct net_tls_factory *tls,
-                                       const struct object_proxy *proxy)
+struct objstore_http *objstore_http_create(struct env *env, const char *addr, const char *host,
+                                           const struct net_tls_factory *tls,
+                                           const struct objstore_proxy *proxy)
 {
-    struct object_http *h = mem_zalloc(sizeof(*h));
-    *h = (struct object_http){.env = env, .addr = addr, .host = host, .tls = tls, .proxy = proxy};
+    struct objstore_http *h = mem_zalloc(sizeof(*h));
+    *h = (struct objstore_http){.env = env, .addr = addr, .host = host, .tls = tls, .proxy = proxy};
     list_init(&h->idle);
     return h;
 }
 
-void object_http_destroy(struct object_http *h)
+void objstore_http_destroy(struct objstore_http *h)
 {
     while (!list_is_empty(&h->idle)) {
-        struct object_http_conn *c =
-            LIST_ENTRY(list_first(&h->idle), struct object_http_conn, node);
-        conn_unlist(c);
+        struct objstore_http_conn *c =
+            LIST_ENTRY(list_first(&h->idle), struct objstore_http_conn, node);
+        idle_remove(c);
         conn_destroy(c);
     }
     mem_free(h);

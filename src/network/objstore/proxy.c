@@ -9,17 +9,18 @@
 #include <strings.h>
 
 #include "base/base64.h"
-#include "base/gotext.h"
-#include "objstore/private.h"
-#include "objstore/s3_place.h"
-#include "objstore/s3_secret.h"
+#include "base/gocompat.h"
+#include "objstore/internal.h"
+#include "objstore/s3_endpoint.h"
+#include "objstore/s3_credentials.h"
 
 enum { IP_BYTES = 16 };
 
-static const char *either(const struct object_options *o, const char *upper, const char *lower)
+static const char *getenv_either_case(const struct objstore_options *o, const char *upper,
+                                      const char *lower)
 {
-    const char *value = object_variable(o, upper);
-    return value != NULL ? value : object_variable(o, lower);
+    const char *value = objstore_getenv(o, upper);
+    return value != NULL ? value : objstore_getenv(o, lower);
 }
 
 /* Splits "host", "host:port", "[v6]:port" or a bare IPv6 address.  Returns the host. */
@@ -70,7 +71,7 @@ static bool entry_matches(struct slice entry, struct slice host, struct slice po
     uint64_t bits;
     if (slash != NULL) {
         size_t len = (size_t)(slash - entry.data);
-        return gotext_parse_uint(slice_skip(entry, len + 1), 10, 8, &bits) == 0 &&
+        return gocompat_parse_uint(slice_skip(entry, len + 1), 10, 8, &bits) == 0 &&
                is_in_block(host, slice_make(entry.data, len), bits);
     }
     struct slice only_port, name = split_port(entry, &only_port);
@@ -89,7 +90,7 @@ static bool is_excluded(const char *list, const char *addr)
     struct slice port, host = split_port(slice_cstr(addr), &port);
     while (list != NULL && *list != '\0') {
         size_t len = strcspn(list, ",");
-        struct slice entry = gotext_trim(slice_make(list, len));
+        struct slice entry = gocompat_trim(slice_make(list, len));
         if (slice_equal_cstr(entry, "*") || (entry.len > 0 && entry_matches(entry, host, port))) {
             return true;
         }
@@ -116,20 +117,20 @@ static char *basic_authorization(struct slice userinfo)
     }
     buf_append_cstr(&plain, memchr(userinfo.data, ':', userinfo.len) == NULL ? ":" : "");
     buf_append_cstr(&value, "Basic ");
-    base64_put(&value, buf_slice(&plain), BASE64_STD);
+    base64_encode(&value, buf_slice(&plain), BASE64_STD);
     char *text = mem_strdup(buf_cstr(&value));
-    s3_text_wipe(&plain);
-    s3_text_wipe(&value);
+    s3_buf_wipe(&plain);
+    s3_buf_wipe(&value);
     return text;
 }
 
-int object_proxy_select(const struct object_options *o, const char *addr, bool is_tls,
-                        struct object_proxy *out, struct buf *why)
+int objstore_proxy_select(const struct objstore_options *o, const char *addr, bool is_tls,
+                          struct objstore_proxy *out, struct buf *error)
 {
     const char *name = is_tls ? "HTTPS_PROXY" : "HTTP_PROXY";
-    const char *url = either(o, name, is_tls ? "https_proxy" : "http_proxy");
-    *out = (struct object_proxy){NULL, NULL};
-    if (url == NULL || is_excluded(either(o, "NO_PROXY", "no_proxy"), addr)) {
+    const char *url = getenv_either_case(o, name, is_tls ? "https_proxy" : "http_proxy");
+    *out = (struct objstore_proxy){NULL, NULL};
+    if (url == NULL || is_excluded(getenv_either_case(o, "NO_PROXY", "no_proxy"), addr)) {
         return 0;
     }
     url += strncmp(url, "http://", 7) == 0 ? 7 : 0;
@@ -142,9 +143,9 @@ int object_proxy_select(const struct object_options *o, const char *addr, bool i
                     s3_endpoint_parse(buf_slice(&plain), &is_proxy_tls, &host, &out->addr);
     buf_deinit(&plain);
     if (is_loopback(addr) && !(is_valid && is_loopback(out->addr))) {
-        object_proxy_deinit(out);
+        objstore_proxy_deinit(out);
     } else if (!is_valid) {
-        buf_printf(why, "%s must have the form http://[user:password@]host:port", name);
+        buf_printf(error, "%s must have the form http://[user:password@]host:port", name);
         return ERR_INVALID;
     } else if (at != NULL && at > url) {
         out->authorization = basic_authorization(slice_make(url, (size_t)(at - url)));
@@ -152,9 +153,9 @@ int object_proxy_select(const struct object_options *o, const char *addr, bool i
     return 0;
 }
 
-void object_proxy_deinit(struct object_proxy *p)
+void objstore_proxy_deinit(struct objstore_proxy *p)
 {
     mem_free(p->addr);
     mem_free(p->authorization);
-    *p = (struct object_proxy){NULL, NULL};
+    *p = (struct objstore_proxy){NULL, NULL};
 }

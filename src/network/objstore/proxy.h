@@ -15,15 +15,15 @@
 
 #include "objstore/objstore.h"
 
-struct object_proxy {
+struct objstore_proxy {
     char *addr;          /* "host:port"; NULL: connect directly */
     char *authorization; /* value of Proxy-Authorization, a secret; NULL: none */
 };
 
 /* Selects the proxy for the server at `addr` ("host:port").  Returns 0, or ERR_INVALID with the
  * reason appended to *why, which never repeats the variable's value.  *out is always initialized. */
-MUST_USE int object_proxy_select(const struct object_options *o, const char *addr, bool is_tls,
-                                 struct object_proxy *out, struct buf *why);
-void object_proxy_deinit(struct object_proxy *p);
+MUST_USE int objstore_proxy_select(const struct objstore_options *o, const char *addr, bool is_tls,
+                                   struct objstore_proxy *out, struct buf *error);
+void objstore_proxy_deinit(struct objstore_proxy *p);
 
 #endif

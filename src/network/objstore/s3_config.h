@@ -4,7 +4,7 @@
  *
  * Design      A variable overrides the profile (AWS_PROFILE, or "default") in AWS_CONFIG_FILE or
  *             ~/.aws/config.  The URL's parameters and --backup-* flags override both.  The files are
- *             read once; s3_keys reads the one with the credentials again for each request.
+ *             read once; s3_credential_chain reads the one with the credentials again for each request.
  * Failure     A setting that cannot be honored is never ignored, because requests would go to another
  *             server or use another identity.  It is recorded in `problem`, and every request fails
  *             with that text.  The member still starts.
@@ -24,14 +24,14 @@ struct s3_config {
     char *sts_endpoint;
     char *style; /* "path" or "virtual" */
     char *ca_file;
-    char *keys_file; /* has static credentials, in this section: */
-    char *keys_section;
+    char *credentials_file; /* has static credentials, in this section: */
+    char *credentials_section;
     char *role; /* web identity; both or neither */
     char *token_file;
-    struct buf problem;
+    struct buf error;
 };
 
-void s3_config_load(const struct object_options *o, struct s3_config *out);
+void s3_config_load(const struct objstore_options *o, struct s3_config *out);
 void s3_config_deinit(struct s3_config *c);
 
 /* The value of `key` in `[section]` of an AWS configuration file, or an empty slice.  With `parent`,

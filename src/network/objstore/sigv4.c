@@ -36,9 +36,9 @@ void sigv4_query_add(struct buf *out, const char *name, struct slice value)
     buf_printf(out, "%s%s=", out->len == 0 ? "" : "&", name);
     for (size_t i = 0; i < value.len; i++) {
         uint8_t c = value.data[i];
-        bool is_plain = (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
-                        (c >= 'a' && c <= 'z') || c == '-' || c == '_' || c == '.' || c == '~';
-        if (is_plain) {
+        bool is_unreserved = (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
+                             (c >= 'a' && c <= 'z') || c == '-' || c == '_' || c == '.' || c == '~';
+        if (is_unreserved) {
             buf_append_byte(out, c);
         } else {
             buf_printf(out, "%%%02X", c);
@@ -61,7 +61,7 @@ static void signed_names(const struct sigv4_request *r, struct buf *out)
 }
 
 /* What the signature is about, in the form that both ends make of it. */
-static void request_hash(const struct sigv4_request *r, char out[SHA256_HEX_BYTES])
+static void canonical_request_hash(const struct sigv4_request *r, char out[SHA256_HEX_BYTES])
 {
     struct buf text = BUF_INIT;
     uint8_t hash[SHA256_BYTES];
@@ -82,15 +82,16 @@ static void request_hash(const struct sigv4_request *r, char out[SHA256_HEX_BYTE
 }
 
 /* The secret never signs itself: each step narrows what the key is good for. */
-static void day_key(const struct sigv4_key *key, const char *time, uint8_t out[SHA256_BYTES])
+static void derive_signing_key(const struct sigv4_key *key, const char *time,
+                               uint8_t out[SHA256_BYTES])
 {
     struct buf secret = BUF_INIT;
-    struct slice so_far = slice_make(out, SHA256_BYTES);
+    struct slice previous = slice_make(out, SHA256_BYTES);
     buf_printf(&secret, "AWS4%s", key->secret);
     hmac(buf_slice(&secret), slice_make(time, DAY_CHARS), out);
-    hmac(so_far, slice_cstr(key->region), out);
-    hmac(so_far, slice_cstr(key->service), out);
-    hmac(so_far, SLICE_LIT("aws4_request"), out);
+    hmac(previous, slice_cstr(key->region), out);
+    hmac(previous, slice_cstr(key->service), out);
+    hmac(previous, SLICE_LIT("aws4_request"), out);
     OPENSSL_cleanse(secret.data, secret.len);
     buf_deinit(&secret);
 }
@@ -99,15 +100,15 @@ void sigv4_sign(const struct sigv4_key *key, const char *time, const struct sigv
                 struct buf *out)
 {
     struct buf scope = BUF_INIT, text = BUF_INIT;
-    uint8_t day[SHA256_BYTES], signature[SHA256_BYTES];
+    uint8_t signing_key[SHA256_BYTES], signature[SHA256_BYTES];
     char hex[SHA256_HEX_BYTES];
     buf_printf(&scope, "%.*s/%s/%s/aws4_request", DAY_CHARS, time, key->region, key->service);
-    request_hash(r, hex);
+    canonical_request_hash(r, hex);
     buf_printf(&text, "AWS4-HMAC-SHA256\n%s\n%s\n%s", time, buf_cstr(&scope), hex);
-    day_key(key, time, day);
-    hmac(slice_make(day, sizeof(day)), buf_slice(&text), signature);
+    derive_signing_key(key, time, signing_key);
+    hmac(slice_make(signing_key, sizeof(signing_key)), buf_slice(&text), signature);
     sha256_hex(signature, hex);
-    buf_printf(out, "AWS4-HMAC-SHA256 Credential=%s/%s,SignedHeaders=", key->access,
+    buf_printf(out, "AWS4-HMAC-SHA256 Credential=%s/%s,SignedHeaders=", key->access_key_id,
                buf_cstr(&scope));
     signed_names(r, out);
     buf_printf(out, ",Signature=%s", hex);

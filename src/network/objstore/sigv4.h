@@ -15,7 +15,7 @@
 enum { SIGV4_TIME_BYTES = 17, SHA256_HEX_BYTES = 2 * SHA256_BYTES + 1 };
 
 struct sigv4_key {
-    const char *access; /* goes over the wire */
+    const char *access_key_id; /* goes over the wire */
     const char *secret;
     const char *region;
     const char *service;

@@ -6,7 +6,7 @@
 #include <openssl/x509v3.h>
 #include <time.h>
 
-#include "tls/private.h"
+#include "tls/internal.h"
 
 #define NS_PER_S INT64_C(1000000000)
 #define UNKNOWN_AUTHORITY "certificate signed by unknown authority"
@@ -15,7 +15,7 @@ enum {
     /* At least 80 bits: rejects MD5 and SHA-1 signatures and short RSA keys. */
     AUTH_LEVEL = 1,
     /* Issuers with the same name that are tried for one certificate.  Each costs a signature or two. */
-    NAMESAKES_MAX = 8,
+    SAME_NAME_ISSUERS_MAX = 8,
     IPV4_BYTES = 4,
 };
 
@@ -37,7 +37,7 @@ static int64_t seconds_of(const ASN1_TIME *t)
     return ASN1_TIME_to_tm(t, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
 }
 
-int64_t tls_cert_end_s(const X509 *cert)
+int64_t tls_cert_expiry_s(const X509 *cert)
 {
     return cert == NULL ? 0 : seconds_of(X509_get0_notAfter(cert));
 }
@@ -48,10 +48,10 @@ static void append_period_error(const X509 *cert, int64_t now_s, struct buf *err
     buf_append_cstr(error, "x509: certificate has expired or is not yet valid: current time ");
     append_time(error, now_s);
     buf_append_cstr(error, now_s < from_s ? " is before " : " is after ");
-    append_time(error, now_s < from_s ? from_s : tls_cert_end_s(cert));
+    append_time(error, now_s < from_s ? from_s : tls_cert_expiry_s(cert));
 }
 
-bool tls_cert_in_time(const X509 *cert, int64_t now_ns, struct buf *error)
+bool tls_cert_is_valid_at(const X509 *cert, int64_t now_ns, struct buf *error)
 {
     time_t now = (time_t)(now_ns / NS_PER_S);
     bool is_valid = X509_cmp_time(X509_get0_notBefore(cert), &now) < 0 &&
@@ -134,7 +134,7 @@ static bool attach_issuer(X509_STORE_CTX *ctx, STACK_OF(X509) * candidates)
 {
     X509 *leaf = X509_STORE_CTX_get0_cert(ctx);
     int tried = 0;
-    for (int i = 0; i < sk_X509_num(candidates) && tried < NAMESAKES_MAX; i++) {
+    for (int i = 0; i < sk_X509_num(candidates) && tried < SAME_NAME_ISSUERS_MAX; i++) {
         X509 *issuer = sk_X509_value(candidates, i);
         if (issuer == leaf || X509_check_issued(issuer, leaf) != X509_V_OK) {
             continue;
@@ -173,36 +173,40 @@ static int on_verify_error(int is_ok, X509_STORE_CTX *ctx)
 
 static const struct {
     int code;
-    enum tls_verdict verdict;
+    enum tls_verify_result result;
     const char *text; /* Go's */
     bool has_hint;    /* OpenSSL's reason follows the text */
 } go_errors[] = {
-    {X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
-    {X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
-    {X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
-    {X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
-    {X509_V_ERR_CERT_SIGNATURE_FAILURE, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
-    {X509_V_ERR_INVALID_CA, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
-    {X509_V_ERR_KEYUSAGE_NO_CERTSIGN, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
-    {X509_V_ERR_CA_MD_TOO_WEAK, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
-    {X509_V_ERR_CA_KEY_TOO_SMALL, TLS_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
-    {X509_V_ERR_INVALID_PURPOSE, TLS_BAD, "certificate specifies an incompatible key usage", false},
-    {X509_V_ERR_UNHANDLED_CRITICAL_EXTENSION, TLS_BAD, "unhandled critical extension", false},
-    {X509_V_ERR_PATH_LENGTH_EXCEEDED, TLS_BAD, "too many intermediates for path length constraint",
+    {X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
+    {X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY,
      false},
-    {X509_V_ERR_PERMITTED_VIOLATION, TLS_BAD,
+    {X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY,
+     false},
+    {X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, false},
+    {X509_V_ERR_CERT_SIGNATURE_FAILURE, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_INVALID_CA, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_KEYUSAGE_NO_CERTSIGN, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_CA_MD_TOO_WEAK, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_CA_KEY_TOO_SMALL, TLS_VERIFY_UNKNOWN_AUTHORITY, UNKNOWN_AUTHORITY, true},
+    {X509_V_ERR_INVALID_PURPOSE, TLS_VERIFY_FAILED,
+     "certificate specifies an incompatible key usage", false},
+    {X509_V_ERR_UNHANDLED_CRITICAL_EXTENSION, TLS_VERIFY_FAILED, "unhandled critical extension",
+     false},
+    {X509_V_ERR_PATH_LENGTH_EXCEEDED, TLS_VERIFY_FAILED,
+     "too many intermediates for path length constraint", false},
+    {X509_V_ERR_PERMITTED_VIOLATION, TLS_VERIFY_FAILED,
      "a root or intermediate certificate is not authorized to sign for this name", true},
-    {X509_V_ERR_EXCLUDED_VIOLATION, TLS_BAD,
+    {X509_V_ERR_EXCLUDED_VIOLATION, TLS_VERIFY_FAILED,
      "a root or intermediate certificate is not authorized to sign for this name", true},
 };
 
-static enum tls_verdict explain(X509_STORE_CTX *ctx, int64_t now_s, struct buf *error)
+static enum tls_verify_result map_error(X509_STORE_CTX *ctx, int64_t now_s, struct buf *error)
 {
     int code = X509_STORE_CTX_get_error(ctx);
     const char *reason = X509_verify_cert_error_string(code);
     if (code == X509_V_ERR_CERT_HAS_EXPIRED || code == X509_V_ERR_CERT_NOT_YET_VALID) {
         append_period_error(X509_STORE_CTX_get_current_cert(ctx), now_s, error);
-        return TLS_EXPIRED;
+        return TLS_VERIFY_EXPIRED;
     }
     for (size_t i = 0; i < ARRAY_LEN(go_errors); i++) {
         if (go_errors[i].code == code) {
@@ -210,76 +214,77 @@ static enum tls_verdict explain(X509_STORE_CTX *ctx, int64_t now_s, struct buf *
             if (go_errors[i].has_hint) {
                 buf_printf(error, " (possibly because of \"%s\")", reason);
             }
-            return go_errors[i].verdict;
+            return go_errors[i].result;
         }
     }
     buf_printf(error, "x509: %s", reason);
-    return TLS_BAD;
+    return TLS_VERIFY_FAILED;
 }
 
-static void set_parameters(X509_STORE_CTX *ctx, const struct tls_judgement *j)
+static void set_parameters(X509_STORE_CTX *ctx, const struct tls_verify_options *opts)
 {
     X509_VERIFY_PARAM *param = X509_STORE_CTX_get0_param(ctx);
-    int purpose = j->is_server ? X509_PURPOSE_SSL_SERVER : X509_PURPOSE_SSL_CLIENT;
+    int purpose = opts->is_server ? X509_PURPOSE_SSL_SERVER : X509_PURPOSE_SSL_CLIENT;
     ensure(X509_STORE_CTX_set_purpose(ctx, purpose) == 1 &&
            X509_VERIFY_PARAM_add0_policy(param, OBJ_nid2obj(NID_any_policy)) == 1);
     X509_VERIFY_PARAM_set_auth_level(param, AUTH_LEVEL);
     /* The common name is never a host name, so DNS constraints must not apply to "alice.smith". */
     X509_VERIFY_PARAM_set_hostflags(param, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
     X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_POLICY_CHECK);
-    X509_STORE_CTX_set_time(ctx, 0, (time_t)(j->now_ns / NS_PER_S));
+    X509_STORE_CTX_set_time(ctx, 0, (time_t)(opts->now_ns / NS_PER_S));
     X509_STORE_CTX_set_verify_cb(ctx, on_verify_error);
 }
 
 /* OpenSSL picks one of several anchors with the issuer's name by key identifier, and does not try the
  * others.  During a CA rotation both CAs often have one name, and older certificates have no
  * identifiers.  So each of those anchors is tried as the only one. */
-static bool verifies_with_twin(const struct tls_judgement *j, X509_STORE_CTX *failed)
+static bool retry_same_name_anchors(const struct tls_verify_options *opts, X509_STORE_CTX *failed)
 {
     X509 *rejected = X509_STORE_CTX_get_current_cert(failed);
     if (X509_STORE_CTX_get_error(failed) != X509_V_ERR_CERT_SIGNATURE_FAILURE || rejected == NULL) {
         return false;
     }
-    STACK_OF(X509) *twins = X509_STORE_CTX_get1_certs(failed, X509_get_issuer_name(rejected));
-    int count = sk_X509_num(twins) < NAMESAKES_MAX ? sk_X509_num(twins) : NAMESAKES_MAX;
+    STACK_OF(X509) *anchors = X509_STORE_CTX_get1_certs(failed, X509_get_issuer_name(rejected));
+    int count =
+        sk_X509_num(anchors) < SAME_NAME_ISSUERS_MAX ? sk_X509_num(anchors) : SAME_NAME_ISSUERS_MAX;
     bool is_verified = false;
     for (int i = 0; count > 1 && !is_verified && i < count; i++) {
         X509_STORE *one = X509_STORE_new();
-        ensure(one != NULL && X509_STORE_add_cert(one, sk_X509_value(twins, i)) == 1);
+        ensure(one != NULL && X509_STORE_add_cert(one, sk_X509_value(anchors, i)) == 1);
         X509_STORE_CTX *ctx = context_create(one, X509_STORE_CTX_get0_cert(failed),
                                              X509_STORE_CTX_get0_untrusted(failed));
-        set_parameters(ctx, j);
+        set_parameters(ctx, opts);
         is_verified = X509_verify_cert(ctx) == 1;
         X509_STORE_CTX_free(ctx);
         X509_STORE_free(one);
     }
-    sk_X509_pop_free(twins, X509_free);
+    sk_X509_pop_free(anchors, X509_free);
     return is_verified;
 }
 
-enum tls_verdict tls_judge(const struct tls_judgement *j, X509 *leaf, STACK_OF(X509) * shown,
-                           struct buf *error)
+enum tls_verify_result tls_verify_chain(const struct tls_verify_options *opts, X509 *leaf,
+                                        STACK_OF(X509) * presented, struct buf *error)
 {
     static const char prefix[] = "tls: failed to verify certificate: ";
-    if (j->roots == NULL) {
-        return TLS_GOOD;
+    if (opts->roots == NULL) {
+        return TLS_VERIFY_OK;
     }
     /* The host comes before the chain, as in Go, so that both report the same fault. */
-    if (j->host != NULL && !tls_matches_host(leaf, j->host)) {
+    if (opts->host != NULL && !tls_matches_host(leaf, opts->host)) {
         buf_append_cstr(error, prefix);
-        tls_host_error(leaf, j->host, error);
-        return TLS_BAD;
+        tls_host_error(leaf, opts->host, error);
+        return TLS_VERIFY_FAILED;
     }
-    enum tls_verdict verdict = TLS_GOOD;
-    X509_STORE_CTX *ctx = context_create(j->roots, leaf, shown);
-    set_parameters(ctx, j);
-    if (X509_verify_cert(ctx) != 1 && !verifies_with_twin(j, ctx)) {
+    enum tls_verify_result result = TLS_VERIFY_OK;
+    X509_STORE_CTX *ctx = context_create(opts->roots, leaf, presented);
+    set_parameters(ctx, opts);
+    if (X509_verify_cert(ctx) != 1 && !retry_same_name_anchors(opts, ctx)) {
         buf_append_cstr(error, prefix);
-        verdict = explain(ctx, j->now_ns / NS_PER_S, error);
+        result = map_error(ctx, opts->now_ns / NS_PER_S, error);
     }
     X509_STORE_CTX_free(ctx);
     ERR_clear_error();
-    return verdict;
+    return result;
 }
 
 /* A CA that was reissued with the same key still verifies the certificates of the old one. */
@@ -296,12 +301,12 @@ static bool has_anchor_with_key(X509_STORE_CTX *ctx, X509 *cert)
     return is_found;
 }
 
-bool tls_is_under(X509_STORE *roots, X509 *cert, STACK_OF(X509) * others)
+bool tls_chains_to(X509_STORE *roots, X509 *cert, STACK_OF(X509) * others)
 {
     X509_STORE_CTX *ctx = context_create(roots, cert, others);
     X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_NO_CHECK_TIME);
-    bool is_under = has_anchor_with_key(ctx, cert) || X509_verify_cert(ctx) == 1;
+    bool is_chained = has_anchor_with_key(ctx, cert) || X509_verify_cert(ctx) == 1;
     X509_STORE_CTX_free(ctx);
     ERR_clear_error();
-    return is_under;
+    return is_chained;
 }

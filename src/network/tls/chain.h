@@ -17,14 +17,14 @@
 #include "base/buf.h"
 
 /* Selects the TLS alert. */
-enum tls_verdict {
-    TLS_GOOD,
-    TLS_UNKNOWN_AUTHORITY,
-    TLS_EXPIRED,
-    TLS_BAD, /* anything else */
+enum tls_verify_result {
+    TLS_VERIFY_OK,
+    TLS_VERIFY_UNKNOWN_AUTHORITY,
+    TLS_VERIFY_EXPIRED,
+    TLS_VERIFY_FAILED, /* anything else */
 };
 
-struct tls_judgement {
+struct tls_verify_options {
     X509_STORE *roots; /* NULL: verification is off, and every certificate passes */
     int64_t now_ns;    /* wall clock */
     bool is_server;    /* the certificates belong to a server; otherwise to a client */
@@ -32,10 +32,10 @@ struct tls_judgement {
 };
 
 /* Verifies leaf against j->roots.  shown holds the other certificates from the handshake; it may be
- * NULL and may include leaf.  All arguments are borrowed.  Unless the result is TLS_GOOD, the reason
+ * NULL and may include leaf.  All arguments are borrowed.  Unless the result is TLS_VERIFY_OK, the reason
  * is appended to error. */
-enum tls_verdict tls_judge(const struct tls_judgement *j, X509 *leaf, STACK_OF(X509) * shown,
-                           struct buf *error);
+enum tls_verify_result tls_verify_chain(const struct tls_verify_options *opts, X509 *leaf,
+                                        STACK_OF(X509) * presented, struct buf *error);
 
 /* Returns whether a subject alternative name of leaf matches host, a DNS name or an IP address
  * without brackets.  The common name is never used.  A wildcard matches exactly one whole label. */
@@ -43,13 +43,13 @@ bool tls_matches_host(X509 *leaf, const char *host);
 
 /* Returns whether now_ns (wall clock) is within the validity period of cert.  If not, the reason is
  * appended to error. */
-bool tls_cert_in_time(const X509 *cert, int64_t now_ns, struct buf *error);
+bool tls_cert_is_valid_at(const X509 *cert, int64_t now_ns, struct buf *error);
 
 /* Returns the expiry of cert in seconds since the epoch, or 0 if cert is NULL. */
-int64_t tls_cert_end_s(const X509 *cert);
+int64_t tls_cert_expiry_s(const X509 *cert);
 
 /* Returns whether cert, or a certificate issued by it, can chain to an anchor in roots.  Validity
  * periods are ignored.  others may be NULL; it holds intermediates that may link the two. */
-bool tls_is_under(X509_STORE *roots, X509 *cert, STACK_OF(X509) * others);
+bool tls_chains_to(X509_STORE *roots, X509 *cert, STACK_OF(X509) * others);
 
 #endif

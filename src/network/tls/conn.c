@@ -4,7 +4,7 @@
 #include <openssl/err.h>
 
 #include "base/limits.h"
-#include "tls/private.h"
+#include "tls/internal.h"
 
 enum {
     RECORD_BYTES = SSL3_RT_MAX_PLAIN_LENGTH,
@@ -18,7 +18,7 @@ struct tls_conn {
     struct tls_context *context;
     struct tls_state *state;
     SSL *ssl; /* made with the first bytes, so that a silent connection costs nothing */
-    struct tls_peer *live;
+    struct tls_peer *tracked_peer;
     X509 *rejected;     /* verified but not allowed: for the log */
     struct slice input; /* rest of what is being fed */
     struct buf *output; /* where the BIO writes */
@@ -27,12 +27,12 @@ struct tls_conn {
     struct buf common_name;
     struct buf server_name;
     struct buf error;
-    struct buf held; /* ciphertext that came with the end of the handshake, while asking */
-    const char *alpn_wish;
+    struct buf backlog; /* ciphertext that came with the end of the handshake, while asking */
+    const char *preferred_alpn;
     const char *alpn;
     bool is_server;
     bool checks_address;
-    bool is_asking; /* tls_conn_asks */
+    bool awaits_dns_check; /* tls_conn_needs_dns_check */
     bool is_ready;
     bool is_verified;
     bool is_failed;
@@ -102,7 +102,7 @@ struct tls_conn *tls_conn_create(struct tls_context *c, const struct tls_conn_op
     t->state = tls_context_state(c);
     const struct tls_config *conf = t->state->conf;
     t->is_server = conf->side == TLS_SERVER;
-    t->alpn_wish = opts->alpn;
+    t->preferred_alpn = opts->alpn;
     t->alpn = "";
     t->checks_address = opts->checks_address;
     buf_append_cstr(&t->peer, opts->peer);
@@ -119,7 +119,7 @@ void tls_conn_destroy(struct tls_conn *t)
     if (t == NULL) {
         return;
     }
-    tls_context_peer_remove(t->context, t->live);
+    tls_context_peer_remove(t->context, t->tracked_peer);
     X509_free(t->rejected);
     SSL_free(t->ssl);
     ERR_clear_error();
@@ -130,7 +130,7 @@ void tls_conn_destroy(struct tls_conn *t)
     buf_deinit(&t->common_name);
     buf_deinit(&t->server_name);
     buf_deinit(&t->error);
-    buf_deinit(&t->held);
+    buf_deinit(&t->backlog);
     mem_free(t);
 }
 
@@ -141,7 +141,7 @@ static int64_t now_ns(struct tls_conn *t)
 }
 
 /* SNI has no dot at the end. */
-static bool ask_for(SSL *ssl, struct slice host)
+static bool set_sni(SSL *ssl, struct slice host)
 {
     struct buf name = BUF_INIT;
     buf_append(&name, host.data, host.len - (host.data[host.len - 1] == '.'));
@@ -161,13 +161,13 @@ static int begin_client(struct tls_conn *t)
                                    "in the tls.Config");
         return ERR_INVALID;
     }
-    bool ok = is_ip || host[0] == '\0' || ask_for(t->ssl, slice_cstr(host));
-    if (ok && t->alpn_wish != NULL) {
+    bool ok = is_ip || host[0] == '\0' || set_sni(t->ssl, slice_cstr(host));
+    if (ok && t->preferred_alpn != NULL) {
         unsigned char wire[16];
-        size_t len = strlen(t->alpn_wish);
+        size_t len = strlen(t->preferred_alpn);
         ensure(len < sizeof(wire));
         wire[0] = (unsigned char)len;
-        memcpy(wire + 1, t->alpn_wish, len);
+        memcpy(wire + 1, t->preferred_alpn, len);
         ok = SSL_set_alpn_protos(t->ssl, wire, (unsigned)len + 1) == 0;
     }
     return ok ? 0 : ERR_INVALID;
@@ -221,7 +221,7 @@ static int fail_ssl(struct tls_conn *t)
 
 /* ---- callbacks of the handshake ---- */
 
-static bool offers_version(const struct tls_config *conf, unsigned v)
+static bool supports_version(const struct tls_config *conf, unsigned v)
 {
     bool is_12 = v == TLS1_2_VERSION && conf->min_version != TLS_VERSION_13;
     bool is_13 = v == TLS1_3_VERSION && conf->max_version != TLS_VERSION_12;
@@ -234,7 +234,7 @@ static bool check_legacy(struct tls_conn *t, unsigned highest, struct buf *list)
     bool ok = false;
     for (unsigned v = highest < TLS1_2_VERSION ? highest : TLS1_2_VERSION; v >= TLS1_VERSION; v--) {
         buf_printf(list, "%s%x", list->len == 0 ? "" : " ", v);
-        ok = ok || offers_version(t->state->conf, v);
+        ok = ok || supports_version(t->state->conf, v);
     }
     return ok;
 }
@@ -250,7 +250,7 @@ static bool check_versions(struct tls_conn *t, SSL *ssl, struct buf *list)
     for (size_t i = 1; i + 1 < len; i += 2) {
         unsigned v = (unsigned)(ext[i] << 8 | ext[i + 1]);
         buf_printf(list, "%s%x", list->len == 0 ? "" : " ", v);
-        ok = ok || offers_version(t->state->conf, v);
+        ok = ok || supports_version(t->state->conf, v);
     }
     return ok;
 }
@@ -303,12 +303,12 @@ int tls_conn_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len
     (void)arg;
     struct tls_conn *t = tls_conn_of(ssl);
     bool has_http1 = false;
-    if (t->alpn_wish == NULL) {
+    if (t->preferred_alpn == NULL) {
         return SSL_TLSEXT_ERR_NOACK;
     }
     for (unsigned at = 0; at < in_len; at += in[at] + 1u) {
         struct slice one = slice_make(in + at + 1, in[at]);
-        if (slice_equal_cstr(one, t->alpn_wish)) {
+        if (slice_equal_cstr(one, t->preferred_alpn)) {
             *out = in + at + 1;
             *out_len = in[at];
             return SSL_TLSEXT_ERR_OK;
@@ -324,12 +324,12 @@ int tls_conn_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len
 
 /* What stands for the alert that Go sends: a server tells a client more than the other way round.
  */
-static int alert_code(const struct tls_conn *t, enum tls_verdict v)
+static int alert_code(const struct tls_conn *t, enum tls_verify_result v)
 {
-    return !t->is_server                ? X509_V_ERR_CERT_REJECTED
-           : v == TLS_UNKNOWN_AUTHORITY ? X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
-           : v == TLS_EXPIRED           ? X509_V_ERR_CERT_HAS_EXPIRED
-                                        : X509_V_ERR_CERT_REJECTED;
+    return !t->is_server                       ? X509_V_ERR_CERT_REJECTED
+           : v == TLS_VERIFY_UNKNOWN_AUTHORITY ? X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
+           : v == TLS_VERIFY_EXPIRED           ? X509_V_ERR_CERT_HAS_EXPIRED
+                                               : X509_V_ERR_CERT_REJECTED;
 }
 
 int tls_conn_on_verify(X509_STORE_CTX *ctx, void *arg)
@@ -338,13 +338,14 @@ int tls_conn_on_verify(X509_STORE_CTX *ctx, void *arg)
     SSL *ssl = X509_STORE_CTX_get_ex_data(ctx, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct tls_conn *t = tls_conn_of(ssl);
     X509 *leaf = X509_STORE_CTX_get0_cert(ctx);
-    struct tls_judgement j = {.roots = tls_state_roots(s),
-                              .now_ns = now_ns(t),
-                              .is_server = !t->is_server,
-                              .host = t->is_server ? NULL : buf_cstr(&t->host)};
+    struct tls_verify_options opts = {.roots = tls_state_roots(s),
+                                      .now_ns = now_ns(t),
+                                      .is_server = !t->is_server,
+                                      .host = t->is_server ? NULL : buf_cstr(&t->host)};
     buf_clear(&t->error);
-    enum tls_verdict v = tls_judge(&j, leaf, X509_STORE_CTX_get0_untrusted(ctx), &t->error);
-    if (v != TLS_GOOD) {
+    enum tls_verify_result v =
+        tls_verify_chain(&opts, leaf, X509_STORE_CTX_get0_untrusted(ctx), &t->error);
+    if (v != TLS_VERIFY_OK) {
         X509_STORE_CTX_set_error(ctx, alert_code(t, v));
         return 0;
     }
@@ -388,22 +389,22 @@ static int check_address(struct tls_conn *t, X509 *leaf)
     const char *host = buf_cstr(&t->host);
     size_t ip_count = tls_san_ips(leaf, " ", "", &ips);
     size_t dns_count = tls_san_dns(leaf, " ", "", &dns);
-    bool is_good =
+    bool is_match =
         (ip_count == 0 && dns_count == 0) || (ip_count > 0 && tls_matches_host(leaf, host));
     int err = 0;
-    if (!is_good && dns_count == 0) {
+    if (!is_match && dns_count == 0) {
         tls_host_error(leaf, host, &t->error);
         err = fail(t, ERR_ACCESS);
     }
-    t->is_asking = !is_good && dns_count > 0;
+    t->awaits_dns_check = !is_match && dns_count > 0;
     buf_deinit(&ips);
     buf_deinit(&dns);
     return err;
 }
 
-bool tls_conn_asks(const struct tls_conn *t, const char **host, struct buf *names)
+bool tls_conn_needs_dns_check(const struct tls_conn *t, const char **host, struct buf *names)
 {
-    X509 *leaf = t->is_asking ? SSL_get0_peer_certificate(t->ssl) : NULL;
+    X509 *leaf = t->awaits_dns_check ? SSL_get0_peer_certificate(t->ssl) : NULL;
     if (leaf == NULL) {
         return false;
     }
@@ -416,13 +417,13 @@ bool tls_conn_asks(const struct tls_conn *t, const char **host, struct buf *name
     return true;
 }
 
-void tls_conn_answer(struct tls_conn *t, bool is_yes)
+void tls_conn_dns_check_done(struct tls_conn *t, bool is_match)
 {
     struct buf dns = BUF_INIT;
-    ensure(t->is_asking);
-    t->is_asking = false;
-    t->is_ready = is_yes;
-    if (!is_yes) {
+    ensure(t->awaits_dns_check);
+    t->awaits_dns_check = false;
+    t->is_ready = is_match;
+    if (!is_match) {
         (void)tls_san_dns(SSL_get0_peer_certificate(t->ssl), " ", "\"", &dns);
         buf_printf(&t->error, "tls: \"%s\" does not match any of DNSNames [%s]", buf_cstr(&t->host),
                    buf_cstr(&dns));
@@ -434,12 +435,12 @@ void tls_conn_answer(struct tls_conn *t, bool is_yes)
 /* A ticket proves what was verified when it was given; days have passed since. */
 static int check_resumed(struct tls_conn *t, X509 *leaf)
 {
-    struct buf why = BUF_INIT;
-    bool ok = !SSL_session_reused(t->ssl) || tls_cert_in_time(leaf, now_ns(t), &why);
+    struct buf reason = BUF_INIT;
+    bool ok = !SSL_session_reused(t->ssl) || tls_cert_is_valid_at(leaf, now_ns(t), &reason);
     if (!ok) {
-        buf_printf(&t->error, "tls: failed to verify certificate: %s", buf_cstr(&why));
+        buf_printf(&t->error, "tls: failed to verify certificate: %s", buf_cstr(&reason));
     }
-    buf_deinit(&why);
+    buf_deinit(&reason);
     return ok ? 0 : fail(t, ERR_ACCESS);
 }
 
@@ -459,7 +460,7 @@ static int check_peer(struct tls_conn *t)
     if (err == 0) {
         t->is_verified = true;
         (void)tls_common_name(leaf, &t->common_name);
-        t->live = tls_context_peer_add(t->context, leaf, SSL_get_peer_cert_chain(t->ssl));
+        t->tracked_peer = tls_context_peer_add(t->context, leaf, SSL_get_peer_cert_chain(t->ssl));
     }
     return err;
 }
@@ -469,13 +470,13 @@ static int become_ready(struct tls_conn *t)
     const unsigned char *name;
     unsigned len;
     SSL_get0_alpn_selected(t->ssl, &name, &len);
-    if (t->alpn_wish != NULL && slice_equal_cstr(slice_make(name, len), t->alpn_wish)) {
-        t->alpn = t->alpn_wish;
+    if (t->preferred_alpn != NULL && slice_equal_cstr(slice_make(name, len), t->preferred_alpn)) {
+        t->alpn = t->preferred_alpn;
     }
     int err = check_peer(t);
-    t->is_ready = err == 0 && !t->is_asking;
-    if (t->is_asking) {
-        buf_append_slice(&t->held, t->input);
+    t->is_ready = err == 0 && !t->awaits_dns_check;
+    if (t->awaits_dns_check) {
+        buf_append_slice(&t->backlog, t->input);
     }
     return err;
 }
@@ -484,8 +485,8 @@ static int become_ready(struct tls_conn *t)
 
 static bool wants_more(struct tls_conn *t, int rc)
 {
-    int why = SSL_get_error(t->ssl, rc);
-    return why == SSL_ERROR_WANT_READ || why == SSL_ERROR_WANT_WRITE;
+    int ssl_error = SSL_get_error(t->ssl, rc);
+    return ssl_error == SSL_ERROR_WANT_READ || ssl_error == SSL_ERROR_WANT_WRITE;
 }
 
 static int handshake(struct tls_conn *t)
@@ -541,14 +542,14 @@ int tls_conn_feed(struct tls_conn *t, struct slice bytes, struct buf *in, struct
     if (err != 0) {
         return err;
     }
-    if (t->is_asking) {
-        buf_append_slice(&t->held, bytes);
+    if (t->awaits_dns_check) {
+        buf_append_slice(&t->backlog, bytes);
         return 0;
     }
     t->output = out;
-    if (t->held.len > 0) { /* answered */
-        buf_append_slice(&t->held, bytes);
-        bytes = buf_slice(&t->held);
+    if (t->backlog.len > 0) { /* answered */
+        buf_append_slice(&t->backlog, bytes);
+        bytes = buf_slice(&t->backlog);
     }
     t->input = bytes;
     if (!t->is_ready) {
@@ -559,15 +560,15 @@ int tls_conn_feed(struct tls_conn *t, struct slice bytes, struct buf *in, struct
     }
     t->input = SLICE_NULL;
     t->output = NULL;
-    if (!t->is_asking && t->held.len > 0) {
-        buf_deinit(&t->held);
+    if (!t->awaits_dns_check && t->backlog.len > 0) {
+        buf_deinit(&t->backlog);
     }
     return err;
 }
 
 /* ---- sealing ---- */
 
-static int seal_one(struct tls_conn *t, const uint8_t *data, size_t len)
+static int encrypt_one(struct tls_conn *t, const uint8_t *data, size_t len)
 {
     size_t n = 0;
     if (SSL_write_ex(t->ssl, data, len, &n) != 1 || n != len) {
@@ -578,7 +579,8 @@ static int seal_one(struct tls_conn *t, const uint8_t *data, size_t len)
 
 /* Fills records: a piece goes straight from where it is as far as it fills whole ones; the rest is
  * gathered at stage, which lies behind everything that sealing can append to out. */
-static int seal_parts(struct tls_conn *t, const struct slice *parts, size_t count, uint8_t *stage)
+static int encrypt_parts(struct tls_conn *t, const struct slice *parts, size_t count,
+                         uint8_t *stage)
 {
     size_t staged = 0;
     int err = 0;
@@ -588,7 +590,7 @@ static int seal_parts(struct tls_conn *t, const struct slice *parts, size_t coun
             size_t n;
             if (staged == 0 && rest.len >= RECORD_BYTES) {
                 n = rest.len / RECORD_BYTES * RECORD_BYTES;
-                err = seal_one(t, rest.data, n);
+                err = encrypt_one(t, rest.data, n);
             } else {
                 n = RECORD_BYTES - staged < rest.len ? RECORD_BYTES - staged : rest.len;
                 memcpy(stage + staged, rest.data, n);
@@ -596,15 +598,15 @@ static int seal_parts(struct tls_conn *t, const struct slice *parts, size_t coun
             }
             rest = slice_skip(rest, n);
             if (err == 0 && staged == RECORD_BYTES) {
-                err = seal_one(t, stage, staged);
+                err = encrypt_one(t, stage, staged);
                 staged = 0;
             }
         }
     }
-    return err == 0 && staged > 0 ? seal_one(t, stage, staged) : err;
+    return err == 0 && staged > 0 ? encrypt_one(t, stage, staged) : err;
 }
 
-int tls_conn_seal(struct tls_conn *t, const struct slice *parts, size_t count, struct buf *out)
+int tls_conn_encrypt(struct tls_conn *t, const struct slice *parts, size_t count, struct buf *out)
 {
     size_t bytes = 0;
     if (t->is_failed || !t->is_ready) {
@@ -614,11 +616,11 @@ int tls_conn_seal(struct tls_conn *t, const struct slice *parts, size_t count, s
         bytes += parts[i].len;
     }
     /* One reserve for all: the BIO's appends do not move the stage. */
-    size_t sealed_max = bytes + (bytes / RECORD_BYTES + 2) * RECORD_OVERHEAD;
+    size_t encrypted_max = bytes + (bytes / RECORD_BYTES + 2) * RECORD_OVERHEAD;
     ERR_clear_error();
-    buf_reserve(out, sealed_max + RECORD_BYTES);
+    buf_reserve(out, encrypted_max + RECORD_BYTES);
     t->output = out;
-    int err = seal_parts(t, parts, count, out->data + out->len + sealed_max);
+    int err = encrypt_parts(t, parts, count, out->data + out->len + encrypted_max);
     t->output = NULL;
     return err;
 }
@@ -672,9 +674,9 @@ bool tls_conn_peer_is_valid_for(const struct tls_conn *t, const char *address)
     return is_valid;
 }
 
-int64_t tls_conn_peer_end_s(const struct tls_conn *t)
+int64_t tls_conn_peer_cert_expiry_s(const struct tls_conn *t)
 {
-    return tls_cert_end_s(SSL_get0_peer_certificate(t->ssl));
+    return tls_cert_expiry_s(SSL_get0_peer_certificate(t->ssl));
 }
 
 const char *tls_conn_server_name(const struct tls_conn *t)

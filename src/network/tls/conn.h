@@ -26,7 +26,7 @@ struct tls_conn_options {
     const char *peer;
     const char *alpn; /* "h2", "http/1.1" or NULL: what is offered or selected; a constant */
     /* Server: addresses in the client's certificate must hold peer's.  A certificate with DNS
-     * names only leaves the question open (tls_conn_asks). */
+     * names only leaves the question open (tls_conn_needs_dns_check). */
     bool checks_address;
 };
 
@@ -37,8 +37,8 @@ void tls_conn_destroy(struct tls_conn *t);
  * (client).  ERR_END: the other side has closed in order; in holds what came before. */
 MUST_USE int tls_conn_feed(struct tls_conn *t, struct slice bytes, struct buf *in, struct buf *out);
 /* Encrypts; appends to out.  Only when ready. */
-MUST_USE int tls_conn_seal(struct tls_conn *t, const struct slice *parts, size_t count,
-                           struct buf *out);
+MUST_USE int tls_conn_encrypt(struct tls_conn *t, const struct slice *parts, size_t count,
+                              struct buf *out);
 /* close_notify, best effort. */
 void tls_conn_shutdown(struct tls_conn *t, struct buf *out);
 
@@ -46,9 +46,9 @@ bool tls_conn_is_server(const struct tls_conn *t);
 bool tls_conn_is_ready(const struct tls_conn *t);
 /* True: the handshake is over but for the question whether host, an address, has one of names, NUL
  * behind each ("*.x" among them); asking a name server blocks, so the caller does it. */
-bool tls_conn_asks(const struct tls_conn *t, const char **host, struct buf *names);
+bool tls_conn_needs_dns_check(const struct tls_conn *t, const char **host, struct buf *names);
 /* Yes: ready; what came meanwhile is worked on by the next feed.  No: failed. */
-void tls_conn_answer(struct tls_conn *t, bool is_yes);
+void tls_conn_dns_check_done(struct tls_conn *t, bool is_match);
 /* "h2", "http/1.1" or "". */
 const char *tls_conn_alpn(const struct tls_conn *t);
 /* Common name of the verified certificate of the other side, or "". */
@@ -59,7 +59,7 @@ bool tls_conn_is_verified(const struct tls_conn *t);
  * has the form of tls_conn_options.peer.  Wildcard names match. */
 bool tls_conn_peer_is_valid_for(const struct tls_conn *t, const char *address);
 /* When the other side's certificate ends, in seconds since the epoch; 0: it has shown none. */
-int64_t tls_conn_peer_end_s(const struct tls_conn *t);
+int64_t tls_conn_peer_cert_expiry_s(const struct tls_conn *t);
 /* Server: what the client asked for (SNI), or "". */
 const char *tls_conn_server_name(const struct tls_conn *t);
 const char *tls_conn_error(const struct tls_conn *t);

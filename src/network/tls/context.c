@@ -6,7 +6,7 @@
 
 #include "base/hash.h"
 #include "base/limits.h"
-#include "tls/private.h"
+#include "tls/internal.h"
 
 struct tls_context {
     atomic_uint refs;
@@ -17,14 +17,14 @@ struct tls_context {
     struct list peers;
     size_t peer_count;
     /* Only reload touches these. */
-    uint8_t in_use[SHA256_BYTES];  /* digest of the contents of state */
-    uint8_t refused[SHA256_BYTES]; /* of the contents that were refused last */
-    struct buf rejection; /* why the latest reload failed; empty: it did not. Under the lock. */
+    uint8_t current_digest[SHA256_BYTES];  /* digest of the contents of state */
+    uint8_t rejected_digest[SHA256_BYTES]; /* of the contents that were refused last */
+    struct buf reload_error; /* why the latest reload failed; empty: it did not. Under the lock. */
 };
 
 /* ---- configuration ---- */
 
-static const char *copied(const char *s)
+static const char *copy_or_empty(const char *s)
 {
     return mem_strdup(s == NULL ? "" : s);
 }
@@ -49,12 +49,12 @@ static void names_free(struct tls_names *n)
 static void config_copy(struct tls_config *out, const struct tls_config *from)
 {
     *out = *from;
-    out->cert_file = copied(from->cert_file);
-    out->key_file = copied(from->key_file);
-    out->ca_file = copied(from->ca_file);
-    out->crl_file = copied(from->crl_file);
-    out->server_name = copied(from->server_name);
-    out->ciphers = copied(from->ciphers);
+    out->cert_file = copy_or_empty(from->cert_file);
+    out->key_file = copy_or_empty(from->key_file);
+    out->ca_file = copy_or_empty(from->ca_file);
+    out->crl_file = copy_or_empty(from->crl_file);
+    out->server_name = copy_or_empty(from->server_name);
+    out->ciphers = copy_or_empty(from->ciphers);
     out->allowed_cns = names_copy(from->allowed_cns);
     out->allowed_hosts = names_copy(from->allowed_hosts);
 }
@@ -104,7 +104,7 @@ int tls_context_create(struct env *env, const struct tls_config *conf, struct tl
     int err = read_files(c, &files, error);
     if (err == 0) {
         err = tls_state_create(&c->conf, &files, &c->state, error);
-        digest_of(&files, c->in_use);
+        digest_of(&files, c->current_digest);
         tls_files_deinit(&files);
     }
     if (err != 0) {
@@ -125,10 +125,10 @@ void tls_context_common_name(struct tls_context *c, struct buf *out)
     tls_state_unref(s);
 }
 
-int64_t tls_context_end_s(struct tls_context *c)
+int64_t tls_context_cert_expiry_s(struct tls_context *c)
 {
     struct tls_state *s = tls_context_state(c);
-    int64_t end_s = tls_cert_end_s(SSL_CTX_get0_certificate(s->ssl));
+    int64_t end_s = tls_cert_expiry_s(SSL_CTX_get0_certificate(s->ssl));
     tls_state_unref(s);
     return end_s;
 }
@@ -155,7 +155,7 @@ static bool has_ca_under(const struct tls_state *other, const struct tls_state *
     ensure(X509_add_certs(known, own, X509_ADD_FLAG_UP_REF) == 1);
     bool is_shared = false;
     for (int i = 0; !is_shared && i < ca_count; i++) {
-        is_shared = tls_is_under(tls_state_roots(s), sk_X509_value(known, i), known);
+        is_shared = tls_chains_to(tls_state_roots(s), sk_X509_value(known, i), known);
     }
     sk_X509_pop_free(known, X509_free);
     return is_shared;
@@ -188,7 +188,7 @@ void tls_context_unref(struct tls_context *c)
     tls_state_unref(c->state);
     CRYPTO_THREAD_lock_free(c->lock);
     config_free(&c->conf);
-    buf_deinit(&c->rejection);
+    buf_deinit(&c->reload_error);
     mem_free(c);
 }
 
@@ -220,7 +220,7 @@ struct tls_state *tls_context_state(struct tls_context *c)
 struct tls_peer *tls_context_peer_add(struct tls_context *c, X509 *leaf, STACK_OF(X509) * chain)
 {
     struct tls_peer *found = NULL;
-    if (!c->conf.keeps_peers) {
+    if (!c->conf.protects_live_peers) {
         return NULL;
     }
     lock(c);
@@ -230,7 +230,7 @@ struct tls_peer *tls_context_peer_add(struct tls_context *c, X509 *leaf, STACK_O
             found = p;
         }
     }
-    if (found == NULL && c->peer_count < LIMIT_TLS_KEPT_CERTS) {
+    if (found == NULL && c->peer_count < LIMIT_TLS_TRACKED_CERTS) {
         found = mem_zalloc(sizeof(*found));
         found->chain = chain == NULL ? NULL : X509_chain_up_ref(chain);
         found->leaf = leaf;
@@ -269,22 +269,22 @@ void tls_context_peer_remove(struct tls_context *c, struct tls_peer *p)
 static bool store_verifies(struct tls_context *c, struct tls_state *s, const struct tls_peer *p)
 {
     struct buf ignored = BUF_INIT;
-    struct tls_judgement j = {.roots = tls_state_roots(s),
-                              .now_ns = c->env->clock->ops->wall_ns(c->env->clock),
-                              .is_server = c->conf.side == TLS_CLIENT};
-    bool ok = tls_judge(&j, p->leaf, p->chain, &ignored) == TLS_GOOD;
+    struct tls_verify_options opts = {.roots = tls_state_roots(s),
+                                      .now_ns = c->env->clock->ops->wall_ns(c->env->clock),
+                                      .is_server = c->conf.side == TLS_CLIENT};
+    bool ok = tls_verify_chain(&opts, p->leaf, p->chain, &ignored) == TLS_VERIFY_OK;
     buf_deinit(&ignored);
     return ok;
 }
 
 /* What a live connection has shown counts only if the present CAs (and the clock) still take it. */
-static int check_peers(struct tls_context *c, struct tls_state *fresh, struct buf *error)
+static int check_peers(struct tls_context *c, struct tls_state *new_state, struct buf *error)
 {
     int err = 0;
     lock(c);
     LIST_FOREACH (&c->peers, n) {
         struct tls_peer *p = container_of(n, struct tls_peer, node);
-        if (err != 0 || store_verifies(c, fresh, p) || !store_verifies(c, c->state, p)) {
+        if (err != 0 || store_verifies(c, new_state, p) || !store_verifies(c, c->state, p)) {
             continue;
         }
         struct buf name = BUF_INIT;
@@ -301,21 +301,21 @@ static int check_peers(struct tls_context *c, struct tls_state *fresh, struct bu
     return err;
 }
 
-static int renew(struct tls_context *c, const struct tls_files *files, struct buf *error)
+static int replace_state(struct tls_context *c, const struct tls_files *files, struct buf *error)
 {
-    struct tls_state *fresh;
-    int err = tls_state_create(&c->conf, files, &fresh, error);
+    struct tls_state *new_state;
+    int err = tls_state_create(&c->conf, files, &new_state, error);
     if (err != 0) {
         return err;
     }
-    err = fresh->verifies ? check_peers(c, fresh, error) : 0;
+    err = new_state->verifies ? check_peers(c, new_state, error) : 0;
     if (err != 0) {
-        tls_state_unref(fresh);
+        tls_state_unref(new_state);
         return err;
     }
     lock(c);
     struct tls_state *old = c->state;
-    c->state = fresh;
+    c->state = new_state;
     unlock(c);
     tls_state_unref(old);
     return 0;
@@ -324,72 +324,73 @@ static int renew(struct tls_context *c, const struct tls_files *files, struct bu
 /* Told once: true when these contents, or this failure to read, were refused before. */
 static bool is_known_bad(struct tls_context *c, const uint8_t digest[SHA256_BYTES])
 {
-    bool is_known = memcmp(c->refused, digest, SHA256_BYTES) == 0;
-    memcpy(c->refused, digest, SHA256_BYTES);
+    bool is_known = memcmp(c->rejected_digest, digest, SHA256_BYTES) == 0;
+    memcpy(c->rejected_digest, digest, SHA256_BYTES);
     return is_known;
 }
 
-static int refuse_unreadable(struct tls_context *c, int err, const struct buf *why)
+static int reject_unreadable(struct tls_context *c, int err, const struct buf *reason)
 {
     uint8_t digest[SHA256_BYTES];
     struct sha256 *s = sha256_create();
-    sha256_update(s, why->data, why->len);
+    sha256_update(s, reason->data, reason->len);
     sha256_finish(s, digest);
     return is_known_bad(c, digest) ? 0 : err;
 }
 
 /* What was refused is tried each time: the peer that it would have cut off may be gone. */
-static int take(struct tls_context *c, const struct tls_files *files, bool *out_changed,
-                struct buf *why)
+static int apply_files(struct tls_context *c, const struct tls_files *files, bool *out_changed,
+                       struct buf *reason)
 {
     uint8_t digest[SHA256_BYTES];
     int err = 0;
     digest_of(files, digest);
-    if (memcmp(digest, c->in_use, SHA256_BYTES) != 0) {
-        err = renew(c, files, why);
+    if (memcmp(digest, c->current_digest, SHA256_BYTES) != 0) {
+        err = replace_state(c, files, reason);
         if (err != 0) {
             return is_known_bad(c, digest) ? 0 : err;
         }
-        memcpy(c->in_use, digest, SHA256_BYTES);
+        memcpy(c->current_digest, digest, SHA256_BYTES);
         *out_changed = true;
     }
-    memset(c->refused, 0, sizeof(c->refused));
+    memset(c->rejected_digest, 0, sizeof(c->rejected_digest));
     return 0;
 }
 
-int tls_context_reload(struct tls_context *c, bool is_asked, bool *out_changed, struct buf *error)
+int tls_context_reload(struct tls_context *c, bool is_explicit, bool *out_changed,
+                       struct buf *error)
 {
     struct tls_files files;
-    struct buf why = BUF_INIT;
+    struct buf reason = BUF_INIT;
     bool is_changed = false;
-    if (is_asked) {
-        memset(c->refused, 0, sizeof(c->refused));
+    if (is_explicit) {
+        memset(c->rejected_digest, 0, sizeof(c->rejected_digest));
     }
-    int err = read_files(c, &files, &why);
+    int err = read_files(c, &files, &reason);
     if (err != 0) {
-        err = refuse_unreadable(c, err, &why);
+        err = reject_unreadable(c, err, &reason);
     } else {
-        err = take(c, &files, &is_changed, &why);
+        err = apply_files(c, &files, &is_changed, &reason);
         tls_files_deinit(&files);
     }
     if (err != 0) {
-        buf_append_slice(error, buf_slice(&why));
+        buf_append_slice(error, buf_slice(&reason));
     } else {
         *out_changed = is_changed;
     }
     lock(c);
-    buf_clear(&c->rejection);
-    buf_append_slice(&c->rejection, buf_slice(&why));
+    buf_clear(&c->reload_error);
+    buf_append_slice(&c->reload_error, buf_slice(&reason));
     unlock(c);
-    buf_deinit(&why);
+    buf_deinit(&reason);
     return err;
 }
 
-bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_why)
+bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_reason)
 {
     lock(c);
-    bool is_rejected = c->rejection.len > 0;
-    buf_append_slice(out_why, buf_slice(&c->rejection));
+    bool is_rejected = c->reload_error.len > 0;
+    buf_append_slice(out_reason, buf_slice(&c->reload_error));
     unlock(c);
     return is_rejected;
 }

@@ -16,7 +16,7 @@
  *             I2  A failed reload changes nothing.
  * Ownership   Counted; connections hold their context and their state.
  * Thread      any: create, reload (one at a time) and connections may be on different threads.
- * Limits      LIMIT_TLS_FILE_BYTES a file; LIMIT_TLS_KEPT_CERTS certificates looked at in a reload.
+ * Limits      LIMIT_TLS_FILE_BYTES a file; LIMIT_TLS_TRACKED_CERTS certificates looked at in a reload.
  * Failure     ERR_* with etcd's (Go's) text appended: "open x: no such file or directory",
  *             "tls: private key does not match public key".
  * See         cli.md 1.3 (security), peer-protocol 2.14; test/unit/tls/context_test.c.
@@ -45,9 +45,9 @@ struct tls_config {
     const char *crl_file; /* server: DER or PEM; serials only, as in etcd */
     bool needs_peer_cert; /* server: also without a CA file (then the system's CAs) */
     bool skips_verify;    /* client: any certificate will do */
-    bool keeps_peers;     /* a reload must verify the certificates of live connections */
-    const char *server_name; /* client: the name to verify instead of the host that is dialled */
-    const char *ciphers;     /* comma list of Go's names, checked before */
+    bool protects_live_peers; /* a reload must verify the certificates of live connections */
+    const char *server_name;  /* client: the name to verify instead of the host that is dialled */
+    const char *ciphers;      /* comma list of Go's names, checked before */
     enum tls_version min_version;
     enum tls_version max_version;
     struct tls_names allowed_cns;   /* of the other side's certificate; one must match */
@@ -64,7 +64,7 @@ void tls_context_unref(struct tls_context *c); /* NULL is allowed */
 /* Common name of its own certificate, appended; nothing when there is none. */
 void tls_context_common_name(struct tls_context *c, struct buf *out);
 /* When its own certificate ends, in seconds since the epoch; 0: there is none. */
-int64_t tls_context_end_s(struct tls_context *c);
+int64_t tls_context_cert_expiry_s(struct tls_context *c);
 /* Returns whether c verifies the other side's certificate. */
 bool tls_context_verifies(struct tls_context *c);
 /* Returns whether certificates meant for `other` may pass c as well.  That is so if c does not verify
@@ -75,10 +75,10 @@ bool tls_context_admits(struct tls_context *c, struct tls_context *other);
 /* Reads the files again.  0: *out_changed says whether they differ and are in use now.  ERR_*: the
  * old ones stay; the same bad contents are told once (then 0, unchanged) unless is_asked, but tried
  * again each time. */
-MUST_USE int tls_context_reload(struct tls_context *c, bool is_asked, bool *out_changed,
+MUST_USE int tls_context_reload(struct tls_context *c, bool is_explicit, bool *out_changed,
                                 struct buf *error);
-/* Returns true, and appends the reason to `out_why`, if the latest reload rejected the files. Any thread. */
-bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_why);
+/* Returns true, and appends the reason to `out_reason`, if the latest reload rejected the files. Any thread. */
+bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_reason);
 
 /* The system's CAs are read once a process, as in Go, by the first handshake that wants them: more
  * than a hundred certificates, which takes 60 ms.  Now instead: for who has no time later. */

@@ -23,10 +23,10 @@ enum {
 };
 
 /* Reads one element with this tag.  out borrows its contents.  False: other tag, or malformed. */
-MUST_USE bool der_read(struct slice *at, uint8_t tag, struct slice *out);
+MUST_USE bool der_read(struct slice *cursor, uint8_t tag, struct slice *out);
 /* Reads a non-negative integer that fits in 63 bits. */
-MUST_USE bool der_number(struct slice *at, int64_t *out);
+MUST_USE bool der_number(struct slice *cursor, int64_t *out);
 /* Reads an object identifier.  out borrows its encoded contents. */
-MUST_USE bool der_oid(struct slice *at, struct slice *out);
+MUST_USE bool der_oid(struct slice *cursor, struct slice *out);
 
 #endif

@@ -6,14 +6,15 @@
 #include <openssl/pem.h>
 
 #include "base/limits.h"
-#include "tls/private.h"
+#include "tls/internal.h"
 
 /* ---- reading ---- */
 
 /* "open /x: no such file or directory", as Go says it. */
 static void read_error(struct env_disk *d, const char *path, int err, struct buf *error)
 {
-    const char *why = err == ERR_TOO_LARGE || d->ops->last_text == NULL ? "" : d->ops->last_text(d);
+    const char *why =
+        err == ERR_TOO_LARGE || d->ops->last_error_text == NULL ? "" : d->ops->last_error_text(d);
     if (why[0] == '\0') {
         why = err_text(err);
     }

@@ -7,11 +7,11 @@
 #include <openssl/x509v3.h>
 
 #include "base/log.h"
-#include "tls/private.h"
+#include "tls/internal.h"
 
 enum { SERIAL_BYTES = 16, YEAR_S = 365 * 24 * 3600 };
 
-static int no_cert(struct buf *error, const char *what)
+static int generation_error(struct buf *error, const char *what)
 {
     buf_printf(error, "cannot make a self-signed certificate: %s: ", what);
     tls_error_text(error);
@@ -132,15 +132,15 @@ static void log_validity(X509 *cert)
     }
 }
 
-static int make(struct env *env, const struct tls_selfcert_options *o, const char *cert_path,
-                const char *key_path, struct buf *error)
+static int generate(struct env *env, const struct tls_selfcert_options *o, const char *cert_path,
+                    const char *key_path, struct buf *error)
 {
     EVP_PKEY *key = EVP_EC_gen("P-521");
     X509 *cert = X509_new();
     int64_t now_s = env->clock->ops->wall_ns(env->clock) / 1000000000;
     int err = 0;
     if (key == NULL || cert == NULL || !fill(cert, key, o, now_s)) {
-        err = no_cert(error, o->dir);
+        err = generation_error(error, o->dir);
     }
     if (err == 0) {
         log_validity(cert);
@@ -168,7 +168,7 @@ int tls_selfcert(struct env *env, const struct tls_selfcert_options *opts, char 
     char *cert_path = env_path_join(opts->dir, "cert.pem");
     char *key_path = env_path_join(opts->dir, "key.pem");
     if (!env_exists(env->disk, cert_path) || !env_exists(env->disk, key_path)) {
-        err = make(env, opts, cert_path, key_path, error);
+        err = generate(env, opts, cert_path, key_path, error);
     }
     if (err != 0) {
         mem_free(cert_path);

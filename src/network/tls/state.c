@@ -6,10 +6,10 @@
 #include <pthread.h>
 
 #include "tls/cipher.h"
-#include "tls/private.h"
+#include "tls/internal.h"
 
 enum {
-    SECURITY_LEVEL = 1, /* of the handshake; certificates are judged by tls_judge */
+    SECURITY_LEVEL = 1, /* of the handshake; certificates are judged by tls_verify_chain */
     RSA_BITS_MIN = 1024,
 };
 
@@ -48,7 +48,7 @@ static int check_pair(X509 *leaf, const EVP_PKEY *key, struct buf *error)
 }
 
 /* etcd starts with a key that no handshake can be made with, and serves nobody. */
-static bool has_signatures(const EVP_PKEY *key, struct buf *error)
+static bool can_sign(const EVP_PKEY *key, struct buf *error)
 {
     char curve[64] = "";
     if (EVP_PKEY_get_base_id(key) == EVP_PKEY_RSA && EVP_PKEY_get_bits(key) < RSA_BITS_MIN) {
@@ -73,7 +73,7 @@ static int use_pair(SSL_CTX *ctx, STACK_OF(X509) * certs, EVP_PKEY *key, struct 
     if (err != 0) {
         return err;
     }
-    if (!has_signatures(key, error)) {
+    if (!can_sign(key, error)) {
         return ERR_INVALID;
     }
     if (SSL_CTX_use_certificate(ctx, leaf) != 1 || SSL_CTX_use_PrivateKey(ctx, key) != 1) {
@@ -174,7 +174,7 @@ static int load_trust(struct tls_state *s, const struct tls_files *f, struct buf
 
 /* ---- security level ---- */
 
-/* Certificates are judged by tls_judge, and our own are shown as they are: whoever looks at them
+/* Certificates are judged by tls_verify_chain, and our own are shown as they are: whoever looks at them
  * judges.  The level holds for all the rest of the handshake. */
 static int on_security(const SSL *ssl, const SSL_CTX *ctx, int op, int bits, int nid, void *other,
                        void *arg)
@@ -184,14 +184,14 @@ static int on_security(const SSL *ssl, const SSL_CTX *ctx, int op, int bits, int
     case SSL_SECOP_EE_KEY:
     case SSL_SECOP_CA_KEY:
     case SSL_SECOP_CA_MD: return 1;
-    default: return s->security(ssl, ctx, op, bits, nid, other, NULL);
+    default: return s->default_security_cb(ssl, ctx, op, bits, nid, other, NULL);
     }
 }
 
 static void set_security(struct tls_state *s)
 {
     SSL_CTX_set_security_level(s->ssl, SECURITY_LEVEL);
-    s->security = SSL_CTX_get_security_callback(s->ssl);
+    s->default_security_cb = SSL_CTX_get_security_callback(s->ssl);
     SSL_CTX_set0_security_ex_data(s->ssl, s);
     SSL_CTX_set_security_callback(s->ssl, on_security);
 }

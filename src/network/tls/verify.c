@@ -7,7 +7,7 @@
 #include <openssl/x509v3.h>
 #include <strings.h>
 
-#include "tls/private.h"
+#include "tls/internal.h"
 
 /* ---- names ---- */
 

@@ -7,7 +7,7 @@
 
 enum { NAME_BYTES_MAX = 64 };
 
-static void say_error(struct cli_ctx *ctx, struct buf *reason);
+static void append_error_line(struct cli_ctx *ctx, struct buf *reason);
 static bool run_help(struct cli_ctx *ctx, int *out_rc);
 
 void cli_init(struct cli_ctx *ctx, const struct cli_app *app)
@@ -32,7 +32,7 @@ size_t cli_name_len(const struct cli_cmd *cmd)
     return strcspn(cmd->use, " ");
 }
 
-void cli_say(const struct cli_app *app, struct buf *out, const char *text)
+void cli_expand(const struct cli_app *app, struct buf *out, const char *text)
 {
     for (; *text != '\0'; text++) {
         if (*text == '@') {
@@ -54,9 +54,9 @@ void cli_path_text(const struct cli_ctx *ctx, size_t depth, struct buf *out)
 
 /* ---- finding the command ---- */
 
-static const struct cli_cmd *own_skipped(const struct cli_app *app, const struct cli_cmd *c)
+static const struct cli_cmd *skip_unavailable(const struct cli_app *app, const struct cli_cmd *c)
 {
-    while (c != NULL && c->use != NULL && c->is_own && app->is_etcd) {
+    while (c != NULL && c->use != NULL && c->is_cairn_only && app->is_etcd) {
         c++;
     }
     return c == NULL || c->use == NULL ? NULL : c;
@@ -64,12 +64,12 @@ static const struct cli_cmd *own_skipped(const struct cli_app *app, const struct
 
 const struct cli_cmd *cli_sub_first(const struct cli_app *app, const struct cli_cmd *cmd)
 {
-    return own_skipped(app, cmd->subs);
+    return skip_unavailable(app, cmd->subs);
 }
 
 const struct cli_cmd *cli_sub_next(const struct cli_app *app, const struct cli_cmd *sub)
 {
-    return own_skipped(app, sub + 1);
+    return skip_unavailable(app, sub + 1);
 }
 
 const struct cli_cmd *cli_sub_find(const struct cli_app *app, const struct cli_cmd *cmd,
@@ -91,7 +91,7 @@ const struct cli_cmd *cli_sub_find(const struct cli_app *app, const struct cli_c
 }
 
 /* True when s is a flag whose value is the next argument. */
-static bool takes_next(const struct cli_ctx *ctx, struct slice s)
+static bool consumes_next_arg(const struct cli_ctx *ctx, struct slice s)
 {
     if (s.len < 2 || s.data[0] != '-' || memchr(s.data, '=', s.len) != NULL) {
         return false;
@@ -104,18 +104,18 @@ static bool takes_next(const struct cli_ctx *ctx, struct slice s)
     } else {
         return false;
     }
-    return f == NULL || !cli_flag_is_alone(f);
+    return f == NULL || !cli_flag_is_boolean(f);
 }
 
 /* Index of the first word that is neither a flag nor a flag's value; count when there is none.
  * A value flag with one argument or none behind it ends the search, as in the reference. */
-static size_t first_word(const struct cli_ctx *ctx, const struct slice *args, size_t count)
+static size_t first_positional(const struct cli_ctx *ctx, const struct slice *args, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         if (slice_equal_cstr(args[i], "--")) {
             break;
         }
-        if (takes_next(ctx, args[i])) {
+        if (consumes_next_arg(ctx, args[i])) {
             if (count - i - 1 <= 1) {
                 break;
             }
@@ -151,23 +151,23 @@ static size_t edit_distance(struct slice a, struct slice b)
     return row[b.len];
 }
 
-size_t cli_distance(struct slice word, struct slice name)
+size_t cli_distance(struct slice typed, struct slice name)
 {
     enum { SHORT = 4 };
-    if (word.len > 1 && (slice_has_prefix(name, word) || slice_has_prefix(word, name))) {
+    if (typed.len > 1 && (slice_has_prefix(name, typed) || slice_has_prefix(typed, name))) {
         return 0;
     }
-    size_t letters = edit_distance(word, name);
-    return name.len <= SHORT && letters > 1 ? CLI_NEAR_MAX + 1 : letters;
+    size_t distance = edit_distance(typed, name);
+    return name.len <= SHORT && distance > 1 ? CLI_SUGGEST_DISTANCE_MAX + 1 : distance;
 }
 
 /* A word of other tools; false: none that is known. */
-static bool suggest_meant(const struct cli_app *app, struct slice word, struct buf *reason)
+static bool suggest_from_table(const struct cli_app *app, struct slice typed, struct buf *reason)
 {
-    for (const struct cli_word *w = app->words; w != NULL && w->word != NULL; w++) {
-        if (slice_equal_cstr(word, w->word)) {
+    for (const struct cli_suggestion *w = app->suggestions; w != NULL && w->typed != NULL; w++) {
+        if (slice_equal_cstr(typed, w->typed)) {
             buf_append_cstr(reason, "\n\nDid you mean this?\n\t");
-            cli_say(app, reason, w->meant);
+            cli_expand(app, reason, w->replacement);
             buf_append_byte(reason, '\n');
             return true;
         }
@@ -175,10 +175,10 @@ static bool suggest_meant(const struct cli_app *app, struct slice word, struct b
     return false;
 }
 
-static void suggest(const struct cli_app *app, struct slice word, struct buf *reason)
+static void suggest(const struct cli_app *app, struct slice typed, struct buf *reason)
 {
     bool is_first = true;
-    if (suggest_meant(app, word, reason)) {
+    if (suggest_from_table(app, typed, reason)) {
         return;
     }
     for (const struct cli_cmd *c = cli_sub_first(app, app->root); c != NULL;
@@ -186,9 +186,9 @@ static void suggest(const struct cli_app *app, struct slice word, struct buf *re
         size_t len = cli_name_len(c);
         struct slice name = slice_make(c->use, len);
         bool is_prefix =
-            len >= word.len && strncasecmp(c->use, (const char *)word.data, word.len) == 0;
+            len >= typed.len && strncasecmp(c->use, (const char *)typed.data, typed.len) == 0;
         if (c->is_hidden || c->is_help ||
-            (!is_prefix && edit_distance(word, name) > CLI_NEAR_MAX)) {
+            (!is_prefix && edit_distance(typed, name) > CLI_SUGGEST_DISTANCE_MAX)) {
             continue;
         }
         buf_append_cstr(reason, is_first ? "\n\nDid you mean this?\n" : "");
@@ -202,7 +202,7 @@ int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct
 {
     memcpy(rest, args, count * sizeof(*args));
     for (;;) {
-        size_t at = first_word(ctx, rest, count);
+        size_t at = first_positional(ctx, rest, count);
         const struct cli_cmd *cmd = cli_cmd_of(ctx);
         const struct cli_cmd *sub = at < count ? cli_sub_find(ctx->app, cmd, rest[at]) : NULL;
         if (sub == NULL || ctx->depth == CLI_DEPTH_MAX) {
@@ -211,9 +211,9 @@ int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct
                 return 0;
             }
             buf_append_cstr(reason, "unknown command ");
-            gotext_quote(reason, rest[at]);
+            gocompat_quote(reason, rest[at]);
             buf_append_cstr(reason, " for ");
-            gotext_quote(reason, slice_cstr(ctx->app->name));
+            gocompat_quote(reason, slice_cstr(ctx->app->name));
             suggest(ctx->app, rest[at], reason);
             return ERR_NOT_FOUND;
         }
@@ -244,9 +244,9 @@ static int check_args(const struct cli_ctx *ctx, struct buf *reason)
     struct buf path = BUF_INIT;
     cli_path_text(ctx, ctx->depth, &path);
     buf_append_cstr(reason, "invalid argument ");
-    gotext_quote(reason, ctx->args[0]);
+    gocompat_quote(reason, ctx->args[0]);
     buf_append_cstr(reason, " for ");
-    gotext_quote(reason, buf_slice(&path));
+    gocompat_quote(reason, buf_slice(&path));
     buf_deinit(&path);
     return ERR_INVALID;
 }
@@ -260,7 +260,7 @@ static int check_sub(const struct cli_ctx *ctx, struct buf *reason)
         return 0;
     }
     buf_append_cstr(reason, "unknown command ");
-    gotext_quote(reason, ctx->args[0]);
+    gocompat_quote(reason, ctx->args[0]);
     buf_append_cstr(reason, " for \"");
     cli_path_text(ctx, ctx->depth, reason);
     buf_append_byte(reason, '"');
@@ -274,7 +274,7 @@ static int check_required(const struct cli_ctx *ctx, struct buf *reason)
         const struct cli_value *v = &ctx->values[i];
         if (v->flag->is_required && !v->is_changed) {
             buf_append_cstr(reason, missing++ == 0 ? "required flag(s) " : ", ");
-            gotext_quote(reason, slice_cstr(v->flag->name));
+            gocompat_quote(reason, slice_cstr(v->flag->name));
         }
     }
     if (missing > 0) {
@@ -283,7 +283,7 @@ static int check_required(const struct cli_ctx *ctx, struct buf *reason)
     return missing > 0 ? ERR_INVALID : 0;
 }
 
-void cli_advise(const struct cli_ctx *ctx, struct buf *out)
+void cli_usage_hint(const struct cli_ctx *ctx, struct buf *out)
 {
     buf_append_cstr(out, "  How it is used: ");
     cli_path_text(ctx, ctx->depth, out);
@@ -291,41 +291,41 @@ void cli_advise(const struct cli_ctx *ctx, struct buf *out)
 }
 
 struct nearest {
-    struct slice word;
+    struct slice typed;
     size_t distance;
     const char *name;
 };
 
-static void look_near(void *arg, const struct cli_flag *f, bool is_inherited)
+static void update_nearest_flag(void *arg, const struct cli_flag *f, bool is_inherited)
 {
     struct nearest *n = arg;
     (void)is_inherited;
-    size_t distance = cli_distance(n->word, slice_cstr(f->name));
+    size_t distance = cli_distance(n->typed, slice_cstr(f->name));
     if (!f->is_hidden && distance < n->distance) {
         n->distance = distance;
         n->name = f->name;
     }
 }
 
-static void say_usage(struct cli_ctx *ctx, struct buf *reason)
+static void append_usage_after_error(struct cli_ctx *ctx, struct buf *reason)
 {
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
-    if (ctx->app->words == NULL || cmd->run == NULL) { /* of a group: its commands */
+    if (ctx->app->suggestions == NULL || cmd->run == NULL) { /* of a group: its commands */
         cli_usage(ctx, &ctx->err);
         buf_append_byte(&ctx->err, '\n');
         if (ctx->app->is_error_repeated) {
-            say_error(ctx, reason);
+            append_error_line(ctx, reason);
         }
         return;
     }
-    struct nearest n = {.word = ctx->unknown_flag, .distance = CLI_NEAR_MAX + 1};
-    if (n.word.len > 0) {
-        cli_each_flag(ctx->path, ctx->depth, look_near, &n);
+    struct nearest n = {.typed = ctx->unknown_flag, .distance = CLI_SUGGEST_DISTANCE_MAX + 1};
+    if (n.typed.len > 0) {
+        cli_each_flag(ctx->path, ctx->depth, update_nearest_flag, &n);
     }
     if (n.name != NULL) {
         buf_printf(&ctx->err, "  Did you mean --%s?\n", n.name);
     }
-    cli_advise(ctx, &ctx->err);
+    cli_usage_hint(ctx, &ctx->err);
 }
 
 bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int *out_rc)
@@ -336,12 +336,12 @@ bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int 
     bool is_run = false;
     *out_rc = 1;
     if (cli_find(ctx, args, count, rest, &rest_count, &reason) != 0) {
-        say_error(ctx, &reason);
+        append_error_line(ctx, &reason);
         if (!ctx->app->root->is_silenced) {
             buf_printf(&ctx->err, "Run '%s --help' for usage.\n", ctx->app->name);
         }
         if (ctx->app->is_error_repeated) {
-            say_error(ctx, &reason);
+            append_error_line(ctx, &reason);
         }
         buf_deinit(&reason);
         return false;
@@ -359,8 +359,8 @@ bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int 
     err = err == 0 ? check_args(ctx, &reason) : err;
     err = err == 0 ? check_required(ctx, &reason) : err;
     if (err != 0) {
-        say_error(ctx, &reason);
-        say_usage(ctx, &reason);
+        append_error_line(ctx, &reason);
+        append_usage_after_error(ctx, &reason);
     } else {
         is_run = !cli_cmd_of(ctx)->is_help || run_help(ctx, out_rc);
     }
@@ -368,7 +368,7 @@ bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int 
     return is_run;
 }
 
-static void say_error(struct cli_ctx *ctx, struct buf *reason)
+static void append_error_line(struct cli_ctx *ctx, struct buf *reason)
 {
     if (!ctx->app->root->is_silenced) {
         buf_append_cstr(&ctx->err, "Error: ");

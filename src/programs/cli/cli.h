@@ -42,7 +42,7 @@ struct cli_flag {
     const char *name;
     char shorthand; /* 0 = none */
     enum cli_type type;
-    const char *def; /* as text; NULL = zero value */
+    const char *default_text; /* as text; NULL = zero value */
     const char *help;
     bool is_required;
     bool is_hidden;
@@ -67,19 +67,19 @@ struct cli_cmd {
     const struct cli_flag *persistent; /* own and handed down */
     const struct cli_cmd *subs;        /* ends with a NULL use */
     int (*run)(struct cli_ctx *ctx);   /* NULL: the command only groups others */
-    const void *row;                   /* of the caller, for run */
+    const void *user_data;             /* of the caller, for run */
     enum cli_args args;
     bool is_hidden;        /* works, but help does not show it */
-    bool is_own;           /* Cairn's own: not there under etcd's names */
+    bool is_cairn_only;    /* Cairn's own: not there under etcd's names */
     bool is_without_flags; /* no "[flags]" in the usage line */
     bool is_help;          /* `help [command]`, handled here */
     bool is_silenced;      /* usage errors print no "Error:" line */
 };
 
 /* What people take for a command, because another tool has it, and what does it here. */
-struct cli_word {
-    const char *word;
-    const char *meant;
+struct cli_suggestion {
+    const char *typed;
+    const char *replacement;
 };
 
 struct cli_group {
@@ -91,11 +91,11 @@ struct cli_app {
     const char *name; /* as help and errors show it: etcdctl, cairnctl, ... */
     const struct cli_cmd *root;
     const struct cli_group *groups; /* ends with a NULL id; NULL = none */
-    const char *help_tail;          /* line behind every help text, or NULL */
+    const char *help_footer;        /* line behind every help text, or NULL */
     const char *env_prefix;         /* "ETCDCTL", or NULL */
     /* Ends with a NULL word.  With it a mistake is answered for people: what may have been meant, not all of the help.
      * NULL: as etcd's tools do. */
-    const struct cli_word *words;
+    const struct cli_suggestion *suggestions;
     bool is_etcd; /* called by etcd's name: commands that are Cairn's own are not there */
     bool is_help_usage_only;   /* etcdutl: help is the usage alone */
     bool is_error_repeated;    /* etcdutl: the error line comes again behind the usage */
@@ -105,7 +105,7 @@ struct cli_app {
 struct cli_value {
     const struct cli_flag *flag;
     bool is_changed;
-    bool is_bool;
+    bool bool_value;
     int64_t number; /* INT, INT64, UINT32, UINT64 (bits), DURATION in ns */
     struct slice text;
     struct slice *list;
@@ -119,7 +119,7 @@ struct cli_ctx {
     struct slice *args;
     size_t arg_count;
     struct slice unknown_flag; /* the name that ended cli_parse; empty: something else did */
-    size_t dash_at;            /* how many arguments came before `--`; SIZE_MAX: there was none */
+    size_t args_before_dash;   /* how many arguments came before `--`; SIZE_MAX: there was none */
     struct cli_value values[CLI_FLAGS_MAX]; /* all flags the command knows */
     size_t value_count;
     struct arena arena;
@@ -158,7 +158,7 @@ char *cli_cstr(struct cli_ctx *ctx, struct slice s);
 MUST_USE int cli_value_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text,
                            struct buf *reason);
 /* The value as Go prints it with %v. */
-void cli_value_show(const struct cli_value *v, struct buf *out);
+void cli_value_format(const struct cli_value *v, struct buf *out);
 
 /* Environment variables PREFIX_FLAG_NAME for the flags that the command inherits (cli.md 2.2).
  * environ: NULL-terminated "NAME=value" list; ignore: names that are no flags but known, NULL
@@ -184,11 +184,11 @@ bool cli_completion(const struct cli_app *app, struct slice shell, struct buf *o
 /* Length of the command's name in use. */
 size_t cli_name_len(const struct cli_cmd *cmd);
 /* "  How it is used: cairnctl get --help" */
-void cli_advise(const struct cli_ctx *ctx, struct buf *out);
-/* Letters between word and name, none when one begins with the other; above CLI_NEAR_MAX: something else is meant. */
-enum { CLI_NEAR_MAX = 2 };
-size_t cli_distance(struct slice word, struct slice name);
+void cli_usage_hint(const struct cli_ctx *ctx, struct buf *out);
+/* Letters between word and name, none when one begins with the other; above CLI_SUGGEST_DISTANCE_MAX: something else is meant. */
+enum { CLI_SUGGEST_DISTANCE_MAX = 2 };
+size_t cli_distance(struct slice typed, struct slice name);
 /* text with '@' replaced by the program's name. */
-void cli_say(const struct cli_app *app, struct buf *out, const char *text);
+void cli_expand(const struct cli_app *app, struct buf *out, const char *text);
 
 #endif

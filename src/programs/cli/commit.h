@@ -10,6 +10,6 @@
 
 /* "Commit: 0123456789ab", with "-dirty" when files had been changed; nothing when it is not known.
  */
-void cmd_commit_line(struct buf *out);
+void cli_commit_line(struct buf *out);
 
 #endif

@@ -9,24 +9,24 @@
 /* ---- walking the tree
  * ----------------------------------------------------------------------------- */
 
-struct place {
+struct cmd_walk {
     const struct cli_app *app;
     const struct cli_cmd *path[CLI_DEPTH_MAX];
     size_t depth;
     struct buf *out;
 };
 
-typedef void (*place_fn)(struct place *p);
+typedef void (*visit_fn)(struct cmd_walk *p);
 
-static const struct cli_cmd *place_cmd(const struct place *p)
+static const struct cli_cmd *current_cmd(const struct cmd_walk *p)
 {
     return p->path[p->depth - 1];
 }
 
-static void walk(struct place *p, place_fn fn)
+static void walk(struct cmd_walk *p, visit_fn fn)
 {
     fn(p);
-    const struct cli_cmd *sub = cli_sub_first(p->app, place_cmd(p));
+    const struct cli_cmd *sub = cli_sub_first(p->app, current_cmd(p));
     for (; sub != NULL && p->depth < CLI_DEPTH_MAX; sub = cli_sub_next(p->app, sub)) {
         if (!sub->is_hidden) {
             p->path[p->depth++] = sub;
@@ -36,7 +36,7 @@ static void walk(struct place *p, place_fn fn)
     }
 }
 
-static void place_name(const struct place *p)
+static void append_cmd_path(const struct cmd_walk *p)
 {
     buf_append_cstr(p->out, p->app->name);
     for (size_t i = 1; i < p->depth; i++) {
@@ -51,9 +51,9 @@ static void append_flag(void *arg, const struct cli_flag *f, bool is_inherited)
 }
 
 /* Sub-commands and flags, blank separated. */
-static void place_words(const struct place *p)
+static void append_candidates(const struct cmd_walk *p)
 {
-    const struct cli_cmd *sub = cli_sub_first(p->app, place_cmd(p));
+    const struct cli_cmd *sub = cli_sub_first(p->app, current_cmd(p));
     for (; sub != NULL; sub = cli_sub_next(p->app, sub)) {
         if (!sub->is_hidden) {
             buf_printf(p->out, " %.*s", (int)cli_name_len(sub), sub->use);
@@ -65,25 +65,25 @@ static void place_words(const struct place *p)
 /* ---- scripts
  * -------------------------------------------------------------------------------------- */
 
-static void shell_known(struct place *p)
+static void bash_path_case(struct cmd_walk *p)
 {
     if (p->depth > 1) {
         buf_append_cstr(p->out, "            \"");
-        place_name(p);
+        append_cmd_path(p);
         buf_append_cstr(p->out, "\") path=\"$path $word\" ;;\n");
     }
 }
 
-static void shell_case(struct place *p)
+static void bash_candidates_case(struct cmd_walk *p)
 {
     buf_append_cstr(p->out, "        \"");
-    place_name(p);
+    append_cmd_path(p);
     buf_append_cstr(p->out, "\") words=\"");
-    place_words(p);
+    append_candidates(p);
     buf_append_cstr(p->out, "\" ;;\n");
 }
 
-static void bash_script(struct place *p)
+static void bash_script(struct cmd_walk *p)
 {
     const char *name = p->app->name;
     buf_printf(p->out,
@@ -91,27 +91,27 @@ static void bash_script(struct place *p)
                "    for ((i = 1; i < COMP_CWORD; i++)); do\n        word=\"${COMP_WORDS[i]}\"\n"
                "        case \"$path $word\" in\n",
                name, name);
-    walk(p, shell_known);
+    walk(p, bash_path_case);
     buf_append_cstr(p->out, "        esac\n    done\n    case \"$path\" in\n");
-    walk(p, shell_case);
+    walk(p, bash_candidates_case);
     buf_printf(p->out,
                "    esac\n    COMPREPLY=($(compgen -W \"$words\" -- \"${COMP_WORDS[COMP_CWORD]}\"))"
                "\n}\ncomplete -o default -F _%s_complete %s\n",
                name, name);
 }
 
-static void fish_line(struct place *p)
+static void fish_line(struct cmd_walk *p)
 {
     buf_printf(p->out, "complete -c %s -n '__%s_at", p->app->name, p->app->name);
     for (size_t i = 1; i < p->depth; i++) {
         buf_printf(p->out, " %.*s", (int)cli_name_len(p->path[i]), p->path[i]->use);
     }
     buf_append_cstr(p->out, "' -a '");
-    place_words(p);
+    append_candidates(p);
     buf_append_cstr(p->out, "'\n");
 }
 
-static void fish_script(struct place *p)
+static void fish_script(struct cmd_walk *p)
 {
     buf_printf(p->out,
                "function __%s_at\n    set -l words (commandline -opc)[2..]\n"
@@ -121,16 +121,16 @@ static void fish_script(struct place *p)
     walk(p, fish_line);
 }
 
-static void powershell_line(struct place *p)
+static void powershell_line(struct cmd_walk *p)
 {
     buf_append_cstr(p->out, "    '");
-    place_name(p);
+    append_cmd_path(p);
     buf_append_cstr(p->out, "' = '");
-    place_words(p);
+    append_candidates(p);
     buf_append_cstr(p->out, "'\n");
 }
 
-static void powershell_script(struct place *p)
+static void powershell_script(struct cmd_walk *p)
 {
     const char *name = p->app->name;
     buf_append_cstr(p->out, "$words = @{\n");
@@ -147,7 +147,7 @@ static void powershell_script(struct place *p)
 
 bool cli_completion(const struct cli_app *app, struct slice shell, struct buf *out)
 {
-    struct place p = {.app = app, .path = {app->root}, .depth = 1, .out = out};
+    struct cmd_walk p = {.app = app, .path = {app->root}, .depth = 1, .out = out};
     if (slice_equal_cstr(shell, "bash")) {
         bash_script(&p);
     } else if (slice_equal_cstr(shell, "zsh")) {
@@ -167,13 +167,13 @@ bool cli_completion(const struct cli_app *app, struct slice shell, struct buf *o
  * ------------------------------------------------------------------------------------- */
 
 /* Text with what roff would take for itself escaped. */
-static void roff(const struct cli_app *app, struct buf *out, const char *text)
+static void append_roff(const struct cli_app *app, struct buf *out, const char *text)
 {
-    struct buf said = BUF_INIT;
-    cli_say(app, &said, text);
+    struct buf expanded = BUF_INIT;
+    cli_expand(app, &expanded, text);
     bool is_line_start = true;
-    for (size_t i = 0; i < said.len; i++) {
-        char c = (char)said.data[i];
+    for (size_t i = 0; i < expanded.len; i++) {
+        char c = (char)expanded.data[i];
         if (is_line_start && (c == '.' || c == '\'')) {
             buf_append_cstr(out, "\\&");
         }
@@ -186,7 +186,7 @@ static void roff(const struct cli_app *app, struct buf *out, const char *text)
         }
         is_line_start = c == '\n';
     }
-    buf_deinit(&said);
+    buf_deinit(&expanded);
 }
 
 static void man_flag(const struct cli_app *app, const struct cli_flag *f, struct buf *out)
@@ -197,12 +197,12 @@ static void man_flag(const struct cli_app *app, const struct cli_flag *f, struct
         buf_printf(out, "\\fB\\-%c\\fR, ", f->shorthand);
     }
     buf_append_cstr(out, "\\fB\\-\\-");
-    roff(app, out, f->name);
-    buf_printf(out, "\\fR \\fI%s\\fR\n", cli_type_word(f));
-    roff(app, out, f->help);
+    append_roff(app, out, f->name);
+    buf_printf(out, "\\fR \\fI%s\\fR\n", cli_type_name(f));
+    append_roff(app, out, f->help);
     if (cli_default_text(f, &def)) {
         buf_append_cstr(out, " (default ");
-        roff(app, out, buf_cstr(&def));
+        append_roff(app, out, buf_cstr(&def));
         buf_append_byte(out, ')');
     }
     buf_append_byte(out, '\n');
@@ -218,9 +218,9 @@ static void man_flags(const struct cli_app *app, const struct cli_flag *f, struc
     }
 }
 
-static void man_command(struct place *p)
+static void man_command(struct cmd_walk *p)
 {
-    const struct cli_cmd *cmd = place_cmd(p);
+    const struct cli_cmd *cmd = current_cmd(p);
     if (p->depth == 1 || (cmd->run == NULL && !cmd->is_help)) {
         return;
     }
@@ -228,20 +228,20 @@ static void man_command(struct place *p)
     for (size_t i = 1; i + 1 < p->depth; i++) {
         struct buf name = BUF_INIT;
         buf_append(&name, p->path[i]->use, cli_name_len(p->path[i]));
-        roff(p->app, p->out, buf_cstr(&name));
+        append_roff(p->app, p->out, buf_cstr(&name));
         buf_append_byte(p->out, ' ');
         buf_deinit(&name);
     }
-    roff(p->app, p->out, cmd->use);
+    append_roff(p->app, p->out, cmd->use);
     buf_append_cstr(p->out, "\n.nf\n");
-    if (cli_is_told_whole(p->path, p->depth)) {
-        roff(p->app, p->out, cmd->brief);
+    if (cli_help_starts_with_brief(p->path, p->depth)) {
+        append_roff(p->app, p->out, cmd->brief);
         buf_append_cstr(p->out, ".\n\n");
     }
-    roff(p->app, p->out, cmd->detail != NULL ? cmd->detail : cmd->brief);
+    append_roff(p->app, p->out, cmd->detail != NULL ? cmd->detail : cmd->brief);
     if (cmd->example != NULL) {
         buf_append_cstr(p->out, "\n\n");
-        roff(p->app, p->out, cmd->example);
+        append_roff(p->app, p->out, cmd->example);
     }
     buf_append_cstr(p->out, "\n.fi\n");
     man_flags(p->app, cmd->flags, p->out);
@@ -252,7 +252,7 @@ static void man_command(struct place *p)
 
 void cli_man_commands(const struct cli_app *app, struct buf *out)
 {
-    struct place p = {.app = app, .path = {app->root}, .depth = 1, .out = out};
+    struct cmd_walk p = {.app = app, .path = {app->root}, .depth = 1, .out = out};
     buf_append_cstr(out, ".SH COMMANDS\n");
     walk(&p, man_command);
 }
@@ -260,11 +260,11 @@ void cli_man_commands(const struct cli_app *app, struct buf *out)
 void cli_man(const struct cli_app *app, const char *intro, struct buf *out)
 {
     buf_printf(out, ".TH %s 1 \"\" Cairn\n.SH NAME\n%s \\- ", app->name, app->name);
-    roff(app, out, app->root->brief);
+    append_roff(app, out, app->root->brief);
     buf_printf(out, "\n.SH SYNOPSIS\n\\fB%s\\fR [\\fIglobal flags\\fR] \\fIcommand\\fR ",
                app->name);
     buf_append_cstr(out, "[\\fIflags\\fR] [\\fIarguments\\fR]\n.SH DESCRIPTION\n");
-    cli_say(app, out, intro); /* already in roff */
+    cli_expand(app, out, intro); /* already in roff */
     buf_append_byte(out, '\n');
     cli_man_commands(app, out);
     buf_append_cstr(out, ".SH GLOBAL FLAGS\n");

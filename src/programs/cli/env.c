@@ -107,10 +107,10 @@ const char *cli_env_apply(struct cli_ctx *ctx, const char *const *environ_list,
     for (; *environ_list != NULL; environ_list++) {
         const char *entry = *environ_list;
         struct slice name = slice_make(entry, strcspn(entry, "="));
-        bool is_ours =
+        bool has_prefix =
             strncmp(entry, ctx->app->env_prefix, prefix_len) == 0 && entry[prefix_len] == '_';
         bool is_empty = entry[name.len] == '\0' || entry[name.len + 1] == '\0';
-        if (is_ours && (is_empty || !env_is_known(ctx, &in, name)) && !is_listed(ignore, name)) {
+        if (has_prefix && (is_empty || !env_is_known(ctx, &in, name)) && !is_listed(ignore, name)) {
             on_unknown(arg, entry);
         }
     }
@@ -125,7 +125,7 @@ void cli_env_dump(const struct cli_ctx *ctx, struct buf *out)
     for (size_t i = 0; i < in.count; i++) {
         env_name(ctx->app, in.flags[i]->name, out);
         buf_append_byte(out, '=');
-        cli_value_show(cli_value(ctx, in.flags[i]->name), out);
+        cli_value_format(cli_value(ctx, in.flags[i]->name), out);
         buf_append_byte(out, '\n');
     }
 }

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/failure.h"
 
-void ctl_fail_init(struct ctl_fail *f)
+void cli_failure_init(struct cli_failure *f)
 {
-    *f = (struct ctl_fail){.text = BUF_INIT, .before = BUF_INIT};
+    *f = (struct cli_failure){.text = BUF_INIT, .preamble = BUF_INIT};
 }
 
-void ctl_fail_deinit(struct ctl_fail *f)
+void cli_failure_deinit(struct cli_failure *f)
 {
     buf_deinit(&f->text);
-    buf_deinit(&f->before);
+    buf_deinit(&f->preamble);
 }
 
-int ctl_fail(struct ctl_fail *f, int rc, const char *fmt, ...)
+int cli_fail(struct cli_failure *f, int rc, const char *fmt, ...)
 {
     va_list ap;
     f->rc = rc;

@@ -8,25 +8,25 @@
 #include "base/buf.h"
 
 enum {
-    CTL_RC_OK = 0,
-    CTL_RC_ERROR = 1,
-    CTL_RC_BAD_CONNECTION = 2,
-    CTL_RC_INVALID_INPUT = 3,
-    CTL_RC_BAD_FEATURE = 4,
-    CTL_RC_INTERRUPTED = 5,
-    CTL_RC_BAD_ARGS = 128,
+    CLI_RC_OK = 0,
+    CLI_RC_ERROR = 1,
+    CLI_RC_BAD_CONNECTION = 2,
+    CLI_RC_INVALID_INPUT = 3,
+    CLI_RC_BAD_FEATURE = 4,
+    CLI_RC_INTERRUPTED = 5,
+    CLI_RC_BAD_ARGS = 128,
 };
 
-struct ctl_fail {
+struct cli_failure {
     int rc;
     struct buf text;
-    struct buf before;
+    struct buf preamble;
     bool is_delayed_del; /* a `del` of a range without --range was seen: caller waits 2 s */
 };
 
-void ctl_fail_init(struct ctl_fail *f);
-void ctl_fail_deinit(struct ctl_fail *f);
+void cli_failure_init(struct cli_failure *f);
+void cli_failure_deinit(struct cli_failure *f);
 /* Sets rc and text; returns rc. */
-PRINTF_LIKE(3, 4) int ctl_fail(struct ctl_fail *f, int rc, const char *fmt, ...);
+PRINTF_LIKE(3, 4) int cli_fail(struct cli_failure *f, int rc, const char *fmt, ...);
 
 #endif

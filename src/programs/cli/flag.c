@@ -59,14 +59,14 @@ const struct cli_flag *cli_flag_find_short(const struct cli_cmd *const *path, si
     return s.found;
 }
 
-bool cli_flag_is_alone(const struct cli_flag *f)
+bool cli_flag_is_boolean(const struct cli_flag *f)
 {
     return f->type == CLI_BOOL;
 }
 
-const char *cli_type_word(const struct cli_flag *f)
+const char *cli_type_name(const struct cli_flag *f)
 {
-    static const char *const words[] = {[CLI_BOOL] = "",
+    static const char *const names[] = {[CLI_BOOL] = "",
                                         [CLI_STRING] = "string",
                                         [CLI_INT] = "int",
                                         [CLI_INT64] = "int",
@@ -74,18 +74,18 @@ const char *cli_type_word(const struct cli_flag *f)
                                         [CLI_UINT32] = "uint32",
                                         [CLI_DURATION] = "duration",
                                         [CLI_STRINGS] = "strings"};
-    return words[f->type];
+    return names[f->type];
 }
 
 bool cli_default_text(const struct cli_flag *f, struct buf *out)
 {
-    if (f->def == NULL) {
+    if (f->default_text == NULL) {
         return false;
     }
     if (f->type == CLI_STRING) {
-        gotext_quote(out, slice_cstr(f->def));
+        gocompat_quote(out, slice_cstr(f->default_text));
     } else {
-        buf_printf(out, f->type == CLI_STRINGS ? "[%s]" : "%s", f->def);
+        buf_printf(out, f->type == CLI_STRINGS ? "[%s]" : "%s", f->default_text);
     }
     return true;
 }
@@ -160,7 +160,7 @@ int cli_value_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text, s
     uint64_t u = 0;
     int err = 0;
     switch (v->flag->type) {
-    case CLI_BOOL: err = text_parse_bool(text, &v->is_bool, reason); break;
+    case CLI_BOOL: err = text_parse_bool(text, &v->bool_value, reason); break;
     case CLI_STRING: v->text = text; break;
     case CLI_INT:
     case CLI_INT64: err = text_parse_i64(text, 0, &v->number, reason); break;
@@ -169,7 +169,7 @@ int cli_value_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text, s
         err = text_parse_u64(text, 0, &u, reason);
         if (err == 0 && v->flag->type == CLI_UINT32 && u > UINT32_MAX) {
             buf_append_cstr(reason, "strconv.ParseUint: parsing ");
-            gotext_quote(reason, text);
+            gocompat_quote(reason, text);
             buf_append_cstr(reason, ": value out of range");
             err = ERR_INVALID;
         }
@@ -184,10 +184,10 @@ int cli_value_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text, s
     return err;
 }
 
-void cli_value_show(const struct cli_value *v, struct buf *out)
+void cli_value_format(const struct cli_value *v, struct buf *out)
 {
     switch (v->flag->type) {
-    case CLI_BOOL: buf_append_cstr(out, v->is_bool ? "true" : "false"); break;
+    case CLI_BOOL: buf_append_cstr(out, v->bool_value ? "true" : "false"); break;
     case CLI_STRING: buf_append_slice(out, v->text); break;
     case CLI_INT:
     case CLI_INT64: buf_printf(out, "%lld", (long long)v->number); break;
@@ -212,9 +212,9 @@ static void value_add(void *arg, const struct cli_flag *f, bool is_inherited)
     ensure(ctx->value_count < CLI_FLAGS_MAX);
     struct cli_value *v = &ctx->values[ctx->value_count++];
     *v = (struct cli_value){.flag = f};
-    if (f->def != NULL) {
+    if (f->default_text != NULL) {
         struct buf reason = BUF_INIT;
-        int err = cli_value_set(ctx, v, slice_cstr(f->def), &reason);
+        int err = cli_value_set(ctx, v, slice_cstr(f->default_text), &reason);
         ensure(err == 0);
         buf_deinit(&reason);
         v->is_changed = false;
@@ -249,7 +249,7 @@ const struct cli_value *cli_value(const struct cli_ctx *ctx, const char *name)
 
 bool cli_bool(const struct cli_ctx *ctx, const char *name)
 {
-    return cli_value(ctx, name)->is_bool;
+    return cli_value(ctx, name)->bool_value;
 }
 
 int64_t cli_number(const struct cli_ctx *ctx, const char *name)
@@ -277,22 +277,22 @@ char *cli_cstr(struct cli_ctx *ctx, struct slice s)
 static int set_from_arg(struct cli_ctx *ctx, const struct cli_flag *f, struct slice text,
                         struct buf *reason)
 {
-    struct buf why = BUF_INIT;
+    struct buf cause = BUF_INIT;
     struct buf name = BUF_INIT;
-    int err = cli_value_set(ctx, value_of(ctx, f), text, &why);
+    int err = cli_value_set(ctx, value_of(ctx, f), text, &cause);
     if (err != 0) {
         if (f->shorthand != 0) {
             buf_printf(&name, "-%c, ", f->shorthand);
         }
         buf_printf(&name, "--%s", f->name);
         buf_append_cstr(reason, "invalid argument ");
-        gotext_quote(reason, text);
+        gocompat_quote(reason, text);
         buf_append_cstr(reason, " for ");
-        gotext_quote(reason, buf_slice(&name));
+        gocompat_quote(reason, buf_slice(&name));
         buf_append_cstr(reason, " flag: ");
-        buf_append_slice(reason, buf_slice(&why));
+        buf_append_slice(reason, buf_slice(&cause));
     }
-    buf_deinit(&why);
+    buf_deinit(&cause);
     buf_deinit(&name);
     return err;
 }
@@ -320,7 +320,7 @@ static int parse_long(struct cli_ctx *ctx, const struct slice *args, size_t coun
         buf_append_slice(reason, name);
         return ERR_INVALID;
     }
-    if (equals == NULL && cli_flag_is_alone(f)) {
+    if (equals == NULL && cli_flag_is_boolean(f)) {
         value = SLICE_LIT("true");
     } else if (equals == NULL) {
         if (*at + 1 >= count) {
@@ -356,7 +356,7 @@ static int parse_short(struct cli_ctx *ctx, const struct slice *args, size_t cou
         }
         if (rest.len > 2 && rest.data[1] == '=') {
             value = slice_skip(rest, 2);
-        } else if (cli_flag_is_alone(f)) {
+        } else if (cli_flag_is_boolean(f)) {
             value = SLICE_LIT("true");
             used = 1;
         } else if (rest.len > 1) {
@@ -380,7 +380,7 @@ int cli_values_parse(struct cli_ctx *ctx, const struct slice *args, size_t count
 {
     ctx->args = arena_alloc(&ctx->arena, (count + 1) * sizeof(*ctx->args));
     ctx->arg_count = 0;
-    ctx->dash_at = SIZE_MAX;
+    ctx->args_before_dash = SIZE_MAX;
     for (size_t i = 0; i < count; i++) {
         int err = 0;
         if (args[i].len < 2 || args[i].data[0] != '-') {
@@ -390,7 +390,7 @@ int cli_values_parse(struct cli_ctx *ctx, const struct slice *args, size_t count
         } else if (args[i].len > 2) {
             err = parse_long(ctx, args, count, &i, reason);
         } else {
-            ctx->dash_at = ctx->arg_count;
+            ctx->args_before_dash = ctx->arg_count;
             memcpy(ctx->args + ctx->arg_count, args + i + 1, (count - i - 1) * sizeof(*args));
             ctx->arg_count += count - i - 1;
             break;

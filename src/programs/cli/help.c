@@ -23,16 +23,16 @@ size_t cli_flags_sort(const struct cli_flag **flags, size_t count)
     return count;
 }
 
-static void flag_left(const struct cli_flag *f, struct buf *out)
+static void append_flag_synopsis(const struct cli_flag *f, struct buf *out)
 {
     if (f->shorthand != 0) {
         buf_printf(out, "  -%c, --%s", f->shorthand, f->name);
     } else {
         buf_printf(out, "      --%s", f->name);
     }
-    const char *word = cli_type_word(f);
-    if (word[0] != '\0') {
-        buf_printf(out, " %s", word);
+    const char *type_name = cli_type_name(f);
+    if (type_name[0] != '\0') {
+        buf_printf(out, " %s", type_name);
     }
 }
 
@@ -43,14 +43,14 @@ void cli_flag_table(const struct cli_flag *const *flags, size_t count, const str
     size_t width = 0;
     for (size_t i = 0; i < count; i++) {
         buf_clear(&line);
-        flag_left(flags[i], &line);
+        append_flag_synopsis(flags[i], &line);
         width = line.len > width ? line.len : width;
     }
     for (size_t i = 0; i < count; i++) {
         buf_clear(&line);
-        flag_left(flags[i], &line);
+        append_flag_synopsis(flags[i], &line);
         buf_printf(out, "%-*s   ", (int)width, buf_cstr(&line));
-        cli_say(app, out, flags[i]->help);
+        cli_expand(app, out, flags[i]->help);
         buf_clear(&line);
         if (cli_default_text(flags[i], &line)) {
             buf_printf(out, " (default %s)", buf_cstr(&line));
@@ -140,7 +140,7 @@ static void usage_commands(const struct cli_app *app, const struct cli_cmd *cmd,
         }
         size_t n = cli_name_len(c);
         buf_printf(out, "\n  %.*s%*s ", (int)n, c->use, (int)(width - n), "");
-        cli_say(app, out, c->brief);
+        cli_expand(app, out, c->brief);
     }
 }
 
@@ -173,7 +173,7 @@ void cli_usage(const struct cli_ctx *ctx, struct buf *out)
     }
     if (cmd->example != NULL) {
         buf_append_cstr(out, "\n\nExamples:\n");
-        cli_say(app, out, cmd->example);
+        cli_expand(app, out, cmd->example);
     }
     if (cmd->subs != NULL && ctx->depth == 1 && app->groups != NULL) {
         for (const struct cli_group *g = app->groups; g->id != NULL; g++) {
@@ -204,30 +204,30 @@ void cli_usage(const struct cli_ctx *ctx, struct buf *out)
     buf_append_byte(out, '\n');
 }
 
-bool cli_is_told_whole(const struct cli_cmd *const *path, size_t depth)
+bool cli_help_starts_with_brief(const struct cli_cmd *const *path, size_t depth)
 {
     const struct cli_cmd *cmd = path[depth - 1];
-    bool is_own = false;
+    bool is_cairn_only = false;
     for (size_t i = 0; i < depth; i++) {
-        is_own = is_own || path[i]->is_own;
+        is_cairn_only = is_cairn_only || path[i]->is_cairn_only;
     }
-    return is_own && cmd->subs == NULL && cmd->detail != NULL;
+    return is_cairn_only && cmd->subs == NULL && cmd->detail != NULL;
 }
 
 void cli_help(const struct cli_ctx *ctx, struct buf *out)
 {
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
-    if (cli_is_told_whole(ctx->path, ctx->depth)) {
-        cli_say(ctx->app, out, cmd->brief);
+    if (cli_help_starts_with_brief(ctx->path, ctx->depth)) {
+        cli_expand(ctx->app, out, cmd->brief);
         buf_append_cstr(out, ".\n\n");
     }
     if (!ctx->app->is_help_usage_only) {
-        cli_say(ctx->app, out, cmd->detail != NULL ? cmd->detail : cmd->brief);
+        cli_expand(ctx->app, out, cmd->detail != NULL ? cmd->detail : cmd->brief);
         buf_append_cstr(out, "\n\n");
     }
     cli_usage(ctx, out);
-    if (ctx->app->help_tail != NULL) {
-        cli_say(ctx->app, out, ctx->app->help_tail);
+    if (ctx->app->help_footer != NULL) {
+        cli_expand(ctx->app, out, ctx->app->help_footer);
         buf_append_byte(out, '\n');
     }
 }

@@ -38,10 +38,10 @@ MUST_USE int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t coun
                       struct slice *rest, size_t *rest_count, struct buf *reason);
 /* The command is Cairn's own: its help says what it does (brief) before how (detail). Those of etcd
  * have etcd's layout. */
-bool cli_is_told_whole(const struct cli_cmd *const *path, size_t depth);
+bool cli_help_starts_with_brief(const struct cli_cmd *const *path, size_t depth);
 /* True when name, of f's own type, means "alone it is a value" (booleans). */
-bool cli_flag_is_alone(const struct cli_flag *f);
-const char *cli_type_word(const struct cli_flag *f);
+bool cli_flag_is_boolean(const struct cli_flag *f);
+const char *cli_type_name(const struct cli_flag *f);
 /* f's default when it is not the zero value, as help shows it; false: nothing to show. */
 bool cli_default_text(const struct cli_flag *f, struct buf *out);
 

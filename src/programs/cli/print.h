@@ -32,10 +32,10 @@ enum print_format { PRINT_SIMPLE, PRINT_JSON, PRINT_FIELDS, PRINT_TABLE, PRINT_P
 struct printer {
     enum print_format format;
     bool is_hex;
-    bool is_value_only; /* get --print-value-only */
-    bool is_for_people; /* at a terminal, under our own names: tables that fit it */
+    bool is_value_only;  /* get --print-value-only */
+    bool is_interactive; /* at a terminal, under our own names: tables that fit it */
     bool
-        has_free_hand; /* the same, and nobody asked for a format: simple becomes a table if it can */
+        is_default_format; /* the same, and nobody asked for a format: simple becomes a table if it can */
     struct buf *out;
     struct buf *err; /* `endpoint health` alone writes there */
 };
@@ -63,8 +63,8 @@ MUST_USE int print_member_add(struct printer *p, struct slice raw,
 void print_member_settings(struct buf *out, const Etcdserverpb__MemberAddResponse *r,
                            struct slice name, struct slice peer_urls);
 /* what: "removed from", "updated in", "promoted in". */
-MUST_USE int print_member_change(struct printer *p, struct slice raw, uint64_t id, const char *what,
-                                 const ProtobufCMessage *r);
+MUST_USE int print_member_change(struct printer *p, struct slice raw, uint64_t id,
+                                 const char *action, const ProtobufCMessage *r);
 
 struct print_health {
     const char *endpoint;
@@ -88,7 +88,7 @@ MUST_USE int print_alarm(struct printer *p, struct slice raw, const Etcdserverpb
 MUST_USE int print_move_leader(struct printer *p, struct slice raw, uint64_t from, uint64_t to,
                                const Etcdserverpb__MoveLeaderResponse *r);
 /* what: "validate", "enable", "cancel". */
-MUST_USE int print_downgrade(struct printer *p, struct slice raw, const char *what,
+MUST_USE int print_downgrade(struct printer *p, struct slice raw, const char *action,
                              const Etcdserverpb__DowngradeResponse *r);
 
 /* A lease's id in hex; as Go has it, a signed number in 16 characters. */
@@ -105,7 +105,7 @@ MUST_USE int print_lease_list(struct printer *p, const Etcdserverpb__LeaseLeases
 
 /* Answers that are a header and a sentence: user and role changes.  sentence is simple's line. */
 MUST_USE int print_change(struct printer *p, struct slice raw, const ProtobufCMessage *r,
-                          const Etcdserverpb__ResponseHeader *header, const char *sentence);
+                          const Etcdserverpb__ResponseHeader *header, const char *simple_text);
 MUST_USE int print_auth_status(struct printer *p, struct slice raw,
                                const Etcdserverpb__AuthStatusResponse *r);
 MUST_USE int print_user_get(struct printer *p, struct slice raw, const char *user,

@@ -21,7 +21,7 @@ static int json_line(struct printer *p, const ProtobufCMessage *m)
 }
 
 int print_change(struct printer *p, struct slice raw, const ProtobufCMessage *r,
-                 const Etcdserverpb__ResponseHeader *header, const char *sentence)
+                 const Etcdserverpb__ResponseHeader *header, const char *simple_text)
 {
     switch (p->format) {
     case PRINT_PROTOBUF: return print_raw(p, raw);
@@ -30,13 +30,13 @@ int print_change(struct printer *p, struct slice raw, const ProtobufCMessage *r,
     case PRINT_FIELDS: print_field_pb_header(p, header); return 0;
     case PRINT_SIMPLE: break;
     }
-    buf_append_cstr(p->out, sentence);
+    buf_append_cstr(p->out, simple_text);
     buf_append_byte(p->out, '\n');
     return 0;
 }
 
 /* The formats of an answer that has neither fields nor a table, but for the simple one. */
-static int print_no_text(struct printer *p, struct slice raw, const ProtobufCMessage *r)
+static int print_json_or_protobuf(struct printer *p, struct slice raw, const ProtobufCMessage *r)
 {
     switch (p->format) {
     case PRINT_PROTOBUF: return print_raw(p, raw);
@@ -52,7 +52,7 @@ int print_auth_status(struct printer *p, struct slice raw,
                       const Etcdserverpb__AuthStatusResponse *r)
 {
     if (p->format != PRINT_SIMPLE) {
-        return print_no_text(p, raw, &r->base);
+        return print_json_or_protobuf(p, raw, &r->base);
     }
     buf_printf(p->out, "Authentication Status: %s\nAuthRevision: %" PRIu64 "\n",
                r->enabled ? "true" : "false", r->authrevision);
@@ -63,7 +63,7 @@ int print_user_get(struct printer *p, struct slice raw, const char *user,
                    const Etcdserverpb__AuthUserGetResponse *r)
 {
     if (p->format != PRINT_SIMPLE) {
-        return print_no_text(p, raw, &r->base);
+        return print_json_or_protobuf(p, raw, &r->base);
     }
     buf_printf(p->out, "User: %s\nRoles:", user);
     for (size_t i = 0; i < r->n_roles; i++) {
@@ -77,7 +77,7 @@ int print_user_list(struct printer *p, struct slice raw,
                     const Etcdserverpb__AuthUserListResponse *r)
 {
     if (p->format != PRINT_SIMPLE) {
-        return print_no_text(p, raw, &r->base);
+        return print_json_or_protobuf(p, raw, &r->base);
     }
     for (size_t i = 0; i < r->n_users; i++) {
         buf_printf(p->out, "%s\n", r->users[i]);
@@ -174,7 +174,7 @@ int print_role_list(struct printer *p, struct slice raw,
         buf_append_cstr(p->out, "\"Roles\" :");
         for (size_t i = 0; i < r->n_roles; i++) {
             buf_append_byte(p->out, ' ');
-            gotext_quote(p->out, slice_cstr(r->roles[i]));
+            gocompat_quote(p->out, slice_cstr(r->roles[i]));
         }
         buf_append_byte(p->out, '\n');
         return 0;
@@ -300,7 +300,7 @@ static void json_time_to_live(struct buf *out, const Etcdserverpb__LeaseTimeToLi
                r->id, r->ttl, r->grantedttl);
     for (size_t i = 0; i < r->n_keys; i++) {
         buf_append_cstr(out, i > 0 ? ",\"" : "[\"");
-        base64_put(out, wire_pb_slice(r->keys[i]), BASE64_STD);
+        base64_encode(out, wire_pb_slice(r->keys[i]), BASE64_STD);
         buf_append_byte(out, '"');
     }
     buf_append_cstr(out, r->n_keys > 0 ? "]}\n" : "null}\n");

@@ -15,10 +15,10 @@ typedef Etcdserverpb__Member member;
 /* ---- members
  * ------------------------------------------------------------------------------------- */
 
-static void join(struct buf *out, char *const *list, size_t count, const char *with)
+static void join(struct buf *out, char *const *list, size_t count, const char *separator)
 {
     for (size_t i = 0; i < count; i++) {
-        buf_append_cstr(out, i > 0 ? with : "");
+        buf_append_cstr(out, i > 0 ? separator : "");
         buf_append_cstr(out, list[i]);
     }
 }
@@ -117,14 +117,14 @@ static int json_members(struct printer *p, const ProtobufCMessage *m,
     return 0;
 }
 
-static bool is_drawn(const struct printer *p)
+static bool uses_table_format(const struct printer *p)
 {
-    return p->format == PRINT_TABLE || (p->format == PRINT_SIMPLE && p->has_free_hand);
+    return p->format == PRINT_TABLE || (p->format == PRINT_SIMPLE && p->is_default_format);
 }
 
 static int table_or_simple(struct printer *p, struct print_table *t)
 {
-    if (is_drawn(p)) {
+    if (uses_table_format(p)) {
         print_table_draw(t, p->out);
     } else {
         print_table_simple(t, p->out);
@@ -161,11 +161,11 @@ void print_member_settings(struct buf *out, const Etcdserverpb__MemberAddRespons
         }
     }
     buf_append_cstr(out, "ETCD_NAME=");
-    gotext_quote(out, name);
+    gocompat_quote(out, name);
     buf_append_cstr(out, "\nETCD_INITIAL_CLUSTER=");
-    gotext_quote(out, buf_slice(&cluster));
+    gocompat_quote(out, buf_slice(&cluster));
     buf_append_cstr(out, "\nETCD_INITIAL_ADVERTISE_PEER_URLS=");
-    gotext_quote(out, peer_urls);
+    gocompat_quote(out, peer_urls);
     buf_append_cstr(out, "\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n");
     buf_deinit(&cluster);
 }
@@ -191,7 +191,7 @@ int print_member_add(struct printer *p, struct slice raw, const Etcdserverpb__Me
     return 0;
 }
 
-int print_member_change(struct printer *p, struct slice raw, uint64_t id, const char *what,
+int print_member_change(struct printer *p, struct slice raw, uint64_t id, const char *action,
                         const ProtobufCMessage *m)
 {
     /* Remove, update and promote answer with the same fields. */
@@ -203,7 +203,7 @@ int print_member_change(struct printer *p, struct slice raw, uint64_t id, const 
     case PRINT_TABLE: return ERR_UNSUPPORTED;
     case PRINT_SIMPLE: break;
     }
-    buf_printf(p->out, "Member %16" PRIx64 " %s cluster %16" PRIx64 "\n", id, what,
+    buf_printf(p->out, "Member %16" PRIx64 " %s cluster %16" PRIx64 "\n", id, action,
                r->header == NULL ? 0 : r->header->cluster_id);
     return 0;
 }
@@ -317,10 +317,10 @@ static void status_row(struct print_table *t, size_t i, const struct print_statu
     buf_printf(print_cell(t, i, 1), "%" PRIx64, member_id);
     buf_append_cstr(print_cell(t, i, 2), s->version);
     buf_append_cstr(print_cell(t, i, 3), s->storageversion);
-    gotext_size(print_cell(t, i, 4), (uint64_t)s->dbsize);
-    gotext_size(print_cell(t, i, 5), (uint64_t)s->dbsizeinuse);
+    gocompat_size(print_cell(t, i, 4), (uint64_t)s->dbsize);
+    gocompat_size(print_cell(t, i, 5), (uint64_t)s->dbsizeinuse);
     buf_printf(print_cell(t, i, 6), "%d%%", status_percent_free(s));
-    gotext_size(print_cell(t, i, 7), (uint64_t)s->dbsizequota);
+    gocompat_size(print_cell(t, i, 7), (uint64_t)s->dbsizequota);
     buf_append_cstr(print_cell(t, i, 8), s->leader == member_id ? "true" : "false");
     buf_append_cstr(print_cell(t, i, 9), s->islearner ? "true" : "false");
     buf_printf(print_cell(t, i, 10), "%" PRIu64, s->raftterm);
@@ -357,7 +357,7 @@ static void status_fields(struct printer *p, const struct print_status *row)
 }
 
 /* What a person looks for, in less than 120 columns. */
-static int status_for_people(struct printer *p, const struct print_status *rows, size_t n)
+static int print_compact_status(struct printer *p, const struct print_status *rows, size_t n)
 {
     static const char *const headings[] = {"ENDPOINT", "ID",    "ROLE", "VERSION", "SIZE",
                                            "IN USE",   "QUOTA", "TERM", "APPLIED", "NOTES"};
@@ -374,9 +374,9 @@ static int status_for_people(struct printer *p, const struct print_status *rows,
                                               : s->leader == member_id ? "leader"
                                                                        : "follower");
         buf_append_cstr(print_cell(&t, i, 3), s->version);
-        gotext_size(print_cell(&t, i, 4), (uint64_t)s->dbsize);
-        gotext_size(print_cell(&t, i, 5), (uint64_t)s->dbsizeinuse);
-        gotext_size(print_cell(&t, i, 6), (uint64_t)s->dbsizequota);
+        gocompat_size(print_cell(&t, i, 4), (uint64_t)s->dbsize);
+        gocompat_size(print_cell(&t, i, 5), (uint64_t)s->dbsizeinuse);
+        gocompat_size(print_cell(&t, i, 6), (uint64_t)s->dbsizequota);
         buf_printf(print_cell(&t, i, 7), "%" PRIu64, s->raftterm);
         buf_printf(print_cell(&t, i, 8), "%" PRIu64, s->raftappliedindex);
         join(notes, s->errors, s->n_errors, ", ");
@@ -420,8 +420,8 @@ int print_endpoint_status(struct printer *p, const struct print_status *rows, si
         buf_append_cstr(p->out, p->format != PRINT_JSON ? "" : n > 0 ? "]\n" : "null\n");
         return 0;
     }
-    if (is_drawn(p) && p->is_for_people) {
-        return status_for_people(p, rows, n);
+    if (uses_table_format(p) && p->is_interactive) {
+        return print_compact_status(p, rows, n);
     }
     print_table_init(&t, headings, ARRAY_LEN(headings), n);
     for (size_t i = 0; i < n; i++) {
@@ -464,19 +464,19 @@ int print_endpoint_hashkv(struct printer *p, const struct print_hashkv *rows, si
 /* ---- maintenance
  * --------------------------------------------------------------------------------- */
 
-static const char *alarm_name(int32_t alarm, char *room, size_t size)
+static const char *alarm_name(int32_t alarm, char *scratch, size_t size)
 {
     static const char *const names[] = {"NONE", "NOSPACE", "CORRUPT"};
     if (alarm >= 0 && (size_t)alarm < ARRAY_LEN(names)) {
         return names[alarm];
     }
-    (void)snprintf(room, size, "%" PRId32, alarm);
-    return room;
+    (void)snprintf(scratch, size, "%" PRId32, alarm);
+    return scratch;
 }
 
 int print_alarm(struct printer *p, struct slice raw, const Etcdserverpb__AlarmResponse *r)
 {
-    char room[16];
+    char scratch[16];
     if (p->format == PRINT_TABLE) {
         return ERR_UNSUPPORTED;
     }
@@ -493,7 +493,7 @@ int print_alarm(struct printer *p, struct slice raw, const Etcdserverpb__AlarmRe
     }
     for (size_t i = 0; i < r->n_alarms; i++) {
         const Etcdserverpb__AlarmMember *a = r->alarms[i];
-        const char *name = alarm_name((int32_t)a->alarm, room, sizeof(room));
+        const char *name = alarm_name((int32_t)a->alarm, scratch, sizeof(scratch));
         if (p->format == PRINT_FIELDS) {
             print_field_id(p, "MemberID", a->memberid, false);
             print_field_bare(p->out, "AlarmType", name);
@@ -506,15 +506,15 @@ int print_alarm(struct printer *p, struct slice raw, const Etcdserverpb__AlarmRe
 }
 
 /* Answers that fields and table do not know. */
-static int plain_answer(struct printer *p, struct slice raw, const ProtobufCMessage *m,
-                        const char *sentence)
+static int print_plain_response(struct printer *p, struct slice raw, const ProtobufCMessage *m,
+                                const char *simple_text)
 {
     switch (p->format) {
     case PRINT_PROTOBUF: return print_raw(p, raw);
     case PRINT_FIELDS:
     case PRINT_TABLE: return ERR_UNSUPPORTED;
     case PRINT_JSON: print_json_message(p->out, m); break;
-    case PRINT_SIMPLE: buf_append_cstr(p->out, sentence); break;
+    case PRINT_SIMPLE: buf_append_cstr(p->out, simple_text); break;
     }
     buf_append_byte(p->out, '\n');
     return 0;
@@ -525,17 +525,17 @@ int print_move_leader(struct printer *p, struct slice raw, uint64_t from, uint64
 {
     struct buf line = BUF_INIT;
     buf_printf(&line, "Leadership transferred from %" PRIx64 " to %" PRIx64, from, to);
-    int err = plain_answer(p, raw, &r->base, buf_cstr(&line));
+    int err = print_plain_response(p, raw, &r->base, buf_cstr(&line));
     buf_deinit(&line);
     return err;
 }
 
-int print_downgrade(struct printer *p, struct slice raw, const char *what,
+int print_downgrade(struct printer *p, struct slice raw, const char *action,
                     const Etcdserverpb__DowngradeResponse *r)
 {
     struct buf line = BUF_INIT;
-    buf_printf(&line, "Downgrade %s success, cluster version %s", what, r->version);
-    int err = plain_answer(p, raw, &r->base, buf_cstr(&line));
+    buf_printf(&line, "Downgrade %s success, cluster version %s", action, r->version);
+    int err = print_plain_response(p, raw, &r->base, buf_cstr(&line));
     buf_deinit(&line);
     return err;
 }
@@ -577,7 +577,7 @@ int print_db_status(struct printer *p, const struct print_db_status *s)
     buf_printf(print_cell(&t, 0, 0), "%" PRIx32, s->hash);
     buf_printf(print_cell(&t, 0, 1), "%" PRId64, s->revision);
     buf_printf(print_cell(&t, 0, 2), "%" PRId64, s->total_key);
-    gotext_size(print_cell(&t, 0, 3), (uint64_t)s->total_size);
+    gocompat_size(print_cell(&t, 0, 3), (uint64_t)s->total_size);
     if (s->version != NULL) {
         buf_append_cstr(print_cell(&t, 0, 4), s->version);
     }

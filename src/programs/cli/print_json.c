@@ -86,7 +86,7 @@ static void json_value(struct buf *out, const ProtobufCFieldDescriptor *f, const
         break;
     case PROTOBUF_C_TYPE_BYTES:
         buf_append_byte(out, '"');
-        base64_put(out, wire_pb_slice(*(const ProtobufCBinaryData *)at), BASE64_STD);
+        base64_encode(out, wire_pb_slice(*(const ProtobufCBinaryData *)at), BASE64_STD);
         buf_append_byte(out, '"');
         break;
     case PROTOBUF_C_TYPE_MESSAGE:
@@ -121,7 +121,7 @@ static size_t value_size(ProtobufCType type)
     return 0;
 }
 
-static bool is_left_out(const ProtobufCFieldDescriptor *f, const void *at)
+static bool is_omitted(const ProtobufCFieldDescriptor *f, const void *at)
 {
     static const uint8_t zero[8];
     if (f->type == PROTOBUF_C_TYPE_STRING) {
@@ -160,7 +160,7 @@ void print_json_message(struct buf *out, const ProtobufCMessage *m)
                 print_json_name(out, &is_first, f->name);
                 json_list(out, f, *(const uint8_t *const *)(const void *)at, count);
             }
-        } else if (!is_left_out(f, at)) {
+        } else if (!is_omitted(f, at)) {
             print_json_name(out, &is_first, f->name);
             json_value(out, f, at);
         }

@@ -147,7 +147,7 @@ static void json_bytes(struct buf *out, bool *is_first, const char *name, struct
     if (s.len > 0) {
         print_json_name(out, is_first, name);
         buf_append_byte(out, '"');
-        base64_put(out, s, BASE64_STD);
+        base64_encode(out, s, BASE64_STD);
         buf_append_byte(out, '"');
     }
 }

@@ -31,14 +31,14 @@ static size_t column_width(const struct print_table *t, size_t column)
 {
     size_t width = strlen(t->headings[column]);
     for (size_t row = 0; row < t->rows; row++) {
-        size_t n = text_width(gotext_trim(buf_slice(&t->cells[row * t->columns + column])));
+        size_t n = text_width(gocompat_trim(buf_slice(&t->cells[row * t->columns + column])));
         width = n > width ? n : width;
     }
     return width;
 }
 
-static void rule(const struct print_table *t, const char *left, const char *middle,
-                 const char *right, struct buf *out)
+static void draw_rule(const struct print_table *t, const char *left, const char *middle,
+                      const char *right, struct buf *out)
 {
     buf_append_cstr(out, left);
     for (size_t c = 0; c < t->columns; c++) {
@@ -51,7 +51,7 @@ static void rule(const struct print_table *t, const char *left, const char *midd
     buf_append_byte(out, '\n');
 }
 
-static void cell(struct slice text, size_t left, size_t right, struct buf *out)
+static void draw_cell(struct slice text, size_t left, size_t right, struct buf *out)
 {
     buf_printf(out, "%*s", (int)left + 1, "");
     buf_append_slice(out, text);
@@ -60,26 +60,26 @@ static void cell(struct slice text, size_t left, size_t right, struct buf *out)
 
 void print_table_draw(const struct print_table *t, struct buf *out)
 {
-    rule(t, "\u250c", "\u252c", "\u2510", out);
+    draw_rule(t, "\u250c", "\u252c", "\u2510", out);
     buf_append_cstr(out, "\u2502");
     for (size_t c = 0; c < t->columns; c++) {
         struct slice heading = slice_cstr(t->headings[c]);
         size_t blank = column_width(t, c) - heading.len;
-        cell(heading, blank / 2, blank - blank / 2, out);
+        draw_cell(heading, blank / 2, blank - blank / 2, out);
     }
     buf_append_byte(out, '\n');
     if (t->rows > 0) {
-        rule(t, "\u251c", "\u253c", "\u2524", out);
+        draw_rule(t, "\u251c", "\u253c", "\u2524", out);
     }
     for (size_t row = 0; row < t->rows; row++) {
         buf_append_cstr(out, "\u2502");
         for (size_t c = 0; c < t->columns; c++) {
-            struct slice text = gotext_trim(buf_slice(&t->cells[row * t->columns + c]));
-            cell(text, column_width(t, c) - text_width(text), 0, out);
+            struct slice text = gocompat_trim(buf_slice(&t->cells[row * t->columns + c]));
+            draw_cell(text, column_width(t, c) - text_width(text), 0, out);
         }
         buf_append_byte(out, '\n');
     }
-    rule(t, "\u2514", "\u2534", "\u2518", out);
+    draw_rule(t, "\u2514", "\u2534", "\u2518", out);
 }
 
 void print_table_simple(const struct print_table *t, struct buf *out)

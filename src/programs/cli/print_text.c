@@ -19,7 +19,7 @@ void text_quote_rune(struct buf *out, uint32_t rune)
     struct buf bytes = BUF_INIT;
     struct buf quoted = BUF_INIT;
     buf_append_rune(&bytes, rune);
-    gotext_quote(&quoted, buf_slice(&bytes));
+    gocompat_quote(&quoted, buf_slice(&bytes));
     /* The same escapes between other quotes. */
     buf_append_byte(out, '\'');
     if (rune == '"') {
@@ -56,9 +56,9 @@ size_t text_width(struct slice s)
 
 int text_parse_i64(struct slice s, int base, int64_t *out, struct buf *reason)
 {
-    int err = gotext_parse_int(s, base, 64, out);
+    int err = gocompat_parse_int(s, base, 64, out);
     if (err != 0) {
-        gotext_num_error(reason, "ParseInt", s, err);
+        gocompat_num_error(reason, "ParseInt", s, err);
         return ERR_INVALID;
     }
     return 0;
@@ -66,9 +66,9 @@ int text_parse_i64(struct slice s, int base, int64_t *out, struct buf *reason)
 
 int text_parse_u64(struct slice s, int base, uint64_t *out, struct buf *reason)
 {
-    int err = gotext_parse_uint(s, base, 64, out);
+    int err = gocompat_parse_uint(s, base, 64, out);
     if (err != 0) {
-        gotext_num_error(reason, "ParseUint", s, err);
+        gocompat_num_error(reason, "ParseUint", s, err);
         return ERR_INVALID;
     }
     return 0;
@@ -76,9 +76,9 @@ int text_parse_u64(struct slice s, int base, uint64_t *out, struct buf *reason)
 
 int text_parse_bool(struct slice s, bool *out, struct buf *reason)
 {
-    int err = gotext_parse_bool(s, out);
+    int err = gocompat_parse_bool(s, out);
     if (err != 0) {
-        gotext_num_error(reason, "ParseBool", s, err);
+        gocompat_num_error(reason, "ParseBool", s, err);
         return ERR_INVALID;
     }
     return 0;
@@ -86,9 +86,9 @@ int text_parse_bool(struct slice s, bool *out, struct buf *reason)
 
 int text_parse_duration(struct slice s, int64_t *out_ns, struct buf *reason)
 {
-    int err = gotext_parse_duration(s, out_ns);
+    int err = gocompat_parse_duration(s, out_ns);
     if (err != 0) {
-        gotext_duration_error(reason, s);
+        gocompat_duration_error(reason, s);
         return ERR_INVALID;
     }
     return 0;

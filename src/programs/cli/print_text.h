@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/print_text: what the tools need of text beside base/gotext: blanks and widths of UTF-8, bytes
+ * cli/print_text: what the tools need of text beside base/gocompat: blanks and widths of UTF-8, bytes
  * in hex, parsers that give Go's error text.
  *
  * Thread      any.  Appends to out; no failure but the end of memory.
@@ -13,7 +13,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/slice.h"
 
 /* %q of one character: single quotes. */

@@ -30,7 +30,7 @@ struct cairn_client {
 };
 
 /* What stands behind a struct cairn_result. */
-struct held {
+struct result_storage {
     struct cairn_result result;
     struct arena arena;
     struct buf raw;
@@ -67,7 +67,7 @@ static void loop_stop(void *arg)
     os_loop_stop(arg);
 }
 
-static size_t cut_endpoints(const char *text, struct slice *out, size_t max)
+static size_t split_endpoints(const char *text, struct slice *out, size_t max)
 {
     size_t count = 0;
     while (count < max && *text != '\0') {
@@ -82,12 +82,12 @@ static bool wants_tls(const struct cairn_options *o, const struct slice *endpoin
 {
     struct client_endpoint e = {.tls = CLIENT_TLS_OPTIONAL};
     bool has_files = o->ca_file != NULL || o->cert_file != NULL || o->skips_verify;
-    enum client_tls_wish wish = CLIENT_TLS_OPTIONAL;
+    enum client_tls_mode mode = CLIENT_TLS_OPTIONAL;
     if (count > 0 && client_endpoint_parse(endpoints[0], &e) == 0) {
-        wish = e.tls;
+        mode = e.tls;
     }
     client_endpoint_deinit(&e);
-    return wish == CLIENT_TLS_NEED || (wish == CLIENT_TLS_OPTIONAL && has_files);
+    return mode == CLIENT_TLS_REQUIRED || (mode == CLIENT_TLS_OPTIONAL && has_files);
 }
 
 static int make_tls(struct cairn_client *c, const struct cairn_options *o)
@@ -118,8 +118,8 @@ static int make_client(struct cairn_client *c, const struct cairn_options *o)
         .env = c->env,
         .endpoints = list,
         .endpoint_count =
-            o->endpoints == NULL ? 0 : cut_endpoints(o->endpoints, list, ARRAY_LEN(list)),
-        .ping_interval_ms = CLIENT_PING_LEAST_MS,
+            o->endpoints == NULL ? 0 : split_endpoints(o->endpoints, list, ARRAY_LEN(list)),
+        .ping_interval_ms = CLIENT_PING_MIN_MS,
         .send_bytes_max = o->send_bytes_max,
         .recv_bytes_max = o->recv_bytes_max};
     if (wants_tls(o, list, conf.endpoint_count)) {
@@ -141,7 +141,7 @@ int cairn_client_open(const struct cairn_options *o, struct cairn_client **out)
         return CAIRN_E_MEMORY;
     }
     *c = (struct cairn_client){.timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : TIMEOUT_MS};
-    if (os_env_create(&(struct os_options){.no_lanes = true}, &c->env) != 0) {
+    if (os_env_create(&(struct os_options){.no_workers = true}, &c->env) != 0) {
         mem_free(c);
         return CAIRN_E_SYSTEM;
     }
@@ -193,14 +193,14 @@ const char *cairn_client_error(const struct cairn_client *c)
 /* ---- asking
  * -------------------------------------------------------------------------------------- */
 
-static int ask(struct cairn_client *c, const char *method, struct slice body, bool is_read,
-               struct buf *reply)
+static int call_unary(struct cairn_client *c, const char *method, struct slice body, bool is_read,
+                      struct buf *reply)
 {
     struct client_request req = {
         .method = method, .body = body, .is_read = is_read, .timeout_ms = c->timeout_ms};
     buf_clear(&c->error.text);
     c->error.code = GRPC_OK;
-    int err = client_ask(c->client, &c->runner, &req, reply, &c->error);
+    int err = client_sync_call(c->client, &c->runner, &req, reply, &c->error);
     (void)buf_cstr(&c->error.text);
     if (err == 0) {
         return 0;
@@ -210,11 +210,11 @@ static int ask(struct cairn_client *c, const char *method, struct slice body, bo
                                       : (int)c->error.code;
 }
 
-static struct held *held_create(void)
+static struct result_storage *storage_create(void)
 {
-    struct held *h = mem_try_alloc(sizeof(*h));
+    struct result_storage *h = mem_try_alloc(sizeof(*h));
     if (h != NULL) {
-        *h = (struct held){.raw = BUF_INIT};
+        *h = (struct result_storage){.raw = BUF_INIT};
         arena_init(&h->arena, 0);
     }
     return h;
@@ -223,7 +223,7 @@ static struct held *held_create(void)
 void cairn_result_free(struct cairn_result *r)
 {
     if (r != NULL) {
-        struct held *h = container_of(r, struct held, result);
+        struct result_storage *h = container_of(r, struct result_storage, result);
         arena_deinit(&h->arena);
         buf_deinit(&h->raw);
         mem_free(h);
@@ -231,14 +231,15 @@ void cairn_result_free(struct cairn_result *r)
 }
 
 /* fill(h) reads h->raw into h->result; ERR_*. */
-static int ask_held(struct cairn_client *c, const char *method, struct slice body, bool is_read,
-                    int (*fill)(struct held *h), struct cairn_result **out)
+static int call_for_result(struct cairn_client *c, const char *method, struct slice body,
+                           bool is_read, int (*fill)(struct result_storage *h),
+                           struct cairn_result **out)
 {
-    struct held *h = held_create();
+    struct result_storage *h = storage_create();
     if (h == NULL) {
         return fail(c, CAIRN_E_MEMORY, err_text(ERR_NOMEM));
     }
-    int code = ask(c, method, body, is_read, &h->raw);
+    int code = call_unary(c, method, body, is_read, &h->raw);
     int err = code == 0 ? fill(h) : 0;
     if (err != 0) {
         code = fail(c, err == ERR_NOMEM ? CAIRN_E_MEMORY : CAIRN_E_REPLY, err_text(err));
@@ -251,14 +252,14 @@ static int ask_held(struct cairn_client *c, const char *method, struct slice bod
     return code;
 }
 
-static int ask_pb(struct cairn_client *c, const char *method, const ProtobufCMessage *req,
-                  bool is_read, const ProtobufCMessageDescriptor *desc, ProtobufCMessage *resp)
+static int call_pb(struct cairn_client *c, const char *method, const ProtobufCMessage *req,
+                   bool is_read, const ProtobufCMessageDescriptor *desc, ProtobufCMessage *resp)
 {
     struct buf body = BUF_INIT;
     struct buf reply = BUF_INIT;
     arena_reset(&c->scratch);
     wire_pb_append(&body, req);
-    int code = ask(c, method, buf_slice(&body), is_read, &reply);
+    int code = call_unary(c, method, buf_slice(&body), is_read, &reply);
     if (code == 0 && wire_pb_unpack(desc, buf_slice(&reply), &c->scratch, resp) != 0) {
         code = fail(c, CAIRN_E_REPLY, err_text(ERR_MALFORMED));
     }
@@ -412,28 +413,28 @@ static int result_of_op(struct arena *a, struct cairn_result *r, const struct wi
     return ERR_MALFORMED;
 }
 
-static int fill_range(struct held *h)
+static int fill_range(struct result_storage *h)
 {
     struct wire_range_resp in;
     int err = wire_range_resp_decode(buf_slice(&h->raw), &h->arena, &in);
     return err != 0 ? err : result_of_range(&h->arena, &h->result, &in);
 }
 
-static int fill_put(struct held *h)
+static int fill_put(struct result_storage *h)
 {
     struct wire_put_resp in;
     int err = wire_put_resp_decode(buf_slice(&h->raw), &in);
     return err != 0 ? err : result_of_put(&h->arena, &h->result, &in);
 }
 
-static int fill_delete(struct held *h)
+static int fill_delete(struct result_storage *h)
 {
     struct wire_delete_resp in;
     int err = wire_delete_resp_decode(buf_slice(&h->raw), &h->arena, &in);
     return err != 0 ? err : result_of_delete(&h->arena, &h->result, &in);
 }
 
-static int fill_txn(struct held *h)
+static int fill_txn(struct result_storage *h)
 {
     struct wire_txn_resp in;
     int err = wire_txn_resp_decode(buf_slice(&h->raw), &h->arena, &in);
@@ -465,7 +466,8 @@ int cairn_get(struct cairn_client *c, const struct cairn_get *req, struct cairn_
     arena_reset(&c->scratch);
     struct wire_range_req r = wire_get(c, req);
     wire_range_req_encode(&body, &r);
-    int code = ask_held(c, "/etcdserverpb.KV/Range", buf_slice(&body), true, fill_range, out);
+    int code =
+        call_for_result(c, "/etcdserverpb.KV/Range", buf_slice(&body), true, fill_range, out);
     buf_deinit(&body);
     return code;
 }
@@ -475,7 +477,7 @@ int cairn_put(struct cairn_client *c, const struct cairn_put *req, struct cairn_
     struct buf body = BUF_INIT;
     struct wire_put_req r = wire_put(req);
     wire_put_req_encode(&body, &r);
-    int code = ask_held(c, "/etcdserverpb.KV/Put", buf_slice(&body), false, fill_put, out);
+    int code = call_for_result(c, "/etcdserverpb.KV/Put", buf_slice(&body), false, fill_put, out);
     buf_deinit(&body);
     return code;
 }
@@ -486,8 +488,8 @@ int cairn_delete(struct cairn_client *c, const struct cairn_delete *req, struct 
     arena_reset(&c->scratch);
     struct wire_delete_req r = wire_delete(c, req);
     wire_delete_req_encode(&body, &r);
-    int code =
-        ask_held(c, "/etcdserverpb.KV/DeleteRange", buf_slice(&body), false, fill_delete, out);
+    int code = call_for_result(c, "/etcdserverpb.KV/DeleteRange", buf_slice(&body), false,
+                               fill_delete, out);
     buf_deinit(&body);
     return code;
 }
@@ -508,7 +510,7 @@ int cairn_txn(struct cairn_client *c, const struct cairn_txn *req, struct cairn_
     }
     struct buf body = BUF_INIT;
     wire_txn_req_encode(&body, &t);
-    int code = ask_held(c, "/etcdserverpb.KV/Txn", buf_slice(&body), false, fill_txn, out);
+    int code = call_for_result(c, "/etcdserverpb.KV/Txn", buf_slice(&body), false, fill_txn, out);
     buf_deinit(&body);
     return code;
 }
@@ -519,7 +521,7 @@ int cairn_compact(struct cairn_client *c, int64_t revision, bool is_physical)
     struct buf reply = BUF_INIT;
     struct wire_compaction_req r = {.revision = revision, .physical = is_physical};
     wire_compaction_req_encode(&body, &r);
-    int code = ask(c, "/etcdserverpb.KV/Compact", buf_slice(&body), false, &reply);
+    int code = call_unary(c, "/etcdserverpb.KV/Compact", buf_slice(&body), false, &reply);
     buf_deinit(&body);
     buf_deinit(&reply);
     return code;
@@ -549,8 +551,8 @@ int cairn_status(struct cairn_client *c, struct cairn_status *out)
 {
     Etcdserverpb__StatusRequest req = ETCDSERVERPB__STATUS_REQUEST__INIT;
     Etcdserverpb__StatusResponse r;
-    int code = ask_pb(c, "/etcdserverpb.Maintenance/Status", &req.base, true,
-                      &etcdserverpb__status_response__descriptor, &r.base);
+    int code = call_pb(c, "/etcdserverpb.Maintenance/Status", &req.base, true,
+                       &etcdserverpb__status_response__descriptor, &r.base);
     if (code != 0) {
         return code;
     }
@@ -573,8 +575,8 @@ int cairn_hashkv(struct cairn_client *c, int64_t revision, struct cairn_hashkv *
     Etcdserverpb__HashKVRequest req = ETCDSERVERPB__HASH_KVREQUEST__INIT;
     Etcdserverpb__HashKVResponse r;
     req.revision = revision;
-    int code = ask_pb(c, "/etcdserverpb.Maintenance/HashKV", &req.base, true,
-                      &etcdserverpb__hash_kvresponse__descriptor, &r.base);
+    int code = call_pb(c, "/etcdserverpb.Maintenance/HashKV", &req.base, true,
+                       &etcdserverpb__hash_kvresponse__descriptor, &r.base);
     if (code == 0) {
         *out = (struct cairn_hashkv){.header = pb_header(r.header),
                                      .hash = r.hash,
@@ -584,7 +586,7 @@ int cairn_hashkv(struct cairn_client *c, int64_t revision, struct cairn_hashkv *
     return code;
 }
 
-static int fill_members(struct held *h)
+static int fill_members(struct result_storage *h)
 {
     Etcdserverpb__MemberListResponse in;
     int err = wire_pb_unpack(&etcdserverpb__member_list_response__descriptor, buf_slice(&h->raw),
@@ -616,13 +618,13 @@ int cairn_member_list(struct cairn_client *c, bool is_serializable, struct cairn
 {
     struct buf body = BUF_INIT;
     wire_append_u64(&body, 1, is_serializable ? 0 : 1);
-    int code =
-        ask_held(c, "/etcdserverpb.Cluster/MemberList", buf_slice(&body), true, fill_members, out);
+    int code = call_for_result(c, "/etcdserverpb.Cluster/MemberList", buf_slice(&body), true,
+                               fill_members, out);
     buf_deinit(&body);
     return code;
 }
 
-static int fill_alarms(struct held *h)
+static int fill_alarms(struct result_storage *h)
 {
     Etcdserverpb__AlarmResponse in;
     int err = wire_pb_unpack(&etcdserverpb__alarm_response__descriptor, buf_slice(&h->raw),
@@ -645,7 +647,8 @@ static int fill_alarms(struct held *h)
 
 int cairn_alarm_list(struct cairn_client *c, struct cairn_result **out)
 {
-    return ask_held(c, "/etcdserverpb.Maintenance/Alarm", SLICE_NULL, true, fill_alarms, out);
+    return call_for_result(c, "/etcdserverpb.Maintenance/Alarm", SLICE_NULL, true, fill_alarms,
+                           out);
 }
 
 int cairn_alarm_disarm(struct cairn_client *c, const struct cairn_alarm *alarm)
@@ -655,14 +658,14 @@ int cairn_alarm_disarm(struct cairn_client *c, const struct cairn_alarm *alarm)
     req.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
     req.memberid = alarm->member_id;
     req.alarm = (Etcdserverpb__AlarmType)alarm->type;
-    return ask_pb(c, "/etcdserverpb.Maintenance/Alarm", &req.base, false,
-                  &etcdserverpb__alarm_response__descriptor, &r.base);
+    return call_pb(c, "/etcdserverpb.Maintenance/Alarm", &req.base, false,
+                   &etcdserverpb__alarm_response__descriptor, &r.base);
 }
 
 int cairn_defragment(struct cairn_client *c)
 {
     struct buf reply = BUF_INIT;
-    int code = ask(c, "/etcdserverpb.Maintenance/Defragment", SLICE_NULL, false, &reply);
+    int code = call_unary(c, "/etcdserverpb.Maintenance/Defragment", SLICE_NULL, false, &reply);
     buf_deinit(&reply);
     return code;
 }
@@ -689,14 +692,14 @@ int cairn_health(struct cairn_client *c)
 /* ---- snapshot and any other call
  * ------------------------------------------------------------------- */
 
-struct chunks {
+struct snapshot_sink {
     int (*on_chunk)(void *arg, struct cairn_bytes chunk);
     void *arg;
 };
 
-static int take_chunk(void *arg, struct slice msg)
+static int on_snapshot_message(void *arg, struct slice msg)
 {
-    struct chunks *k = arg;
+    struct snapshot_sink *k = arg;
     struct wire_scan s;
     struct slice blob = SLICE_NULL;
     wire_scan_init(&s, msg);
@@ -714,11 +717,11 @@ static int take_chunk(void *arg, struct slice msg)
 int cairn_snapshot(struct cairn_client *c, int (*on_chunk)(void *arg, struct cairn_bytes chunk),
                    void *arg)
 {
-    struct chunks k = {on_chunk, arg};
+    struct snapshot_sink k = {on_chunk, arg};
     struct client_request req = {.method = "/etcdserverpb.Maintenance/Snapshot", .is_read = true};
     buf_clear(&c->error.text);
     c->error.code = GRPC_OK;
-    int err = client_ask_stream(c->client, &c->runner, &req, take_chunk, &k, &c->error);
+    int err = client_sync_stream(c->client, &c->runner, &req, on_snapshot_message, &k, &c->error);
     (void)buf_cstr(&c->error.text);
     if (err == 0 || c->error.code != GRPC_OK) {
         return (int)c->error.code;
@@ -730,7 +733,7 @@ int cairn_call(struct cairn_client *c, const char *method, struct cairn_bytes re
                struct cairn_bytes *out_reply)
 {
     struct buf reply = BUF_INIT;
-    int code = ask(c, method, slice_of(request), is_read, &reply);
+    int code = call_unary(c, method, slice_of(request), is_read, &reply);
     if (code != 0) {
         buf_deinit(&reply);
         return code;

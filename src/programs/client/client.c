@@ -20,7 +20,7 @@ enum link_state {
     LINK_CONNECTING,
     LINK_UP,
     LINK_DRAINING, /* GOAWAY: running calls end on it, no new ones */
-    LINK_PAUSED,   /* failed; the timer makes it idle */
+    LINK_BACKOFF,  /* failed; the timer makes it idle */
 };
 
 struct link {
@@ -28,24 +28,24 @@ struct link {
     struct client_endpoint endpoint;
     struct net_channel *channel; /* connecting, up, draining */
     struct env_timer timer;
-    uint64_t pause_ms;
+    uint64_t backoff_ms;
     struct buf failure; /* of its newest connection that failed */
     enum link_state state;
 };
 
-enum call_state { CALL_WAITING, CALL_RUNNING, CALL_PAUSED, CALL_ENDED };
+enum call_state { CALL_WAITING, CALL_RUNNING, CALL_BACKOFF, CALL_ENDED };
 
 struct client_call {
     struct list_node node;
     struct client *client;
     struct client_call_options opts; /* body points into own memory */
     struct env_timer deadline;
-    struct env_timer pause;
+    struct env_timer backoff;
     struct grpc_client_call *inner; /* running */
     uint64_t deadline_ms;           /* 0: none */
     unsigned attempts;
     bool has_message;
-    bool is_held; /* paused by the owner */
+    bool is_paused; /* paused by the owner */
     bool is_half_closed;
     bool is_committed; /* on_writable was told */
     unsigned logins;   /* it was made again after each */
@@ -62,17 +62,17 @@ struct client {
     struct client_call *login; /* under way */
     char *user_agent;
     struct link *last_failed; /* NULL: none has */
-    uint64_t begun_ms;        /* the first call; 0: none yet */
+    uint64_t first_call_ms;   /* the first call; 0: none yet */
     bool was_up;              /* an endpoint was reached */
     size_t next;              /* link to take next */
-    bool is_kick_deferred;
+    bool is_dispatch_scheduled;
     bool is_destroyed;
     size_t link_count;
     struct link links[];
 };
 
-static void kick(struct client *c);
-static void kick_later(struct client *c);
+static void dispatch(struct client *c);
+static void schedule_dispatch(struct client *c);
 static void link_connect(struct link *l);
 static void link_close(struct link *l);
 static void call_end(struct client_call *call, const struct client_status *status);
@@ -86,7 +86,7 @@ static int links_init(struct client *c, const struct client_conf *conf)
 {
     for (size_t i = 0; i < conf->endpoint_count; i++) {
         struct link *l = &c->links[i];
-        *l = (struct link){.client = c, .pause_ms = CLIENT_RECONNECT_MS};
+        *l = (struct link){.client = c, .backoff_ms = CLIENT_RECONNECT_MS};
         int err = client_endpoint_parse(conf->endpoints[i], &l->endpoint);
         if (err != 0) {
             return err;
@@ -94,7 +94,7 @@ static int links_init(struct client *c, const struct client_conf *conf)
         c->link_count++;
         l->timer.fire = on_link_timer;
         /* Nothing that should be secret goes out in plain text. */
-        if (l->endpoint.tls == CLIENT_TLS_NEED && conf->tls == NULL) {
+        if (l->endpoint.tls == CLIENT_TLS_REQUIRED && conf->tls == NULL) {
             return ERR_UNSUPPORTED;
         }
     }
@@ -138,7 +138,7 @@ void client_destroy(struct client *c)
         call->state = CALL_ENDED;
         ensure(exec != NULL); /* without an env there are no calls */
         exec->ops->timer_stop(exec, &call->deadline);
-        exec->ops->timer_stop(exec, &call->pause);
+        exec->ops->timer_stop(exec, &call->backoff);
     }
     for (size_t i = 0; i < c->link_count; i++) {
         link_close(&c->links[i]);
@@ -150,7 +150,7 @@ void client_destroy(struct client *c)
         list_remove(node);
         mem_free(LIST_ENTRY(node, struct client_call, node));
     }
-    if (!c->is_kick_deferred) {
+    if (!c->is_dispatch_scheduled) {
         client_free(c);
     } /* else the deferred function does it */
 }
@@ -188,7 +188,7 @@ struct client_endpoint_state client_endpoint_at(const struct client *c, size_t i
         .addr = l->endpoint.addr,
         .failure = l->failure.len == 0 ? "" : (const char *)l->failure.data,
         .is_up = is_up,
-        .certificate_end_s = is_up ? net_channel_peer_end_s(l->channel) : 0,
+        .cert_expiry_s = is_up ? net_channel_peer_cert_expiry_s(l->channel) : 0,
     };
 }
 
@@ -211,8 +211,8 @@ static void on_up(void *arg)
     struct link *l = arg;
     l->state = LINK_UP;
     l->client->was_up = true;
-    l->pause_ms = CLIENT_RECONNECT_MS;
-    kick_later(l->client);
+    l->backoff_ms = CLIENT_RECONNECT_MS;
+    schedule_dispatch(l->client);
 }
 
 static void on_goaway(void *arg)
@@ -234,14 +234,14 @@ static void on_down(void *arg, int err, const char *text)
     l->channel = NULL;
     if (was_up) {
         l->state = LINK_IDLE;
-        kick_later(c);
+        schedule_dispatch(c);
         return;
     }
-    l->state = LINK_PAUSED;
-    exec->ops->timer_start(exec, &l->timer, l->pause_ms);
-    l->pause_ms =
-        l->pause_ms * 2 > CLIENT_RECONNECT_MAX_MS ? CLIENT_RECONNECT_MAX_MS : l->pause_ms * 2;
-    kick_later(c); /* for those that do not wait for it */
+    l->state = LINK_BACKOFF;
+    exec->ops->timer_start(exec, &l->timer, l->backoff_ms);
+    l->backoff_ms =
+        l->backoff_ms * 2 > CLIENT_RECONNECT_MAX_MS ? CLIENT_RECONNECT_MAX_MS : l->backoff_ms * 2;
+    schedule_dispatch(c); /* for those that do not wait for it */
 }
 
 static const struct net_channel_events link_events = {on_up, on_goaway, on_down};
@@ -250,7 +250,7 @@ static void on_link_timer(struct env_timer *t)
 {
     struct link *l = container_of(t, struct link, timer);
     l->state = LINK_IDLE;
-    kick(l->client);
+    dispatch(l->client);
 }
 
 static void link_connect(struct link *l)
@@ -266,7 +266,7 @@ static void link_connect(struct link *l)
         .tls = conf->tls,
         .connect_timeout_ms =
             conf->connect_timeout_ms != 0 ? conf->connect_timeout_ms : CONNECT_TIMEOUT_MS,
-        .ping_interval_ms = ping != 0 && ping < CLIENT_PING_LEAST_MS ? CLIENT_PING_LEAST_MS : ping,
+        .ping_interval_ms = ping != 0 && ping < CLIENT_PING_MIN_MS ? CLIENT_PING_MIN_MS : ping,
         .ping_timeout_ms = conf->ping_timeout_ms,
         .ping_without_stream = conf->ping_without_stream,
         .recv_bytes_max = conf->recv_bytes_max,
@@ -280,7 +280,7 @@ static void link_connect(struct link *l)
         buf_printf(&l->failure, "%s: %s", l->endpoint.addr, err_text(err));
         (void)buf_cstr(&l->failure);
         l->channel = NULL;
-        l->state = LINK_PAUSED;
+        l->state = LINK_BACKOFF;
         exec->ops->timer_start(exec, &l->timer, CLIENT_RECONNECT_MAX_MS);
     }
 }
@@ -343,7 +343,7 @@ static int error_of(const struct grpc_status *status)
 }
 
 /* The token came from outside, with the client or with the call: a new one is not ours to get. */
-static bool has_foreign_token(const struct client_call *call)
+static bool has_external_token(const struct client_call *call)
 {
     const struct client *c = call->client;
     return call->opts.metadata != NULL || (c->token != NULL && c->user == NULL);
@@ -359,13 +359,13 @@ static bool needs_other_member(const struct grpc_status *status)
 }
 
 /* Refused before anything was done: a write, too, may be made again. */
-static bool is_refused_for_now(const struct client_call *call, const struct grpc_status *status)
+static bool is_retryable_rejection(const struct client_call *call, const struct grpc_status *status)
 {
     int err = error_of(status);
     /* AUTH_OLD_REVISION: users have changed since a certificate's name was read. */
     return (needs_other_member(status) && call->client->link_count > 1) ||
            (err == ERR_RPC_AUTH_OLD_REVISION && call->client->user == NULL &&
-            !has_foreign_token(call));
+            !has_external_token(call));
 }
 
 static bool may_retry(const struct client_call *call, const struct grpc_status *status)
@@ -373,18 +373,18 @@ static bool may_retry(const struct client_call *call, const struct grpc_status *
     if (call->has_message || call->is_committed || call->attempts >= CLIENT_ATTEMPTS_MAX) {
         return false;
     }
-    return is_refused_for_now(call, status) ||
+    return is_retryable_rejection(call, status) ||
            (status->code == GRPC_UNAVAILABLE && !call->opts.no_wait &&
             (call->opts.is_read || !status->is_sent));
 }
 
 /* 25 ms, plus or minus a tenth, so that many clients do not return together. */
-static uint64_t pause_ms(struct client *c)
+static uint64_t jittered_backoff_ms(struct client *c)
 {
     uint8_t random;
     struct env_rand *r = c->conf.env->rand;
     r->ops->fill(r, &random, 1);
-    return CLIENT_PAUSE_MS - 2 + random % 5;
+    return CLIENT_BACKOFF_MS - 2 + random % 5;
 }
 
 /* A server resets a call when its own clock says that our time is over, a moment before ours does.
@@ -404,12 +404,12 @@ static void end_by_deadline(struct client_call *call)
 
 /* ---- a new token ---- */
 
-static bool wants_token(const struct client_call *call, const struct grpc_status *status)
+static bool needs_new_token(const struct client_call *call, const struct grpc_status *status)
 {
     int err = error_of(status);
     /* No name: authentication was turned on after a login that had nothing to bring. */
     return call->client->user != NULL && call->logins < CLIENT_LOGINS_MAX && !call->has_message &&
-           !has_foreign_token(call) &&
+           !has_external_token(call) &&
            (err == ERR_RPC_INVALID_AUTH_TOKEN || err == ERR_RPC_AUTH_OLD_REVISION ||
             err == ERR_RPC_USER_EMPTY);
 }
@@ -433,7 +433,7 @@ static void on_login_done(void *arg, const struct client_status *status)
     struct client *c = arg;
     (void)status;
     c->login = NULL;
-    kick_later(c);
+    schedule_dispatch(c);
 }
 
 bool client_token_renew(struct client *c)
@@ -476,7 +476,7 @@ static void on_inner_done(void *arg, struct grpc_client_call *inner,
         end_by_deadline(call);
         return;
     }
-    if (wants_token(call, status)) {
+    if (needs_new_token(call, status)) {
         call->logins++;
         call->state = CALL_WAITING;
         (void)client_token_renew(c);
@@ -488,11 +488,11 @@ static void on_inner_done(void *arg, struct grpc_client_call *inner,
     }
     size_t round = c->link_count / 2 + 1;
     if (call->attempts % round == 0) {
-        call->state = CALL_PAUSED;
-        exec->ops->timer_start(exec, &call->pause, pause_ms(c));
+        call->state = CALL_BACKOFF;
+        exec->ops->timer_start(exec, &call->backoff, jittered_backoff_ms(c));
     } else {
         call->state = CALL_WAITING;
-        kick_later(c);
+        schedule_dispatch(c);
     }
 }
 
@@ -502,7 +502,7 @@ static const struct grpc_client_call_ops inner_ops = {
     .on_done = on_inner_done,
 };
 
-static size_t own_metadata(const struct client_call *call, struct grpc_metadata *out)
+static size_t default_metadata(const struct client_call *call, struct grpc_metadata *out)
 {
     const char *token = call->client->token;
     size_t count = 0;
@@ -510,7 +510,7 @@ static size_t own_metadata(const struct client_call *call, struct grpc_metadata 
     if (token != NULL) {
         out[count++] = (struct grpc_metadata){SLICE_LIT("token"), slice_cstr(token)};
     }
-    if (call->opts.has_leader) {
+    if (call->opts.requires_leader) {
         out[count++] = (struct grpc_metadata){SLICE_LIT("hasleader"), SLICE_LIT("true")};
     }
     return count;
@@ -519,14 +519,14 @@ static size_t own_metadata(const struct client_call *call, struct grpc_metadata 
 static void call_run(struct client_call *call, struct link *l)
 {
     struct client *c = call->client;
-    struct grpc_metadata own[METADATA_MAX];
-    size_t own_count = own_metadata(call, own);
-    bool is_own = call->opts.metadata == NULL;
+    struct grpc_metadata defaults[METADATA_MAX];
+    size_t default_count = default_metadata(call, defaults);
+    bool uses_defaults = call->opts.metadata == NULL;
     uint64_t now = env_mono_ms(c->conf.env);
     struct grpc_client_call_options opts = {
         .path = call->opts.method,
-        .metadata = is_own ? own : call->opts.metadata,
-        .metadata_count = is_own ? own_count : call->opts.metadata_count,
+        .metadata = uses_defaults ? defaults : call->opts.metadata,
+        .metadata_count = uses_defaults ? default_count : call->opts.metadata_count,
         .timeout_ms = call->deadline_ms == 0        ? 0
                       : call->deadline_ms > now + 1 ? call->deadline_ms - now
                                                     : 1,
@@ -536,17 +536,18 @@ static void call_run(struct client_call *call, struct link *l)
     call->state = CALL_RUNNING;
     call->attempts++;
     struct grpc_client *grpc = net_channel_client(l->channel);
-    bool is_open = call->opts.is_open && !call->is_half_closed;
-    struct grpc_client_call *inner = is_open ? grpc_client_start(grpc, &opts)
-                                             : grpc_client_request(grpc, &opts, call->opts.body);
+    bool is_client_stream = call->opts.is_client_stream && !call->is_half_closed;
+    struct grpc_client_call *inner = is_client_stream
+                                         ? grpc_client_start(grpc, &opts)
+                                         : grpc_client_request(grpc, &opts, call->opts.body);
     if (inner == NULL || call->state != CALL_RUNNING) {
         return;
     }
     call->inner = inner;
-    if (is_open) {
+    if (is_client_stream) {
         grpc_client_call_send(inner, call->opts.body);
     }
-    if (call->is_held) {
+    if (call->is_paused) {
         grpc_client_call_pause(inner);
     }
 }
@@ -575,15 +576,15 @@ size_t client_call_queued(const struct client_call *call)
 
 void client_call_pause(struct client_call *call)
 {
-    call->is_held = true;
+    call->is_paused = true;
     if (call->inner != NULL) {
         grpc_client_call_pause(call->inner);
     }
 }
 
-void client_call_unpause(struct client_call *call)
+void client_call_resume(struct client_call *call)
 {
-    call->is_held = false;
+    call->is_paused = false;
     if (call->inner != NULL) {
         grpc_client_call_unpause(call->inner);
     }
@@ -602,18 +603,18 @@ static struct client_call *first_waiting(struct client *c)
 }
 
 /* Nobody was there from the first call on, and that for longer than our patience. */
-static bool is_hopeless(const struct client *c)
+static bool should_fail_fast(const struct client *c)
 {
-    return c->conf.patience_ms != 0 && !c->was_up &&
-           env_mono_ms(c->conf.env) - c->begun_ms >= c->conf.patience_ms;
+    return c->conf.fail_fast_ms != 0 && !c->was_up &&
+           env_mono_ms(c->conf.env) - c->first_call_ms >= c->conf.fail_fast_ms;
 }
 
 static struct client_call *first_no_wait(struct client *c)
 {
-    bool none_waits = is_hopeless(c);
+    bool fail_all = should_fail_fast(c);
     LIST_FOREACH (&c->calls, node) {
         struct client_call *call = LIST_ENTRY(node, struct client_call, node);
-        if (call->state == CALL_WAITING && (call->opts.no_wait || none_waits)) {
+        if (call->state == CALL_WAITING && (call->opts.no_wait || fail_all)) {
             return call;
         }
     }
@@ -621,7 +622,7 @@ static struct client_call *first_no_wait(struct client *c)
 }
 
 /* No endpoint is there or about to be: calls that do not wait for one are over. */
-static void end_no_wait(struct client *c)
+static void fail_no_wait_calls(struct client *c)
 {
     struct client_call *call;
     for (size_t i = 0; i < c->link_count; i++) {
@@ -635,42 +636,42 @@ static void end_no_wait(struct client *c)
     }
 }
 
-static void kick(struct client *c)
+static void dispatch(struct client *c)
 {
     struct client_call *call;
     struct link *l;
     while ((call = first_waiting(c)) != NULL && (l = link_pick(c)) != NULL) {
         call_run(call, l);
     }
-    end_no_wait(c);
+    fail_no_wait_calls(c);
 }
 
-static void on_kick(void *arg)
+static void on_dispatch(void *arg)
 {
     struct client *c = arg;
-    c->is_kick_deferred = false;
+    c->is_dispatch_scheduled = false;
     if (c->is_destroyed) {
         client_free(c);
     } else {
-        kick(c);
+        dispatch(c);
     }
 }
 
 /* Later in this turn: never inside a callback of a channel. */
-static void kick_later(struct client *c)
+static void schedule_dispatch(struct client *c)
 {
     struct env_exec *exec = c->conf.env->exec;
-    if (!c->is_kick_deferred && !c->is_destroyed) {
-        c->is_kick_deferred = true;
-        exec->ops->defer(exec, on_kick, c);
+    if (!c->is_dispatch_scheduled && !c->is_destroyed) {
+        c->is_dispatch_scheduled = true;
+        exec->ops->defer(exec, on_dispatch, c);
     }
 }
 
-static void on_pause_over(struct env_timer *t)
+static void on_backoff_expired(struct env_timer *t)
 {
-    struct client_call *call = container_of(t, struct client_call, pause);
+    struct client_call *call = container_of(t, struct client_call, backoff);
     call->state = CALL_WAITING;
-    kick(call->client);
+    dispatch(call->client);
 }
 
 static void on_deadline(struct env_timer *t)
@@ -685,7 +686,7 @@ static void call_end(struct client_call *call, const struct client_status *statu
     struct grpc_client_call *inner = call->inner;
     call->state = CALL_ENDED;
     exec->ops->timer_stop(exec, &call->deadline);
-    exec->ops->timer_stop(exec, &call->pause);
+    exec->ops->timer_stop(exec, &call->backoff);
     if (inner != NULL) {
         call->inner = NULL;
         grpc_client_call_cancel(inner);
@@ -704,7 +705,7 @@ void client_call_cancel(struct client_call *call)
 /* A request above our own limit ends here, with the reference's text. */
 static void on_too_large(struct env_timer *t)
 {
-    struct client_call *call = container_of(t, struct client_call, pause);
+    struct client_call *call = container_of(t, struct client_call, backoff);
     struct buf text = BUF_INIT;
     buf_printf(&text, "trying to send message larger than max (%zu vs. %zu)", call->opts.body.len,
                call->client->conf.send_bytes_max);
@@ -721,26 +722,26 @@ struct client_call *client_call_start(struct client *c, const struct client_call
         return NULL;
     }
     *call = (struct client_call){.client = c, .opts = *opts};
-    c->begun_ms = c->begun_ms != 0 ? c->begun_ms : env_mono_ms(c->conf.env);
+    c->first_call_ms = c->first_call_ms != 0 ? c->first_call_ms : env_mono_ms(c->conf.env);
     if (opts->body.len > 0) {
         memcpy(call->body, opts->body.data, opts->body.len);
     }
     call->opts.body = slice_make(call->body, opts->body.len);
     call->deadline.fire = on_deadline;
-    call->pause.fire = on_pause_over;
+    call->backoff.fire = on_backoff_expired;
     list_push_back(&c->calls, &call->node);
     if (c->conf.send_bytes_max == 0) {
         c->conf.send_bytes_max = CLIENT_SEND_BYTES_DEFAULT;
     }
-    if (opts->timeout_ms == CLIENT_TIMEOUT_OVER) {
-        call->state = CALL_PAUSED;
+    if (opts->timeout_ms == CLIENT_TIMEOUT_EXPIRED) {
+        call->state = CALL_BACKOFF;
         exec->ops->timer_start(exec, &call->deadline, 0);
         return call;
     }
     if (opts->body.len > c->conf.send_bytes_max) {
-        call->state = CALL_PAUSED;
-        call->pause.fire = on_too_large;
-        exec->ops->timer_start(exec, &call->pause, 0);
+        call->state = CALL_BACKOFF;
+        call->backoff.fire = on_too_large;
+        exec->ops->timer_start(exec, &call->backoff, 0);
         return call;
     }
     if (opts->timeout_ms != 0) {
@@ -748,7 +749,7 @@ struct client_call *client_call_start(struct client *c, const struct client_call
         exec->ops->timer_start(exec, &call->deadline, opts->timeout_ms);
     }
     call->state = CALL_WAITING;
-    kick_later(c);
+    schedule_dispatch(c);
     return call;
 }
 

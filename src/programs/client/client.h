@@ -37,14 +37,14 @@ enum {
     CLIENT_ENDPOINTS_MAX = 1024,
     CLIENT_ATTEMPTS_MAX = 100,
     CLIENT_LOGINS_MAX = 5, /* of one call: another member may not know a new token yet */
-    CLIENT_PAUSE_MS = 25,
+    CLIENT_BACKOFF_MS = 25,
     CLIENT_RECONNECT_MS = 100, /* first pause before a new connection, then doubled ... */
     CLIENT_RECONNECT_MAX_MS = 3000,
     CLIENT_SEND_BYTES_DEFAULT = 2 << 20,
-    CLIENT_PING_LEAST_MS = 10000,
+    CLIENT_PING_MIN_MS = 10000,
 };
 /* A time limit that is over before the call begins: nothing is sent. */
-#define CLIENT_TIMEOUT_OVER UINT64_MAX
+#define CLIENT_TIMEOUT_EXPIRED UINT64_MAX
 
 struct client;
 struct client_call;
@@ -54,7 +54,7 @@ struct client_conf {
     const struct slice *endpoints; /* as users write them */
     size_t endpoint_count;
     uint64_t connect_timeout_ms; /* of one try; 0: 5 s */
-    uint64_t ping_interval_ms;   /* values below CLIENT_PING_LEAST_MS act as that; 0: none */
+    uint64_t ping_interval_ms;   /* values below CLIENT_PING_MIN_MS act as that; 0: none */
     uint64_t ping_timeout_ms;
     bool ping_without_stream;
     size_t send_bytes_max;  /* 0: CLIENT_SEND_BYTES_DEFAULT */
@@ -62,7 +62,7 @@ struct client_conf {
     const char *user_agent; /* NULL: default */
     /* When no endpoint was ever reached, calls end with UNAVAILABLE at the first failure that comes
      * so much later than the first call; 0: they wait for one as long as they may. */
-    uint64_t patience_ms;
+    uint64_t fail_fast_ms;
     /* All endpoints speak TLS; NULL: none does.  Stays alive as long as the client. */
     const struct net_tls_factory *tls;
 };
@@ -76,12 +76,12 @@ struct client_status {
 struct client_call_options {
     const char *method; /* "/etcdserverpb.KV/Range" */
     struct slice body;
-    bool is_read;        /* or does no harm twice: may be tried again */
-    bool is_stream;      /* several messages may come */
-    bool is_open;        /* more of ours may follow: client_call_send */
-    bool has_leader;     /* the server ends the stream when it has no leader */
+    bool is_read;          /* or does no harm twice: may be tried again */
+    bool is_stream;        /* several messages may come */
+    bool is_client_stream; /* more of ours may follow: client_call_send */
+    bool requires_leader;  /* the server ends the stream when it has no leader */
     bool no_wait;        /* UNAVAILABLE when no endpoint can be reached, or goes: not tried again */
-    uint64_t timeout_ms; /* 0: none; or CLIENT_TIMEOUT_OVER */
+    uint64_t timeout_ms; /* 0: none; or CLIENT_TIMEOUT_EXPIRED */
     /* Sent instead of what the client adds by itself (version, token); borrowed until on_done. */
     const struct grpc_metadata *metadata;
     size_t metadata_count;
@@ -115,7 +115,7 @@ void client_call_half_close(struct client_call *call);
 size_t client_call_queued(const struct client_call *call);
 /* Stops and goes on taking messages: the server is held back by the stream's window. */
 void client_call_pause(struct client_call *call);
-void client_call_unpause(struct client_call *call);
+void client_call_resume(struct client_call *call);
 
 /* Sent with every call as metadata `token`; NULL: none. */
 void client_token_set(struct client *c, const char *token);
@@ -132,7 +132,7 @@ struct client_endpoint_state {
     const char *addr;    /* as in struct client_endpoint */
     const char *failure; /* why its newest connection failed; "" when none did */
     bool is_up;
-    int64_t certificate_end_s; /* of the server; 0: it is not up, or has shown none */
+    int64_t cert_expiry_s; /* of the server; 0: it is not up, or has shown none */
 };
 size_t client_endpoint_count(const struct client *c);
 struct client_endpoint_state client_endpoint_at(const struct client *c, size_t i);

@@ -15,7 +15,7 @@ void client_error_deinit(struct client_error *e)
     buf_deinit(&e->desc);
 }
 
-struct waiting {
+struct sync_call {
     const struct client_runner *runner;
     struct client_call *call;
     int (*on_message)(void *arg, struct slice msg);
@@ -27,7 +27,7 @@ struct waiting {
 
 static void on_message(void *arg, struct slice msg)
 {
-    struct waiting *w = arg;
+    struct sync_call *w = arg;
     if (w->result != 0) {
         return;
     }
@@ -48,7 +48,7 @@ static int error_of(const struct client_status *status)
 
 static void on_done(void *arg, const struct client_status *status)
 {
-    struct waiting *w = arg;
+    struct sync_call *w = arg;
     w->is_done = true;
     w->runner->stop(w->runner->arg);
     if (w->result != 0) {
@@ -73,8 +73,8 @@ static int no_memory(struct client_error *error)
     return ERR_NOMEM;
 }
 
-static int ask(struct client *c, const struct client_request *req, bool is_stream,
-               struct waiting *w)
+static int run_call(struct client *c, const struct client_request *req, bool is_stream,
+                    struct sync_call *w)
 {
     w->call = client_call_start(c, &(struct client_call_options){.method = req->method,
                                                                  .body = req->body,
@@ -102,7 +102,7 @@ struct reply {
     size_t count;
 };
 
-static int take_reply(void *arg, struct slice msg)
+static int store_reply(void *arg, struct slice msg)
 {
     struct reply *r = arg;
     r->count++;
@@ -113,13 +113,13 @@ static int take_reply(void *arg, struct slice msg)
     return 0;
 }
 
-int client_ask(struct client *c, const struct client_runner *r, const struct client_request *req,
-               struct buf *out, struct client_error *error)
+int client_sync_call(struct client *c, const struct client_runner *r,
+                     const struct client_request *req, struct buf *out, struct client_error *error)
 {
     struct reply reply = {.out = out};
-    struct waiting w = {.runner = r, .on_message = take_reply, .arg = &reply, .error = error};
+    struct sync_call w = {.runner = r, .on_message = store_reply, .arg = &reply, .error = error};
     buf_clear(out);
-    int err = ask(c, req, false, &w);
+    int err = run_call(c, req, false, &w);
     if (err == ERR_NOMEM) {
         return no_memory(error);
     }
@@ -132,12 +132,12 @@ int client_ask(struct client *c, const struct client_runner *r, const struct cli
     return err;
 }
 
-int client_ask_stream(struct client *c, const struct client_runner *r,
-                      const struct client_request *req, int (*fn)(void *arg, struct slice msg),
-                      void *arg, struct client_error *error)
+int client_sync_stream(struct client *c, const struct client_runner *r,
+                       const struct client_request *req, int (*fn)(void *arg, struct slice msg),
+                       void *arg, struct client_error *error)
 {
-    struct waiting w = {.runner = r, .on_message = fn, .arg = arg, .error = error};
-    return ask(c, req, true, &w);
+    struct sync_call w = {.runner = r, .on_message = fn, .arg = arg, .error = error};
+    return run_call(c, req, true, &w);
 }
 
 int client_login(struct client *c, const struct client_runner *r, const char *user,
@@ -153,7 +153,7 @@ int client_login(struct client *c, const struct client_runner *r, const char *us
                                  .body = buf_slice(&body),
                                  .is_read = true,
                                  .timeout_ms = timeout_ms};
-    int err = client_ask(c, r, &req, &reply, error);
+    int err = client_sync_call(c, r, &req, &reply, error);
     if (err == 0) {
         wire_scan_init(&s, buf_slice(&reply));
         while (wire_scan_next(&s)) {
@@ -178,12 +178,13 @@ int client_login(struct client *c, const struct client_runner *r, const char *us
 
 void client_log_failure(const struct client *client, const char *method)
 {
-    const char *why = client_last_failure(client);
-    if (why[0] == '\0') {
+    const char *reason = client_last_failure(client);
+    if (reason[0] == '\0') {
         return;
     }
     struct buf text = BUF_INIT;
-    buf_printf(&text, "rpc error: code = DeadlineExceeded desc = latest balancer error: %s", why);
+    buf_printf(&text, "rpc error: code = DeadlineExceeded desc = latest balancer error: %s",
+               reason);
     log_warn("retrying of unary invoker failed", LOG_STR("method", method), LOG_U64("attempt", 0),
              LOG_STR("error", buf_cstr(&text)));
     buf_deinit(&text);

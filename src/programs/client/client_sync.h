@@ -37,16 +37,16 @@ struct client_request {
 
 /* 0 and the reply's bytes in out (cleared first), or ERR_RPC_* / ERR_NET (any other status) /
  * ERR_NOMEM with *error filled. */
-MUST_USE int client_ask(struct client *c, const struct client_runner *r,
-                        const struct client_request *req, struct buf *out,
-                        struct client_error *error);
+MUST_USE int client_sync_call(struct client *c, const struct client_runner *r,
+                              const struct client_request *req, struct buf *out,
+                              struct client_error *error);
 
 /* Server stream: on_message for each; a non-zero result of on_message cancels the call and is
  * returned. */
-MUST_USE int client_ask_stream(struct client *c, const struct client_runner *r,
-                               const struct client_request *req,
-                               int (*on_message)(void *arg, struct slice msg), void *arg,
-                               struct client_error *error);
+MUST_USE int client_sync_stream(struct client *c, const struct client_runner *r,
+                                const struct client_request *req,
+                                int (*on_message)(void *arg, struct slice msg), void *arg,
+                                struct client_error *error);
 
 /* Authenticate; the token is used from then on.  A cluster without authentication is fine. */
 MUST_USE int client_login(struct client *c, const struct client_runner *r, const char *user,

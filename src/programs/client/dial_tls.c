@@ -25,8 +25,8 @@ static int open_context(struct client_tls *t, struct env *env, const struct clie
     }
     int err = tls_context_create(env, &conf, &t->context, error);
     if (err == 0) {
-        net_tls_profile_init(&t->source, t->context);
-        t->source.alpn = "h2";
+        net_tls_profile_init(&t->profile, t->context);
+        t->profile.alpn = "h2";
     }
     return err;
 }
@@ -39,11 +39,11 @@ int client_tls_open(struct client_tls *t, struct env *env, const struct client_t
     bool is_wanted = has_files || !o->is_insecure || o->skips_verify;
     struct client_endpoint e = {.tls = CLIENT_TLS_OPTIONAL};
     if (client_endpoint_parse(o->endpoint, &e) == 0) {
-        is_wanted = e.tls == CLIENT_TLS_NEED || (is_wanted && e.tls == CLIENT_TLS_OPTIONAL);
+        is_wanted = e.tls == CLIENT_TLS_REQUIRED || (is_wanted && e.tls == CLIENT_TLS_OPTIONAL);
     }
     client_endpoint_deinit(&e);
     int err = is_wanted || has_files ? open_context(t, env, o, error) : 0;
-    *out = err == 0 && is_wanted ? &t->source.factory : NULL;
+    *out = err == 0 && is_wanted ? &t->profile.factory : NULL;
     return err;
 }
 

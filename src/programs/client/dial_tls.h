@@ -17,7 +17,7 @@
 /* Zeroed: not open. */
 struct client_tls {
     struct tls_context *context;
-    struct net_tls_profile source;
+    struct net_tls_profile profile;
 };
 
 struct client_tls_options {

@@ -2,9 +2,9 @@
 #include "client/endpoint.h"
 
 #include "base/buf.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 
-static struct slice behind(struct slice s, const char *prefix, bool *is_match)
+static struct slice strip_prefix(struct slice s, const char *prefix, bool *is_match)
 {
     *is_match = slice_has_prefix(s, slice_cstr(prefix));
     return *is_match ? slice_skip(s, strlen(prefix)) : s;
@@ -20,7 +20,7 @@ static struct slice last_element(struct slice path)
 }
 
 static int set(struct client_endpoint *out, const char *prefix, struct slice addr,
-               struct slice authority, enum client_tls_wish tls)
+               struct slice authority, enum client_tls_mode tls)
 {
     if (addr.len == 0 || memchr(addr.data, '\0', addr.len) != NULL) {
         return ERR_INVALID;
@@ -35,31 +35,31 @@ static int set(struct client_endpoint *out, const char *prefix, struct slice add
     return 0;
 }
 
-static int parse_unix(struct slice path, enum client_tls_wish tls, struct client_endpoint *out)
+static int parse_unix(struct slice path, enum client_tls_mode tls, struct client_endpoint *out)
 {
-    bool is_slashed;
-    path = behind(path, "//", &is_slashed);
+    bool has_slashes;
+    path = strip_prefix(path, "//", &has_slashes);
     return set(out, "unix:", path, last_element(path), tls);
 }
 
 int client_endpoint_parse(struct slice text, struct client_endpoint *out)
 {
     bool is_match;
-    struct slice rest = behind(text, "unix:", &is_match);
+    struct slice rest = strip_prefix(text, "unix:", &is_match);
     if (is_match) {
         return parse_unix(rest, CLIENT_TLS_OPTIONAL, out);
     }
-    rest = behind(text, "unixs:", &is_match);
+    rest = strip_prefix(text, "unixs:", &is_match);
     if (is_match) {
-        return parse_unix(rest, CLIENT_TLS_NEED, out);
+        return parse_unix(rest, CLIENT_TLS_REQUIRED, out);
     }
     struct slice scheme, host;
-    bool is_url = gotext_url_host(text, &scheme, &host);
-    if (is_url && gotext_scheme_is(scheme, "http")) {
-        return set(out, "", host, host, CLIENT_TLS_DROP);
+    bool is_url = gocompat_url_host(text, &scheme, &host);
+    if (is_url && gocompat_scheme_is(scheme, "http")) {
+        return set(out, "", host, host, CLIENT_TLS_DISABLED);
     }
-    if (is_url && gotext_scheme_is(scheme, "https")) {
-        return set(out, "", host, host, CLIENT_TLS_NEED);
+    if (is_url && gocompat_scheme_is(scheme, "https")) {
+        return set(out, "", host, host, CLIENT_TLS_REQUIRED);
     }
     return set(out, "", text, text, CLIENT_TLS_OPTIONAL);
 }

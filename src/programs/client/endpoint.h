@@ -12,16 +12,16 @@
 #include "base/err.h"
 #include "base/slice.h"
 
-enum client_tls_wish {
+enum client_tls_mode {
     CLIENT_TLS_OPTIONAL, /* host:port: TLS when the settings say so */
-    CLIENT_TLS_DROP,     /* http:// */
-    CLIENT_TLS_NEED,     /* https://, unixs: */
+    CLIENT_TLS_DISABLED, /* http:// */
+    CLIENT_TLS_REQUIRED, /* https://, unixs: */
 };
 
 struct client_endpoint {
     char *addr;      /* for env_net: "host:port" or "unix:path" */
     char *authority; /* :authority of requests */
-    enum client_tls_wish tls;
+    enum client_tls_mode tls;
 };
 
 MUST_USE int client_endpoint_parse(struct slice text, struct client_endpoint *out);

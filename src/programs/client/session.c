@@ -13,7 +13,7 @@ struct client_session {
     bool is_lost;
 };
 
-static void lose(struct client_session *s)
+static void mark_lost(struct client_session *s)
 {
     struct env_exec *exec = s->opts.env->exec;
     exec->ops->timer_stop(exec, &s->renew);
@@ -44,7 +44,7 @@ static void on_message(void *arg, struct slice msg)
     struct env_exec *exec = s->opts.env->exec;
     int64_t ttl = ttl_of(msg);
     if (ttl == 0) {
-        lose(s);
+        mark_lost(s);
         return;
     }
     uint64_t ms = (uint64_t)(ttl < TTL_MAX_S ? ttl : TTL_MAX_S) * 1000;
@@ -66,7 +66,7 @@ static void on_done(void *arg, const struct client_status *status)
     if (status->code == GRPC_UNAVAILABLE || status->code == GRPC_INTERNAL) {
         exec->ops->timer_start(exec, &s->renew, CLIENT_SESSION_RETRY_MS);
     } else {
-        lose(s); /* an answer that another try would not change */
+        mark_lost(s); /* an answer that another try would not change */
     }
 }
 
@@ -79,7 +79,7 @@ static void renew(struct client_session *s)
                                                     .body = buf_slice(&body),
                                                     .is_read = true,
                                                     .is_stream = true,
-                                                    .has_leader = true,
+                                                    .requires_leader = true,
                                                     .on_message = on_message,
                                                     .on_done = on_done,
                                                     .arg = s});
@@ -97,7 +97,7 @@ static void on_renew(struct env_timer *t)
 
 static void on_expiry(struct env_timer *t)
 {
-    lose(container_of(t, struct client_session, expiry));
+    mark_lost(container_of(t, struct client_session, expiry));
 }
 
 struct client_session *client_session_open(const struct client_session_options *opts)
@@ -107,7 +107,7 @@ struct client_session *client_session_open(const struct client_session_options *
     s->opts = *opts;
     s->renew.fire = on_renew;
     s->expiry.fire = on_expiry;
-    exec->ops->timer_start(exec, &s->expiry, opts->first_wait_ms);
+    exec->ops->timer_start(exec, &s->expiry, opts->first_timeout_ms);
     renew(s);
     return s;
 }

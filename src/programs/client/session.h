@@ -23,7 +23,7 @@ struct client_session_options {
     struct client *client;
     struct env *env;
     int64_t lease;
-    uint64_t first_wait_ms; /* for the first answer */
+    uint64_t first_timeout_ms; /* for the first answer */
     /* msg: a LeaseKeepAliveResponse with a TTL above 0.  May be NULL. */
     void (*on_renewed)(void *arg, struct slice msg);
     void (*on_lost)(void *arg);

@@ -4,14 +4,14 @@
 #include "base/backoff.h"
 #include "base/list.h"
 
-enum watch_state { WATCH_NEW, WATCH_ASKED, WATCH_ACTIVE };
+enum watch_state { WATCH_NEW, WATCH_CREATING, WATCH_ACTIVE };
 
 struct client_watch {
     struct list_node node;
     struct client_watcher *watcher;
     enum watch_state state;
-    int64_t id;   /* ACTIVE */
-    int64_t next; /* revision to go on from; 0: from now on */
+    int64_t id;       /* ACTIVE */
+    int64_t next_rev; /* revision to go on from; 0: from now on */
     bool prev_kv;
     bool progress_notify;
     unsigned logins; /* asked again after each */
@@ -24,26 +24,26 @@ struct client_watcher {
     struct client *client;
     struct env *env;
     struct client_call *call; /* NULL: no stream */
-    struct env_timer pause;
+    struct env_timer backoff;
     unsigned failures; /* consecutive streams that ended without a response */
     struct list watches;
-    struct list answers;
-    size_t answer_count;
+    struct list responses;
+    size_t response_count;
     size_t orphans; /* creates sent for watches that were stopped since */
-    bool is_held;
+    bool is_paused;
     bool wants_progress;
     bool is_renewing; /* the stream under way has an old token */
     void (*on_ready)(void *arg);
     void *arg;
 };
 
-static void ask_next(struct client_watcher *w);
+static void send_next_request(struct client_watcher *w);
 
 /* ---- answers ---- */
 
-static struct client_watch_answer *answer_new(const struct client_watch *watch)
+static struct client_watch_response *response_new(const struct client_watch *watch)
 {
-    struct client_watch_answer *a = mem_zalloc(sizeof(*a));
+    struct client_watch_response *a = mem_zalloc(sizeof(*a));
     a->arg = watch->arg;
     buf_init(&a->raw);
     buf_init(&a->error);
@@ -51,7 +51,7 @@ static struct client_watch_answer *answer_new(const struct client_watch *watch)
     return a;
 }
 
-void client_watch_answer_free(struct client_watch_answer *a)
+void client_watch_response_free(struct client_watch_response *a)
 {
     if (a != NULL) {
         buf_deinit(&a->raw);
@@ -61,39 +61,39 @@ void client_watch_answer_free(struct client_watch_answer *a)
     }
 }
 
-bool client_watch_is_progress(const struct client_watch_answer *a)
+bool client_watch_is_progress(const struct client_watch_response *a)
 {
     const struct wire_watch_resp *r = &a->resp;
     return r->event_count == 0 && !r->canceled && !r->created && r->compact_revision == 0 &&
            r->header.revision != 0;
 }
 
-static void answer_push(struct client_watcher *w, struct client_watch_answer *a)
+static void response_push(struct client_watcher *w, struct client_watch_response *a)
 {
-    list_push_back(&w->answers, &a->node);
-    w->answer_count++;
-    if (w->answer_count >= CLIENT_WATCH_QUEUE_MAX && !w->is_held && w->call != NULL) {
-        w->is_held = true;
+    list_push_back(&w->responses, &a->node);
+    w->response_count++;
+    if (w->response_count >= CLIENT_WATCH_QUEUE_MAX && !w->is_paused && w->call != NULL) {
+        w->is_paused = true;
         client_call_pause(w->call);
     }
     w->on_ready(w->arg);
 }
 
-struct client_watch_answer *client_watcher_take(struct client_watcher *w)
+struct client_watch_response *client_watcher_pop(struct client_watcher *w)
 {
-    struct list_node *node = list_first(&w->answers);
+    struct list_node *node = list_first(&w->responses);
     if (node == NULL) {
         return NULL;
     }
     list_remove(node);
-    w->answer_count--;
-    if (w->is_held && w->answer_count < CLIENT_WATCH_QUEUE_MAX / 2) {
-        w->is_held = false;
+    w->response_count--;
+    if (w->is_paused && w->response_count < CLIENT_WATCH_QUEUE_MAX / 2) {
+        w->is_paused = false;
         if (w->call != NULL) {
-            client_call_unpause(w->call);
+            client_call_resume(w->call);
         }
     }
-    return LIST_ENTRY(node, struct client_watch_answer, node);
+    return LIST_ENTRY(node, struct client_watch_response, node);
 }
 
 /* ---- watches ---- */
@@ -107,7 +107,7 @@ static void watch_free(struct client_watch *watch)
 }
 
 /* Its last answer; the watch is gone. */
-static void watch_end(struct client_watch *watch, struct client_watch_answer *a,
+static void watch_end(struct client_watch *watch, struct client_watch_response *a,
                       struct slice reason)
 {
     struct client_watcher *w = watch->watcher;
@@ -115,7 +115,7 @@ static void watch_end(struct client_watch *watch, struct client_watch_answer *a,
     a->resp.canceled = true;
     buf_append_slice(&a->error, reason);
     watch_free(watch);
-    answer_push(w, a);
+    response_push(w, a);
 }
 
 static struct client_watch *watch_by_id(struct client_watcher *w, int64_t id)
@@ -129,7 +129,7 @@ static struct client_watch *watch_by_id(struct client_watcher *w, int64_t id)
     return NULL;
 }
 
-static struct client_watch *watch_in(struct client_watcher *w, enum watch_state state)
+static struct client_watch *find_in_state(struct client_watcher *w, enum watch_state state)
 {
     LIST_FOREACH (&w->watches, node) {
         struct client_watch *watch = LIST_ENTRY(node, struct client_watch, node);
@@ -145,7 +145,7 @@ static void create_encode(const struct client_watch *watch, struct buf *out)
     size_t start = out->len;
     wire_append_bytes(out, 1, buf_slice(&watch->key));
     wire_append_bytes(out, 2, buf_slice(&watch->range_end));
-    wire_append_u64(out, 3, (uint64_t)watch->next);
+    wire_append_u64(out, 3, (uint64_t)watch->next_rev);
     wire_append_u64(out, 4, watch->progress_notify);
     wire_append_u64(out, 6, watch->prev_kv);
     wire_close_message(out, start, 1);
@@ -168,8 +168,8 @@ static void send(struct client_watcher *w, struct slice msg)
                                                               .body = msg,
                                                               .is_read = true,
                                                               .is_stream = true,
-                                                              .is_open = true,
-                                                              .has_leader = true,
+                                                              .is_client_stream = true,
+                                                              .requires_leader = true,
                                                               .on_message = on_message,
                                                               .on_done = on_done,
                                                               .arg = w});
@@ -187,7 +187,7 @@ static void send_cancel(struct client_watcher *w, int64_t id)
 }
 
 /* A member checks the token of the stream at each create. */
-static bool is_about_token(struct slice reason)
+static bool is_token_error(struct slice reason)
 {
     static const char *const texts[] = {
         "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token",
@@ -196,19 +196,19 @@ static bool is_about_token(struct slice reason)
 }
 
 /* All watches again, on another stream, which has the new token. */
-static void start_anew(struct client_watcher *w)
+static void restart_with_new_token(struct client_watcher *w)
 {
     struct env_exec *exec = w->env->exec;
     LIST_FOREACH (&w->watches, node) {
         LIST_ENTRY(node, struct client_watch, node)->state = WATCH_NEW;
     }
     w->is_renewing = true;
-    exec->ops->timer_start(exec, &w->pause, CLIENT_WATCH_PAUSE_MS);
+    exec->ops->timer_start(exec, &w->backoff, CLIENT_WATCH_BACKOFF_MS);
 }
 
 static void on_created(struct client_watcher *w, const struct wire_watch_resp *r)
 {
-    struct client_watch *watch = watch_in(w, WATCH_ASKED);
+    struct client_watch *watch = find_in_state(w, WATCH_CREATING);
     if (w->orphans > 0) {
         w->orphans--;
         send_cancel(w, r->watch_id);
@@ -217,43 +217,44 @@ static void on_created(struct client_watcher *w, const struct wire_watch_resp *r
     if (watch == NULL) {
         return; /* nobody asked */
     }
-    if (r->canceled && is_about_token(r->cancel_reason) && watch->logins < CLIENT_LOGINS_MAX &&
+    if (r->canceled && is_token_error(r->cancel_reason) && watch->logins < CLIENT_LOGINS_MAX &&
         client_token_renew(w->client)) {
         watch->logins++;
-        start_anew(w);
+        restart_with_new_token(w);
         return;
     }
     if (r->canceled && r->cancel_reason.len > 0) {
-        watch_end(watch, answer_new(watch), r->cancel_reason);
+        watch_end(watch, response_new(watch), r->cancel_reason);
         return;
     }
     watch->state = WATCH_ACTIVE;
     watch->logins = 0;
     watch->id = r->watch_id;
-    if (watch->next == 0) {
-        watch->next = r->header.revision + 1;
+    if (watch->next_rev == 0) {
+        watch->next_rev = r->header.revision + 1;
     }
 }
 
 static void note_progress(struct client_watch *watch, const struct wire_watch_resp *r)
 {
     if (r->event_count > 0) {
-        watch->next = r->events[r->event_count - 1].kv.mod_revision + 1;
-    } else if (r->header.revision >= watch->next) {
-        watch->next = r->header.revision + 1;
+        watch->next_rev = r->events[r->event_count - 1].kv.mod_revision + 1;
+    } else if (r->header.revision >= watch->next_rev) {
+        watch->next_rev = r->header.revision + 1;
     }
 }
 
-static struct client_watch_answer *answer_copy(const struct client_watch *watch, struct slice msg)
+static struct client_watch_response *response_copy(const struct client_watch *watch,
+                                                   struct slice msg)
 {
-    struct client_watch_answer *a = answer_new(watch);
+    struct client_watch_response *a = response_new(watch);
     buf_append_slice(&a->raw, msg);
     int err = wire_watch_resp_decode(buf_slice(&a->raw), &a->arena, &a->resp);
     ensure(err == 0); /* the same bytes were decoded before */
     return a;
 }
 
-static void end_by_server(struct client_watch *watch, struct client_watch_answer *a)
+static void end_by_server(struct client_watch *watch, struct client_watch_response *a)
 {
     const struct wire_watch_resp *r = &a->resp;
     if (r->compact_revision != 0) {
@@ -268,13 +269,13 @@ static void end_by_server(struct client_watch *watch, struct client_watch_answer
 /* msg to one watch. */
 static void deliver(struct client_watch *watch, struct slice msg)
 {
-    struct client_watch_answer *a = answer_copy(watch, msg);
+    struct client_watch_response *a = response_copy(watch, msg);
     if (a->resp.canceled) {
         end_by_server(watch, a);
         return;
     }
     note_progress(watch, &a->resp);
-    answer_push(watch->watcher, a);
+    response_push(watch->watcher, a);
 }
 
 static void on_message(void *arg, struct slice msg)
@@ -290,7 +291,7 @@ static void on_message(void *arg, struct slice msg)
     w->failures = 0;
     if (r.created) {
         on_created(w, &r);
-        ask_next(w);
+        send_next_request(w);
     } else if (r.watch_id == -1) {
         LIST_FOREACH (&w->watches, node) {
             struct client_watch *watch = LIST_ENTRY(node, struct client_watch, node);
@@ -313,37 +314,37 @@ static void on_done(void *arg, const struct client_status *status)
     struct env_exec *exec = w->env->exec;
     struct buf reason = BUF_INIT;
     w->call = NULL;
-    w->is_held = false;
+    w->is_paused = false;
     w->orphans = 0;
-    bool passes = status->code == GRPC_UNAVAILABLE || status->code == GRPC_INTERNAL ||
-                  status->code == GRPC_OK || w->is_renewing;
+    bool is_transient = status->code == GRPC_UNAVAILABLE || status->code == GRPC_INTERNAL ||
+                        status->code == GRPC_OK || w->is_renewing;
     w->is_renewing = false;
     client_status_text(status, &reason);
     LIST_FOREACH (&w->watches, node) {
         struct client_watch *watch = LIST_ENTRY(node, struct client_watch, node);
-        if (passes) {
+        if (is_transient) {
             watch->state = WATCH_NEW;
         } else {
-            watch_end(watch, answer_new(watch), buf_slice(&reason));
+            watch_end(watch, response_new(watch), buf_slice(&reason));
         }
     }
     buf_deinit(&reason);
     exec->ops->timer_start(
-        exec, &w->pause,
-        backoff_ms(++w->failures, CLIENT_WATCH_PAUSE_MS, CLIENT_WATCH_PAUSE_MAX_MS));
+        exec, &w->backoff,
+        backoff_ms(++w->failures, CLIENT_WATCH_BACKOFF_MS, CLIENT_WATCH_BACKOFF_MAX_MS));
 }
 
-static void ask_next(struct client_watcher *w)
+static void send_next_request(struct client_watcher *w)
 {
     static const uint8_t progress[] = {0x1a, 0}; /* WatchRequest{progress_request} */
-    struct client_watch *watch = watch_in(w, WATCH_NEW);
-    if (w->pause.is_active || w->orphans > 0 || watch_in(w, WATCH_ASKED) != NULL) {
+    struct client_watch *watch = find_in_state(w, WATCH_NEW);
+    if (w->backoff.is_active || w->orphans > 0 || find_in_state(w, WATCH_CREATING) != NULL) {
         return;
     }
     if (watch != NULL) {
         struct buf body = BUF_INIT;
         create_encode(watch, &body);
-        watch->state = WATCH_ASKED;
+        watch->state = WATCH_CREATING;
         send(w, buf_slice(&body));
         buf_deinit(&body);
     } else if (w->wants_progress) {
@@ -352,13 +353,13 @@ static void ask_next(struct client_watcher *w)
     }
 }
 
-static void on_pause_over(struct env_timer *t)
+static void on_backoff_expired(struct env_timer *t)
 {
-    struct client_watcher *w = container_of(t, struct client_watcher, pause);
+    struct client_watcher *w = container_of(t, struct client_watcher, backoff);
     if (w->is_renewing && w->call != NULL) {
         client_call_cancel(w->call); /* its end makes all watches anew, after another pause */
     } else {
-        ask_next(w);
+        send_next_request(w);
     }
 }
 
@@ -370,8 +371,8 @@ struct client_watcher *client_watcher_create(struct client *c, struct env *env,
     struct client_watcher *w = mem_zalloc(sizeof(*w));
     *w = (struct client_watcher){.client = c, .env = env, .on_ready = on_ready, .arg = arg};
     list_init(&w->watches);
-    list_init(&w->answers);
-    w->pause.fire = on_pause_over;
+    list_init(&w->responses);
+    w->backoff.fire = on_backoff_expired;
     return w;
 }
 
@@ -386,10 +387,10 @@ void client_watcher_destroy(struct client_watcher *w)
     if (w->call != NULL) {
         client_call_cancel(w->call);
     }
-    w->env->exec->ops->timer_stop(w->env->exec, &w->pause);
-    LIST_FOREACH (&w->answers, node) {
+    w->env->exec->ops->timer_stop(w->env->exec, &w->backoff);
+    LIST_FOREACH (&w->responses, node) {
         list_remove(node);
-        client_watch_answer_free(LIST_ENTRY(node, struct client_watch_answer, node));
+        client_watch_response_free(LIST_ENTRY(node, struct client_watch_response, node));
     }
     mem_free(w);
 }
@@ -399,7 +400,7 @@ struct client_watch *client_watch_start(struct client_watcher *w,
 {
     struct client_watch *watch = mem_zalloc(sizeof(*watch));
     *watch = (struct client_watch){.watcher = w,
-                                   .next = opts->revision,
+                                   .next_rev = opts->revision,
                                    .prev_kv = opts->prev_kv,
                                    .progress_notify = opts->progress_notify,
                                    .arg = opts->arg};
@@ -408,7 +409,7 @@ struct client_watch *client_watch_start(struct client_watcher *w,
     buf_append_slice(&watch->key, opts->key);
     buf_append_slice(&watch->range_end, opts->range_end);
     list_push_back(&w->watches, &watch->node);
-    ask_next(w);
+    send_next_request(w);
     return watch;
 }
 
@@ -418,20 +419,20 @@ void client_watch_stop(struct client_watch *watch)
     if (watch->state == WATCH_ACTIVE && w->call != NULL) {
         send_cancel(w, watch->id);
     }
-    w->orphans += watch->state == WATCH_ASKED ? 1 : 0;
-    LIST_FOREACH (&w->answers, node) {
-        struct client_watch_answer *a = LIST_ENTRY(node, struct client_watch_answer, node);
+    w->orphans += watch->state == WATCH_CREATING ? 1 : 0;
+    LIST_FOREACH (&w->responses, node) {
+        struct client_watch_response *a = LIST_ENTRY(node, struct client_watch_response, node);
         if (a->arg == watch->arg) {
             list_remove(node);
-            w->answer_count--;
-            client_watch_answer_free(a);
+            w->response_count--;
+            client_watch_response_free(a);
         }
     }
     watch_free(watch);
 }
 
-void client_watcher_progress(struct client_watcher *w)
+void client_watcher_request_progress(struct client_watcher *w)
 {
     w->wants_progress = true;
-    ask_next(w);
+    send_next_request(w);
 }

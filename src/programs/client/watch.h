@@ -26,7 +26,11 @@
 #include "client/client.h"
 #include "wire/watch.h"
 
-enum { CLIENT_WATCH_QUEUE_MAX = 64, CLIENT_WATCH_PAUSE_MS = 50, CLIENT_WATCH_PAUSE_MAX_MS = 1000 };
+enum {
+    CLIENT_WATCH_QUEUE_MAX = 64,
+    CLIENT_WATCH_BACKOFF_MS = 50,
+    CLIENT_WATCH_BACKOFF_MAX_MS = 1000
+};
 
 struct client_watcher;
 struct client_watch;
@@ -40,7 +44,7 @@ struct client_watch_options {
     void *arg; /* stands in the answers */
 };
 
-struct client_watch_answer {
+struct client_watch_response {
     struct list_node node;
     void *arg;                   /* of the watch */
     struct wire_watch_resp resp; /* points into raw and arena */
@@ -61,12 +65,12 @@ struct client_watch *client_watch_start(struct client_watcher *w,
 /* No answer of it is taken any more. */
 void client_watch_stop(struct client_watch *watch);
 /* Asks for a progress notice, which all watches get. */
-void client_watcher_progress(struct client_watcher *w);
+void client_watcher_request_progress(struct client_watcher *w);
 
 /* The oldest answer, or NULL.  `created` answers do not come. */
-struct client_watch_answer *client_watcher_take(struct client_watcher *w);
-void client_watch_answer_free(struct client_watch_answer *a);
+struct client_watch_response *client_watcher_pop(struct client_watcher *w);
+void client_watch_response_free(struct client_watch_response *a);
 /* A notice without events. */
-bool client_watch_is_progress(const struct client_watch_answer *a);
+bool client_watch_is_progress(const struct client_watch_response *a);
 
 #endif

@@ -7,10 +7,10 @@
 
 #include "auth/password.h"
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/limits.h"
 #include "base/log.h"
-#include "membership/initial.h"
+#include "membership/initial_cluster.h"
 #include "base/url.h"
 #include "tls/cipher.h"
 
@@ -49,15 +49,16 @@ static bool is_ip_text(const char *host)
     return inet_pton(AF_INET, host, bytes) == 1 || inet_pton(AF_INET6, host, bytes) == 1;
 }
 
-static int list_of(const struct flags *f, enum flag_id id, struct strs *out, struct buf *error)
+static int parse_url_list(const struct flags *f, enum flag_id id, struct strv *out,
+                          struct buf *error)
 {
     return flag_text(f, id)[0] == 0 ? 0 : urls_parse_list(flag_text(f, id), out, error);
 }
 
 static int check_listen(const struct flags *f, enum flag_id id, struct buf *error)
 {
-    struct strs urls = {0};
-    int err = list_of(f, id, &urls, error);
+    struct strv urls = {0};
+    int err = parse_url_list(f, id, &urls, error);
     for (size_t i = 0; err == 0 && i < urls.count; i++) {
         struct buf host = BUF_INIT, port = BUF_INIT;
         split_address(url_address(urls.items[i]), &host, &port);
@@ -69,15 +70,15 @@ static int check_listen(const struct flags *f, enum flag_id id, struct buf *erro
         buf_deinit(&host);
         buf_deinit(&port);
     }
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     return err;
 }
 
 static int check_advertised(const struct flags *f, enum flag_id id, const char *form,
                             struct buf *error)
 {
-    struct strs urls = {0};
-    int err = list_of(f, id, &urls, error);
+    struct strv urls = {0};
+    int err = parse_url_list(f, id, &urls, error);
     for (size_t i = 0; err == 0 && i < urls.count; i++) {
         struct buf host = BUF_INIT, port = BUF_INIT;
         split_address(url_address(urls.items[i]), &host, &port);
@@ -89,7 +90,7 @@ static int check_advertised(const struct flags *f, enum flag_id id, const char *
         buf_deinit(&host);
         buf_deinit(&port);
     }
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     return err;
 }
 
@@ -173,11 +174,11 @@ int config_retention(const struct flags *f, int64_t *out, struct buf *error)
     const char *text = flag_text(f, FLAG_ID_AUTO_COMPACTION_RETENTION);
     struct slice t = slice_cstr(text[0] == 0 ? "0" : text);
     int64_t n;
-    bool is_number = gotext_parse_int(t, 10, 64, &n) == 0 && n >= 0;
+    bool is_number = gocompat_parse_int(t, 10, 64, &n) == 0 && n >= 0;
     bool is_hours = is_number && is_periodic(f);
-    if (!is_number && gotext_parse_duration(t, &n) != 0) {
+    if (!is_number && gocompat_parse_duration(t, &n) != 0) {
         buf_append_cstr(error, "error parsing CompactionRetention: ");
-        gotext_duration_error(error, t);
+        gocompat_duration_error(error, t);
         return ERR_INVALID;
     }
     if (n < 0 || (is_hours && n > INT64_MAX / NS_PER_HOUR)) {
@@ -188,7 +189,7 @@ int config_retention(const struct flags *f, int64_t *out, struct buf *error)
     return 0;
 }
 
-static bool is_refused(const struct flags *f, enum flag_id id)
+static bool is_unsupported(const struct flags *f, enum flag_id id)
 {
     if (flag_spec(id)->support != FLAG_REFUSED || flag_is_default(f, id)) {
         return false;
@@ -199,11 +200,11 @@ static bool is_refused(const struct flags *f, enum flag_id id)
     return true;
 }
 
-static int check_refused(const struct flags *f, struct buf *error)
+static int check_unsupported(const struct flags *f, struct buf *error)
 {
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         enum flag_id id = (enum flag_id)i;
-        if (is_refused(f, id)) {
+        if (is_unsupported(f, id)) {
             buf_printf(error,
                        "--%s=%s: this release of Cairn does not have this feature yet; leave the "
                        "flag out",
@@ -343,7 +344,7 @@ static int check_urls(const struct flags *f, struct buf *error)
 
 void config_warn_deprecated(const struct flags *f)
 {
-    flags_old_warn(f);
+    flags_deprecated_warn(f);
     if (flag_is_given(f, FLAG_ID_MAX_SNAPSHOTS)) {
         log_warn("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.");
     }
@@ -367,7 +368,7 @@ int config_check(const struct flags *f, struct buf *error)
                         "as \"proxy\"");
         return ERR_INVALID;
     }
-    int err = flags_old_check(f, error);
+    int err = flags_deprecated_check(f, error);
     for (size_t i = 0; err == 0 && i < ARRAY_LEN(checks); i++) {
         err = checks[i](f, error);
     }
@@ -381,7 +382,7 @@ int config_check(const struct flags *f, struct buf *error)
         err = check_tls(f, error);
     }
     if (err == 0) {
-        err = check_refused(f, error);
+        err = check_unsupported(f, error);
     }
     if (err == 0 && (flag_int(f, FLAG_ID_BACKUP_INTERVAL) < BACKUP_INTERVAL_MIN_NS ||
                      flag_int(f, FLAG_ID_BACKUP_INTERVAL) > BACKUP_INTERVAL_MAX_NS)) {
@@ -389,14 +390,14 @@ int config_check(const struct flags *f, struct buf *error)
                    flag_text(f, FLAG_ID_BACKUP_INTERVAL));
         err = ERR_INVALID;
     }
-    struct backup_keep keep;
-    return err != 0 ? err : backup_keep_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &keep, error);
+    struct backup_retention keep;
+    return err != 0 ? err : backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &keep, error);
 }
 
 /* ---- the address that peers are dialled from ---- */
 
 /* An IP that other machines can answer to. */
-static bool is_usable_source(const char *host)
+static bool is_routable_ip(const char *host)
 {
     struct in_addr v4;
     struct in6_addr v6;
@@ -408,7 +409,7 @@ static bool is_usable_source(const char *host)
            !IN6_IS_ADDR_UNSPECIFIED(&v6);
 }
 
-static bool find_source(struct config *c)
+static bool find_local_address(struct config *c)
 {
     bool found = false;
     for (size_t i = 0; !found && i < c->advertise_peer_urls.count; i++) {
@@ -416,7 +417,7 @@ static bool find_source(struct config *c)
         struct buf host = BUF_INIT, port = BUF_INIT;
         split_address(url_address(url), &host, &port);
         found = !url_is_unix(url) && host.len < sizeof(c->local_address) &&
-                is_usable_source(buf_cstr(&host));
+                is_routable_ip(buf_cstr(&host));
         if (found) {
             memcpy(c->local_address, buf_cstr(&host), host.len + 1);
         }
@@ -428,13 +429,13 @@ static bool find_source(struct config *c)
 
 void config_infer_local_address(struct config *c)
 {
-    const struct strs *urls = &c->advertise_peer_urls;
+    const struct strv *urls = &c->advertise_peer_urls;
     if (!gate_is_on(flag_text(c->flags, FLAG_ID_FEATURE_GATES), "SetMemberLocalAddr")) {
         return;
     }
     log_info("searching for a suitable member local address in AdvertisePeerURLs",
              LOG_STRS("advertise-peer-urls", urls->items, urls->count));
-    if (find_source(c)) {
+    if (find_local_address(c)) {
         log_info("setting member local address", LOG_STR("LocalAddr", c->local_address));
     } else {
         log_warn("unable to set a member local address due to lack of suitable local addresses",
@@ -466,14 +467,14 @@ int config_check_cluster(const struct config *c, bool is_initialized, struct buf
     int64_t retention;
     struct initial_cluster ic = {0};
     if (!is_initialized) {
-        struct buf why = BUF_INIT;
-        int err = initial_cluster_parse(c->initial_cluster, &ic, &why);
+        struct buf reason = BUF_INIT;
+        int err = initial_cluster_parse(c->initial_cluster, &ic, &reason);
         if (err == 0) {
             initial_cluster_deinit(&ic);
         } else {
-            buf_printf(error, "error setting up initial cluster: %s", buf_cstr(&why));
+            buf_printf(error, "error setting up initial cluster: %s", buf_cstr(&reason));
         }
-        buf_deinit(&why);
+        buf_deinit(&reason);
         if (err != 0) {
             return err;
         }
@@ -495,9 +496,9 @@ int config_check_cluster(const struct config *c, bool is_initialized, struct buf
 
 /* ---- from flags to the configuration ---- */
 
-static void urls_of(const struct strs *from, struct assembly_urls *out)
+static void copy_urls(const struct strv *from, struct node_urls *out)
 {
-    ensure(from->count <= ASSEMBLY_URLS_MAX);
+    ensure(from->count <= NODE_URLS_MAX);
     out->count = from->count;
     for (size_t i = 0; i < out->count; i++) {
         out->items[i] = from->items[i];
@@ -505,8 +506,8 @@ static void urls_of(const struct strs *from, struct assembly_urls *out)
 }
 
 /* "http://localhost:2380" -> the default host with the port that is listened on. */
-static void take_host(struct config *c, enum flag_id id, const struct strs *listen,
-                      const char *default_host, struct strs *advertise)
+static void apply_default_host(struct config *c, enum flag_id id, const struct strv *listen,
+                               const char *default_host, struct strv *advertise)
 {
     if (default_host[0] == 0 || listen->count == 0 || advertise->count != 1 ||
         strcmp(advertise->items[0], flag_spec(id)->def) != 0) {
@@ -516,20 +517,20 @@ static void take_host(struct config *c, enum flag_id id, const struct strs *list
     split_address(url_address(listen->items[0]), &host, &port);
     if (strcmp(buf_cstr(&host), "0.0.0.0") == 0) {
         buf_printf(&url, "http://%s:%s", default_host, buf_cstr(&port));
-        strs_deinit(advertise);
-        *advertise = (struct strs){0};
-        strs_add(advertise, buf_slice(&url));
-        c->uses_host = true;
+        strv_deinit(advertise);
+        *advertise = (struct strv){0};
+        strv_add(advertise, buf_slice(&url));
+        c->uses_default_host = true;
     }
     buf_deinit(&host);
     buf_deinit(&port);
     buf_deinit(&url);
 }
 
-static char *joined(const struct strs *s)
+static char *join_with_commas(const struct strv *s)
 {
     struct buf out = BUF_INIT;
-    strs_join(&out, s, ",");
+    strv_join(&out, s, ",");
     char *text = mem_strdup(buf_cstr(&out));
     buf_deinit(&out);
     return text;
@@ -541,11 +542,11 @@ static char *derive_cluster(const struct config *c)
 {
     const struct flags *f = c->flags;
     const char *name = flag_text(f, FLAG_ID_NAME);
-    bool is_alone = c->discovery_endpoints.count > 0;
-    if (!has_cluster(f) && !is_alone) {
+    bool uses_v3_discovery = c->discovery_endpoints.count > 0;
+    if (!has_cluster(f) && !uses_v3_discovery) {
         return mem_strdup("");
     }
-    if (!is_alone &&
+    if (!uses_v3_discovery &&
         (!flag_is_default(f, FLAG_ID_INITIAL_CLUSTER) || strcmp(name, "default") == 0)) {
         return mem_strdup(flag_text(f, FLAG_ID_INITIAL_CLUSTER));
     }
@@ -567,13 +568,13 @@ static void derive(struct config *c, const char *default_host)
     bool has_dir = flag_text(f, FLAG_ID_DATA_DIR)[0] != 0;
     c->data_dir = mem_strdup(has_dir ? flag_text(f, FLAG_ID_DATA_DIR) : buf_cstr(&text));
     buf_deinit(&text);
-    take_host(c, FLAG_ID_INITIAL_ADVERTISE_PEER_URLS, &c->listen_peer, default_host,
-              &c->advertise_peer_urls);
-    take_host(c, FLAG_ID_ADVERTISE_CLIENT_URLS, &c->listen_client, default_host,
-              &c->advertise_client_urls);
+    apply_default_host(c, FLAG_ID_INITIAL_ADVERTISE_PEER_URLS, &c->listen_peer, default_host,
+                       &c->advertise_peer_urls);
+    apply_default_host(c, FLAG_ID_ADVERTISE_CLIENT_URLS, &c->listen_client, default_host,
+                       &c->advertise_client_urls);
     c->initial_cluster = derive_cluster(c);
-    c->advertise_peer = joined(&c->advertise_peer_urls);
-    c->advertise_client = joined(&c->advertise_client_urls);
+    c->advertise_peer = join_with_commas(&c->advertise_peer_urls);
+    c->advertise_client = join_with_commas(&c->advertise_client_urls);
 }
 
 void config_cluster_set(struct config *c, const char *cluster)
@@ -583,9 +584,9 @@ void config_cluster_set(struct config *c, const char *cluster)
     c->server.member.driver.initial_cluster = c->initial_cluster;
 }
 
-bool config_uses_host(const struct config *c)
+bool config_uses_default_host(const struct config *c)
 {
-    return c->uses_host;
+    return c->uses_default_host;
 }
 
 static uint64_t positive_ns(const struct flags *f, enum flag_id id, uint64_t otherwise)
@@ -596,15 +597,15 @@ static uint64_t positive_ns(const struct flags *f, enum flag_id id, uint64_t oth
 
 /* Large ones pay for branches, which are a hundredth of the file: a get should not read them twice.  It
  * grows only by pages that are read again. */
-static size_t page_cache(const struct flags *f)
+static size_t page_cache_size(const struct flags *f)
 {
-    uint64_t asked = flag_uint(f, FLAG_ID_PAGE_CACHE);
-    uint64_t part = server_memory_limit(flag_uint(f, FLAG_ID_MEMORY_LIMIT)) / 12;
+    uint64_t configured = flag_uint(f, FLAG_ID_PAGE_CACHE);
+    uint64_t part = config_memory_limit(flag_uint(f, FLAG_ID_MEMORY_LIMIT)) / 12;
     part = part > LIMIT_PAGE_CACHE_BYTES ? part : LIMIT_PAGE_CACHE_BYTES;
-    return (size_t)(asked != 0 ? asked : part);
+    return (size_t)(configured != 0 ? configured : part);
 }
 
-static void make_driver(const struct config *c, struct driver_config *d)
+static void build_driver(const struct config *c, struct driver_config *d)
 {
     const struct flags *f = c->flags;
     *d = (struct driver_config){
@@ -633,8 +634,8 @@ static void make_driver(const struct config *c, struct driver_config *d)
         .compaction_sleep_ms = flag_int(f, FLAG_ID_COMPACTION_SLEEP_INTERVAL) > 0
                                    ? flag_ms(f, FLAG_ID_COMPACTION_SLEEP_INTERVAL)
                                    : LIMIT_COMPACTION_SLEEP_MS,
-        .upkeep_bytes = flag_uint(f, FLAG_ID_BACKGROUND_IO_MB) << 20,
-        .page_cache_bytes = page_cache(f),
+        .background_io_bytes = flag_uint(f, FLAG_ID_BACKGROUND_IO_MB) << 20,
+        .page_cache_bytes = page_cache_size(f),
         .scrub_ms = flag_uint(f, FLAG_ID_SCRUB_DAYS) * 24 * 3600 * 1000,
         .index_bytes_min = flag_uint(f, FLAG_ID_INDEX_FILE_MB) > 0
                                ? flag_uint(f, FLAG_ID_INDEX_FILE_MB) << 20
@@ -652,13 +653,13 @@ static void make_driver(const struct config *c, struct driver_config *d)
 }
 
 /* A bad text is told later (config_check_cluster). */
-static void make_retention(const struct flags *f, struct service_options *s)
+static void build_retention(const struct flags *f, struct service_options *s)
 {
     struct buf error = BUF_INIT;
     int64_t keep = 0;
     if (config_retention(f, &keep, &error) == 0 && keep > 0) {
         s->compaction = is_periodic(f) ? SERVICE_COMPACT_PERIODIC : SERVICE_COMPACT_REVISION;
-        s->compaction_keep = keep;
+        s->compaction_retention = keep;
     }
     buf_deinit(&error);
 }
@@ -676,12 +677,12 @@ static unsigned bcrypt_cost(const struct flags *f)
 }
 
 /* What gates switch, the checks of the others' data, and T. */
-static void make_checks(const struct flags *f, struct assembly_config *m)
+static void build_checks(const struct flags *f, struct node_config *m)
 {
     const char *gates = flag_text(f, FLAG_ID_FEATURE_GATES);
     m->has_initial_corrupt_check = gate_is_on(gates, "InitialCorruptCheck");
     m->driver.no_fast_keep_alive = !gate_is_on(gates, "FastLeaseKeepAlive");
-    m->driver.revokes_first = gate_is_on(gates, "PriorityRequest");
+    m->driver.prioritize_revokes = gate_is_on(gates, "PriorityRequest");
     m->service.stops_on_defrag = gate_is_on(gates, "StopGRPCServiceOnDefrag");
     m->driver.lease_checkpoints = gate_is_on(gates, "LeaseCheckpoint");
     m->driver.lease_checkpoints_persist = gate_is_on(gates, "LeaseCheckpointPersist");
@@ -693,13 +694,13 @@ static void make_checks(const struct flags *f, struct assembly_config *m)
     m->service.client_cert_auth = flag_bool(f, FLAG_ID_CLIENT_CERT_AUTH);
     if (gate_is_on(gates, "CompactHashCheck")) {
         m->service.compact_hash_check_ms = flag_ms(f, FLAG_ID_COMPACT_HASH_CHECK_TIME);
-        m->driver.hashes_compactions = true;
+        m->driver.compact_hash_check = true;
     }
-    make_retention(f, &m->service);
+    build_retention(f, &m->service);
     m->service.request_timeout_ms = REQUEST_TIMEOUT_MS + 2 * flag_uint(f, FLAG_ID_ELECTION_TIMEOUT);
 }
 
-static bool is_local(const struct strs *urls)
+static bool is_local(const struct strv *urls)
 {
     size_t i = 0;
     while (i < urls->count && url_is_local(urls->items[i])) {
@@ -708,22 +709,22 @@ static bool is_local(const struct strs *urls)
     return i == urls->count;
 }
 
-enum web_console_mode config_console(const struct config *c, bool is_etcd_name)
+enum httpapi_console_mode config_console(const struct config *c, bool is_etcd_name)
 {
     const char *text = flag_text(c->flags, FLAG_ID_CONSOLE);
     if (strcmp(text, "auto") == 0) {
         bool is_on =
             !is_etcd_name && is_local(&c->listen_client) && is_local(&c->listen_client_http);
-        return is_on ? WEB_CONSOLE_READ : WEB_CONSOLE_OFF;
+        return is_on ? HTTPAPI_CONSOLE_READ : HTTPAPI_CONSOLE_OFF;
     }
     if (strcmp(text, "write") == 0) {
-        return WEB_CONSOLE_WRITE;
+        return HTTPAPI_CONSOLE_WRITE;
     }
-    return strcmp(text, "read") == 0 ? WEB_CONSOLE_READ : WEB_CONSOLE_OFF;
+    return strcmp(text, "read") == 0 ? HTTPAPI_CONSOLE_READ : HTTPAPI_CONSOLE_OFF;
 }
 
 /* What the HTTP side is told. */
-static void make_http(const struct flags *f, struct config *c, struct assembly_config *m)
+static void build_http(const struct flags *f, struct config *c, struct node_config *m)
 {
     flag_list(f, FLAG_ID_CORS, &c->cors);
     flag_list(f, FLAG_ID_HOST_WHITELIST, &c->host_whitelist);
@@ -734,22 +735,23 @@ static void make_http(const struct flags *f, struct config *c, struct assembly_c
         flag_bool(f, FLAG_ID_ENABLE_PPROF) || strcmp(flag_text(f, FLAG_ID_LOG_LEVEL), "debug") == 0;
 }
 
-static void make_backup(const struct flags *f, struct assembly_config *m)
+static void build_backup(const struct flags *f, struct node_config *m)
 {
-    m->backup_to = (struct object_options){
+    m->backup_to = (struct objstore_options){
         .url = flag_text(f, FLAG_ID_BACKUP_TO),
         .credentials_file = flag_text(f, FLAG_ID_BACKUP_CREDENTIALS_FILE),
         .ca_file = flag_text(f, FLAG_ID_BACKUP_CA_FILE),
-        .variable = os_getenv,
+        .get_env = os_getenv,
     };
     m->backup_interval_ms = flag_ms(f, FLAG_ID_BACKUP_INTERVAL);
-    struct buf why = BUF_INIT;
-    int err = backup_keep_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &m->backup_keep, &why);
+    struct buf reason = BUF_INIT;
+    int err =
+        backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &m->backup_retention, &reason);
     ensure(err == 0); /* config_check */
-    buf_deinit(&why);
+    buf_deinit(&reason);
     m->repairs_without_quorum = flag_bool(f, FLAG_ID_REPAIR_WITHOUT_QUORUM);
-    m->has_plain_pages = flag_bool(f, FLAG_ID_BACKUP_PLAIN_PEERS);
-    if (m->has_plain_pages) {
+    m->allows_insecure_extensions = flag_bool(f, FLAG_ID_BACKUP_PLAIN_PEERS);
+    if (m->allows_insecure_extensions) {
         log_warn("whoever reaches the peer port over http:// can ask how the backup is: "
                  "--backup-plain-peers");
     }
@@ -757,10 +759,10 @@ static void make_backup(const struct flags *f, struct assembly_config *m)
     m->backup_encrypt_to = flag_text(f, FLAG_ID_BACKUP_ENCRYPT_TO);
 }
 
-static void make_connections(const struct flags *f, struct assembly_config *m)
+static void build_connections(const struct flags *f, struct node_config *m)
 {
     uint64_t streams = flag_uint(f, FLAG_ID_MAX_CONCURRENT_STREAMS);
-    m->memory_max = server_memory_limit(flag_uint(f, FLAG_ID_MEMORY_LIMIT));
+    m->memory_max = config_memory_limit(flag_uint(f, FLAG_ID_MEMORY_LIMIT));
     m->max_concurrent_streams = streams >= UINT32_MAX ? 0 : (uint32_t)streams;
     m->ping_min_ms = flag_ms(f, FLAG_ID_GRPC_KEEPALIVE_MIN_TIME);
     m->ping_interval_ms = flag_ms(f, FLAG_ID_GRPC_KEEPALIVE_INTERVAL);
@@ -772,7 +774,7 @@ static void make_connections(const struct flags *f, struct assembly_config *m)
 }
 
 /* What is no member's. */
-static void make_process(const struct flags *f, struct server_config *s)
+static void build_process(const struct flags *f, struct server_config *s)
 {
     s->is_existing = strcmp(flag_text(f, FLAG_ID_INITIAL_CLUSTER_STATE), "existing") == 0;
     s->feature_gates = flag_text(f, FLAG_ID_FEATURE_GATES);
@@ -785,12 +787,12 @@ static void make_process(const struct flags *f, struct server_config *s)
     s->slow_request_ns = positive_ns(f, FLAG_ID_WARNING_UNARY_REQUEST_DURATION, SLOW_REQUEST_NS);
 }
 
-int config_make(struct flags *f, const char *default_host, struct config *out, struct buf *error)
+int config_build(struct flags *f, const char *default_host, struct config *out, struct buf *error)
 {
     *out = (struct config){.flags = f};
     const struct {
         enum flag_id id;
-        struct strs *list;
+        struct strv *list;
     } lists[] = {
         {FLAG_ID_LISTEN_CLIENT_URLS, &out->listen_client},
         {FLAG_ID_LISTEN_CLIENT_HTTP_URLS, &out->listen_client_http},
@@ -801,12 +803,12 @@ int config_make(struct flags *f, const char *default_host, struct config *out, s
     };
     int err = 0;
     for (size_t i = 0; err == 0 && i < ARRAY_LEN(lists); i++) {
-        err = list_of(f, lists[i].id, lists[i].list, error);
+        err = parse_url_list(f, lists[i].id, lists[i].list, error);
     }
     for (size_t i = 0; err == 0 && i < ARRAY_LEN(lists); i++) {
-        if (lists[i].list->count > ASSEMBLY_URLS_MAX) {
+        if (lists[i].list->count > NODE_URLS_MAX) {
             buf_printf(error, "--%s: more than %d URLs", flag_spec(lists[i].id)->name,
-                       ASSEMBLY_URLS_MAX);
+                       NODE_URLS_MAX);
             err = ERR_LIMIT;
         }
     }
@@ -816,31 +818,31 @@ int config_make(struct flags *f, const char *default_host, struct config *out, s
     }
     flag_list(f, FLAG_ID_DISCOVERY_ENDPOINTS, &out->discovery_endpoints);
     derive(out, default_host);
-    struct assembly_config *m = &out->server.member;
-    make_driver(out, &m->driver);
-    urls_of(&out->listen_client, &m->client_urls);
-    urls_of(&out->listen_client_http, &m->client_http_urls);
-    urls_of(&out->listen_metrics, &m->metrics_urls);
-    urls_of(&out->listen_peer, &m->peer_urls);
-    make_connections(f, m);
-    make_backup(f, m);
-    make_checks(f, m);
-    make_http(f, out, m);
-    make_process(f, &out->server);
+    struct node_config *m = &out->server.member;
+    build_driver(out, &m->driver);
+    copy_urls(&out->listen_client, &m->client_urls);
+    copy_urls(&out->listen_client_http, &m->client_http_urls);
+    copy_urls(&out->listen_metrics, &m->metrics_urls);
+    copy_urls(&out->listen_peer, &m->peer_urls);
+    build_connections(f, m);
+    build_backup(f, m);
+    build_checks(f, m);
+    build_http(f, out, m);
+    build_process(f, &out->server);
     return 0;
 }
 
 void config_deinit(struct config *c)
 {
-    strs_deinit(&c->listen_client);
-    strs_deinit(&c->listen_client_http);
-    strs_deinit(&c->listen_metrics);
-    strs_deinit(&c->cors);
-    strs_deinit(&c->host_whitelist);
-    strs_deinit(&c->listen_peer);
-    strs_deinit(&c->advertise_peer_urls);
-    strs_deinit(&c->advertise_client_urls);
-    strs_deinit(&c->discovery_endpoints);
+    strv_deinit(&c->listen_client);
+    strv_deinit(&c->listen_client_http);
+    strv_deinit(&c->listen_metrics);
+    strv_deinit(&c->cors);
+    strv_deinit(&c->host_whitelist);
+    strv_deinit(&c->listen_peer);
+    strv_deinit(&c->advertise_peer_urls);
+    strv_deinit(&c->advertise_client_urls);
+    strv_deinit(&c->discovery_endpoints);
     mem_free(c->data_dir);
     mem_free(c->initial_cluster);
     mem_free(c->advertise_peer);
@@ -848,8 +850,8 @@ void config_deinit(struct config *c)
     *c = (struct config){.flags = c->flags};
 }
 
-uint64_t server_memory_limit(uint64_t asked)
+uint64_t config_memory_limit(uint64_t configured)
 {
     uint64_t all = os_memory_total();
-    return asked != 0 ? asked : all - all / 4;
+    return configured != 0 ? configured : all - all / 4;
 }

@@ -10,15 +10,15 @@
 #define CONFIG_CONFIG_H
 
 #include "node/node.h"
-#include "base/strs.h"
+#include "base/strv.h"
 #include "os/log_sink.h"
 #include "config/flags.h"
 
 enum { CONFIG_IP_MAX = 46 };
 
 struct server_config {
-    struct assembly_config member; /* events, arg and bounds are set by the server */
-    uint64_t slow_request_ns;      /* a unary call above it is told */
+    struct node_config member; /* events, arg and bounds are set by the server */
+    uint64_t slow_request_ns;  /* a unary call above it is told */
     bool is_metrics_extensive;
     const char *audit_log; /* "": none */
     bool audit_reads;
@@ -32,20 +32,20 @@ struct server_config {
 
 struct config {
     struct flags *flags;
-    struct strs listen_client;
-    struct strs listen_client_http;
-    struct strs listen_metrics;
-    struct strs cors;
-    struct strs host_whitelist;
-    struct strs listen_peer;
-    struct strs advertise_peer_urls;
-    struct strs advertise_client_urls;
-    struct strs discovery_endpoints;
+    struct strv listen_client;
+    struct strv listen_client_http;
+    struct strv listen_metrics;
+    struct strv cors;
+    struct strv host_whitelist;
+    struct strv listen_peer;
+    struct strv advertise_peer_urls;
+    struct strv advertise_client_urls;
+    struct strv discovery_endpoints;
     char *data_dir;
     char *initial_cluster;
     char *advertise_peer;   /* with commas */
     char *advertise_client; /* with commas */
-    bool uses_host;
+    bool uses_default_host;
     char local_address[CONFIG_IP_MAX]; /* "": the kernel's choice */
     struct server_config server;
 };
@@ -63,19 +63,19 @@ void config_warn_deprecated(const struct flags *f);
 void config_log_unknown_keys(const struct flags *f);
 /* After config_check.  Replaces the host of default advertise URLs where a listen URL is 0.0.0.0:
  * default_host, "" for none. */
-MUST_USE int config_make(struct flags *f, const char *default_host, struct config *out,
-                         struct buf *error);
-/* True when config_make has used the default host. */
-bool config_uses_host(const struct config *c);
+MUST_USE int config_build(struct flags *f, const char *default_host, struct config *out,
+                          struct buf *error);
+/* True when config_build has used the default host. */
+bool config_uses_default_host(const struct config *c);
 /* --console; by itself it is there for this machine alone, and not where an etcd stood. */
-enum web_console_mode config_console(const struct config *c, bool is_etcd_name);
+enum httpapi_console_mode config_console(const struct config *c, bool is_etcd_name);
 void config_deinit(struct config *c);
 /* The checks of step 2 that need no file: their failure ends the start with "discovery failed". */
 MUST_USE int config_check_listeners(const struct config *c, struct buf *error);
 MUST_USE int config_check_cluster(const struct config *c, bool is_initialized, struct buf *error);
 
 /* --discovery-srv: the initial cluster out of SRV records.  Blocks while name servers are asked. */
-MUST_USE int config_discover(struct config *c, struct buf *error);
+MUST_USE int config_discover_srv(struct config *c, struct buf *error);
 /* What discovery has found takes the place of the initial cluster. */
 void config_cluster_set(struct config *c, const char *cluster);
 
@@ -95,6 +95,6 @@ void config_log_serving(const struct config *c, uint64_t member_id, int64_t quot
 void config_log_closing(const struct config *c, const char *msg);
 
 /* The limit that is meant: asked, or the default when that is 0. */
-uint64_t server_memory_limit(uint64_t asked);
+uint64_t config_memory_limit(uint64_t configured);
 
 #endif

@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/version.h"
@@ -13,8 +13,8 @@
 #include "config/redact.h"
 
 #define QUOTA_NAME "v3-applier"
-#define QUOTA_BYTES_ADVISED 8589934592 /* above: a warning */
-enum { REQUEST_BYTES_ADVISED = 10 << 20 };
+#define QUOTA_BYTES_RECOMMENDED 8589934592 /* above: a warning */
+enum { REQUEST_BYTES_RECOMMENDED = 10 << 20 };
 
 static void append_text(struct buf *out, const char *key, const char *text)
 {
@@ -22,10 +22,10 @@ static void append_text(struct buf *out, const char *key, const char *text)
     log_json_string(out, text, strlen(text));
 }
 
-static void append_strs(struct buf *out, const char *key, const struct strs *s)
+static void append_strs(struct buf *out, const char *key, const struct strv *s)
 {
     buf_printf(out, ",\"%s\":", key);
-    strs_json(out, s);
+    strv_json(out, s);
 }
 
 static void append_ns(struct buf *out, const char *key, int64_t ns)
@@ -124,7 +124,7 @@ static void append_cluster(struct buf *out, const struct config *c, bool is_init
 static void append_rest(struct buf *out, const struct config *c)
 {
     const struct flags *f = c->flags;
-    int64_t keep = c->server.member.service.compaction_keep;
+    int64_t keep = c->server.member.service.compaction_retention;
     append_bool(out, "initial-corrupt-check", false); /* whatever the gate says, as etcd 3.7 */
     append_flag(out, f, "corrupt-check-time-interval", FLAG_ID_CORRUPT_CHECK_TIME);
     append_flag(out, f, "compact-check-time-interval", FLAG_ID_COMPACT_HASH_CHECK_TIME);
@@ -166,12 +166,12 @@ void config_log_starting(const struct config *c, bool is_initialized)
     log_info("starting an etcd server", LOG_JSON("etcd-version", buf_cstr(&out)));
     buf_deinit(&out);
     uint64_t bytes = flag_uint(c->flags, FLAG_ID_MAX_REQUEST_BYTES);
-    if (bytes > REQUEST_BYTES_ADVISED) {
+    if (bytes > REQUEST_BYTES_RECOMMENDED) {
         struct buf size = BUF_INIT;
-        gotext_size(&size, bytes);
+        gocompat_size(&size, bytes);
         log_warn("exceeded recommended request limit", LOG_U64("max-request-bytes", bytes),
                  LOG_STR("max-request-size", buf_cstr(&size)),
-                 LOG_U64("recommended-request-bytes", REQUEST_BYTES_ADVISED),
+                 LOG_U64("recommended-request-bytes", REQUEST_BYTES_RECOMMENDED),
                  LOG_STR("recommended-request-size", "10 MB"));
         buf_deinit(&size);
     }
@@ -195,7 +195,7 @@ void config_log_listeners(const struct config *c)
 static void log_quota(int64_t quota)
 {
     struct buf size = BUF_INIT;
-    gotext_size(&size, quota <= 0 ? LIMIT_QUOTA_BYTES_DEFAULT : (uint64_t)quota);
+    gocompat_size(&size, quota <= 0 ? LIMIT_QUOTA_BYTES_DEFAULT : (uint64_t)quota);
     if (quota < 0) {
         log_info("disabled backend quota", LOG_STR("quota-name", QUOTA_NAME),
                  LOG_I64("quota-size-bytes", quota));
@@ -204,10 +204,10 @@ static void log_quota(int64_t quota)
                  LOG_I64("quota-size-bytes", LIMIT_QUOTA_BYTES_DEFAULT),
                  LOG_STR("quota-size", buf_cstr(&size)));
     } else {
-        if (quota > QUOTA_BYTES_ADVISED) {
+        if (quota > QUOTA_BYTES_RECOMMENDED) {
             log_warn("quota exceeds the maximum value", LOG_STR("quota-name", QUOTA_NAME),
                      LOG_I64("quota-size-bytes", quota), LOG_STR("quota-size", buf_cstr(&size)),
-                     LOG_I64("quota-maximum-size-bytes", QUOTA_BYTES_ADVISED),
+                     LOG_I64("quota-maximum-size-bytes", QUOTA_BYTES_RECOMMENDED),
                      LOG_STR("quota-maximum-size", "8.6 GB"));
         }
         log_info("enabled backend quota", LOG_STR("quota-name", QUOTA_NAME),
@@ -243,7 +243,7 @@ void config_log_closing(const struct config *c, const char *msg)
 /* etcd says nothing here; but a key that is misspelt may be the one that closes the door. */
 void config_log_unknown_keys(const struct flags *f)
 {
-    const struct strs *keys = &f->unknown_keys;
+    const struct strv *keys = &f->unknown_keys;
     if (keys->count > 0) {
         log_warn("unknown keys in the configuration file have no effect: check their spelling",
                  LOG_STRS("keys", keys->items, keys->count));

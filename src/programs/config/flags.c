@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/url.h"
 
 #define WORKS FLAG_WORKS
@@ -66,7 +66,7 @@ static int parse_choice(const struct flag_spec *s, const char *text, struct buf 
             buf_append_cstr(reason, "invalid value");
             if (s == &specs[FLAG_ID_V2_DEPRECATION]) {
                 buf_append_byte(reason, ' ');
-                gotext_quote(reason, slice_cstr(text));
+                gocompat_quote(reason, slice_cstr(text));
             }
             return ERR_INVALID;
         }
@@ -89,23 +89,23 @@ static int parse_number(const struct flag_spec *s, const char *text, int64_t *ou
     int err = 0;
     switch (s->type) {
     case FLAG_BOOL:
-        err = gotext_parse_bool(t, &b);
+        err = gocompat_parse_bool(t, &b);
         *out = b ? 1 : 0;
         break;
-    case FLAG_INT: err = gotext_parse_int(t, 0, 64, out); break;
+    case FLAG_INT: err = gocompat_parse_int(t, 0, 64, out); break;
     case FLAG_UINT:
-        err = gotext_parse_uint(t, 0, 64, &u);
+        err = gocompat_parse_uint(t, 0, 64, &u);
         *out = (int64_t)u;
         break;
     case FLAG_UINT32:
-        err = gotext_parse_uint(t, 0, 32, &u);
+        err = gocompat_parse_uint(t, 0, 32, &u);
         if (err != 0) {
-            gotext_num_error(reason, "ParseUint", t, err);
+            gocompat_num_error(reason, "ParseUint", t, err);
             return ERR_INVALID;
         }
         *out = (int64_t)u;
         break;
-    case FLAG_DURATION: err = gotext_parse_duration(t, out); break;
+    case FLAG_DURATION: err = gocompat_parse_duration(t, out); break;
     case FLAG_STRING:
     case FLAG_CHOICE:
     case FLAG_URLS:
@@ -119,17 +119,17 @@ static int parse_number(const struct flag_spec *s, const char *text, int64_t *ou
 
 static void append_unique(struct buf *out, const char *text)
 {
-    struct strs all = {0}, once = {0};
-    strs_split(&all, text, ',');
-    strs_sort(&all);
+    struct strv all = {0}, once = {0};
+    strv_split(&all, text, ',');
+    strv_sort(&all);
     for (size_t i = 0; i < all.count; i++) {
         if (i == 0 || strcmp(all.items[i - 1], all.items[i]) != 0) {
-            strs_add(&once, slice_cstr(all.items[i]));
+            strv_add(&once, slice_cstr(all.items[i]));
         }
     }
-    strs_join(out, &once, ",");
-    strs_deinit(&all);
-    strs_deinit(&once);
+    strv_join(out, &once, ",");
+    strv_deinit(&all);
+    strv_deinit(&once);
 }
 
 /* The uniform text of a value, or why it is none. */
@@ -146,11 +146,11 @@ static int parse_text(const struct flag_spec *s, const char *text, enum flag_sou
     }
     if ((s->type == FLAG_URLS && text[0] != 0) ||
         (s->type == FLAG_ORIGINS && strcmp(text, "*") != 0)) {
-        struct strs urls = {0};
+        struct strv urls = {0};
         int err = urls_parse_list(text, &urls, reason);
         if (err == 0) {
-            strs_join(out, &urls, ",");
-            strs_deinit(&urls);
+            strv_join(out, &urls, ",");
+            strv_deinit(&urls);
         }
         return err == 0 ? 0 : ERR_INVALID;
     }
@@ -167,29 +167,29 @@ int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_sourc
 {
     const struct flag_spec *s = flag_spec(id);
     struct flag_value *v = &f->values[id];
-    struct buf uniform = BUF_INIT;
+    struct buf canonical = BUF_INIT;
     int64_t number = 0;
     if (s->type == FLAG_URLS && text[0] == 0) {
         v->source = source; /* given, but the value stays: etcd's way */
         return 0;
     }
-    int err = parse_text(s, text, source, &uniform, reason);
+    int err = parse_text(s, text, source, &canonical, reason);
     if (err == 0) {
         err = parse_number(s, text, &number, reason);
     }
     if (err == 0) {
         if (s->type == FLAG_GATES && v->text[0] != 0) {
-            struct buf sum = BUF_INIT; /* repeated gates add up */
-            buf_printf(&sum, "%s,%s", v->text, buf_cstr(&uniform));
-            buf_deinit(&uniform);
-            uniform = sum;
+            struct buf combined = BUF_INIT; /* repeated gates add up */
+            buf_printf(&combined, "%s,%s", v->text, buf_cstr(&canonical));
+            buf_deinit(&canonical);
+            canonical = combined;
         }
         mem_free(v->text);
-        v->text = mem_strdup(buf_cstr(&uniform));
+        v->text = mem_strdup(buf_cstr(&canonical));
         v->number = number;
         v->source = source;
     }
-    buf_deinit(&uniform);
+    buf_deinit(&canonical);
     return err;
 }
 
@@ -210,8 +210,8 @@ void flags_deinit(struct flags *f)
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         mem_free(f->values[i].text);
     }
-    strs_deinit(&f->command_names);
-    strs_deinit(&f->unknown_keys);
+    strv_deinit(&f->command_names);
+    strv_deinit(&f->unknown_keys);
     *f = (struct flags){0};
 }
 
@@ -253,10 +253,10 @@ bool flag_has_items(const struct flags *f, enum flag_id id)
     return f->values[id].text[0] != 0 || flag_is_given(f, id);
 }
 
-void flag_list(const struct flags *f, enum flag_id id, struct strs *out)
+void flag_list(const struct flags *f, enum flag_id id, struct strv *out)
 {
     if (flag_has_items(f, id)) {
-        strs_split(out, f->values[id].text, ',');
+        strv_split(out, f->values[id].text, ',');
     }
 }
 
@@ -304,51 +304,51 @@ static bool is_ignored_variable(const char *name)
 }
 
 /* A flag as the command line names it: by its present name, or by an old one. */
-struct named {
+struct flag_ref {
     const char *name;
     enum flag_id id;
-    bool is_old;
-    size_t old;
+    bool is_alias;
+    size_t alias;
     bool is_bool;
 };
 
-static bool find_named(const char *name, size_t len, struct named *out)
+static bool find_flag_ref(const char *name, size_t len, struct flag_ref *out)
 {
-    struct named n = {.name = NULL};
+    struct flag_ref n = {.name = NULL};
     if (find_flag(name, len, &n.id)) {
         n.name = specs[n.id].name;
         n.is_bool = specs[n.id].type == FLAG_BOOL;
-    } else if (flag_old_find(name, len, &n.old)) {
-        n.is_old = true;
-        n.id = flag_old_id(n.old);
-        n.name = flag_old_name(n.old);
-        n.is_bool = flag_old_is_bool(n.old);
+    } else if (flag_deprecated_find(name, len, &n.alias)) {
+        n.is_alias = true;
+        n.id = flag_deprecated_id(n.alias);
+        n.name = flag_deprecated_name(n.alias);
+        n.is_bool = flag_deprecated_is_bool(n.alias);
     }
     *out = n;
     return n.name != NULL;
 }
 
-static int set_named(struct flags *f, const struct named *n, const char *text,
-                     enum flag_source source, struct buf *reason)
+static int set_by_ref(struct flags *f, const struct flag_ref *n, const char *text,
+                      enum flag_source source, struct buf *reason)
 {
-    if (n->is_old) {
-        return flag_old_set(f, n->old, text, source, reason);
+    if (n->is_alias) {
+        return flag_deprecated_set(f, n->alias, text, source, reason);
     }
-    f->is_own[n->id] = true;
+    f->is_set_by_current_name[n->id] = true;
     return flag_set(f, n->id, text, source, reason);
 }
 
-static int set_from_command(struct flags *f, const struct named *n, const char *text,
+static int set_from_command(struct flags *f, const struct flag_ref *n, const char *text,
                             struct buf *error)
 {
     struct buf reason = BUF_INIT;
-    if (!strs_contains(&f->command_names, n->name)) {
-        strs_add(&f->command_names, slice_cstr(n->name));
+    if (!strv_contains(&f->command_names, n->name)) {
+        strv_add(&f->command_names, slice_cstr(n->name));
     }
-    int err = set_named(f, n, text, FLAG_BY_COMMAND, &reason);
+    int err = set_by_ref(f, n, text, FLAG_BY_COMMAND, &reason);
     if (err != 0) {
         buf_append_cstr(error, n->is_bool ? "invalid boolean value " : "invalid value ");
-        gotext_quote(error, slice_cstr(text));
+        gocompat_quote(error, slice_cstr(text));
         buf_printf(error, n->is_bool ? " for -%s: %s" : " for flag -%s: %s", n->name,
                    buf_cstr(&reason));
     }
@@ -357,19 +357,19 @@ static int set_from_command(struct flags *f, const struct named *n, const char *
 }
 
 /* One flag word; *used: 1, or 2 with the word behind it. */
-static int parse_one(struct flags *f, const char *word, const char *next, size_t *used,
+static int parse_one(struct flags *f, const char *arg, const char *next, size_t *used,
                      struct buf *error)
 {
-    const char *name = word + (word[1] == '-' ? 2 : 1);
+    const char *name = arg + (arg[1] == '-' ? 2 : 1);
     const char *equals = strchr(name, '=');
     size_t len = equals == NULL ? strlen(name) : (size_t)(equals - name);
-    struct named n;
+    struct flag_ref n;
     *used = 1;
     if (len == 0 || name[0] == '-' || name[0] == '=') {
-        buf_printf(error, "bad flag syntax: %s", word);
+        buf_printf(error, "bad flag syntax: %s", arg);
         return ERR_INVALID;
     }
-    if (!find_named(name, len, &n)) {
+    if (!find_flag_ref(name, len, &n)) {
         if (is_ignored(name, len)) {
             return 0;
         }
@@ -399,18 +399,18 @@ static int parse_one(struct flags *f, const char *word, const char *next, size_t
 int flags_parse(struct flags *f, char *const *argv, size_t count, struct buf *error)
 {
     for (size_t i = 0; i < count;) {
-        const char *word = argv[i];
-        bool is_end = strcmp(word, "--") == 0;
+        const char *arg = argv[i];
+        bool is_end = strcmp(arg, "--") == 0;
         if (is_end && i + 1 == count) {
             return 0;
         }
-        if (is_end || word[0] != '-' || word[1] == 0) {
-            gotext_quote(error, slice_cstr(is_end ? argv[i + 1] : word));
+        if (is_end || arg[0] != '-' || arg[1] == 0) {
+            gocompat_quote(error, slice_cstr(is_end ? argv[i + 1] : arg));
             buf_append_cstr(error, " is not a valid flag");
             return ERR_UNSUPPORTED;
         }
         size_t used;
-        int err = parse_one(f, word, i + 1 < count ? argv[i + 1] : NULL, &used, error);
+        int err = parse_one(f, arg, i + 1 < count ? argv[i + 1] : NULL, &used, error);
         if (err != 0) {
             return err;
         }
@@ -433,7 +433,7 @@ static bool name_of_variable(const char *suffix, struct buf *out)
     return true;
 }
 
-static bool find_variable(const char *variable, struct named *out)
+static bool find_variable(const char *variable, struct flag_ref *out)
 {
     bool is_cairn = strncmp(variable, "CAIRN_", 6) == 0;
     if (!is_cairn && strncmp(variable, "ETCD_", 5) != 0) {
@@ -441,7 +441,7 @@ static bool find_variable(const char *variable, struct named *out)
     }
     struct buf flag = BUF_INIT;
     bool is_found = name_of_variable(strchr(variable, '_') + 1, &flag) &&
-                    find_named(buf_cstr(&flag), flag.len, out) && out->id != FLAG_ID_HELP &&
+                    find_flag_ref(buf_cstr(&flag), flag.len, out) && out->id != FLAG_ID_HELP &&
                     out->id != FLAG_ID_VERSION && (!is_cairn || flag_is_extension(out->id));
     buf_deinit(&flag);
     return is_found;
@@ -449,7 +449,7 @@ static bool find_variable(const char *variable, struct named *out)
 
 bool flag_of_variable(const char *variable, enum flag_id *out)
 {
-    struct named n;
+    struct flag_ref n;
     if (!find_variable(variable, &n)) {
         return false;
     }
@@ -457,30 +457,30 @@ bool flag_of_variable(const char *variable, enum flag_id *out)
     return true;
 }
 
-static int set_from_variable(struct flags *f, const struct named *n, const char *name,
+static int set_from_variable(struct flags *f, const struct flag_ref *n, const char *name,
                              const char *value, struct buf *error)
 {
     /* Compare names, not values: six --experimental-* flags share --feature-gates. */
-    if (strs_contains(&f->command_names, n->name)) {
+    if (strv_contains(&f->command_names, n->name)) {
         return ERR_EXISTS;
     }
     if (value[0] == 0) {
         return ERR_NOT_FOUND; /* an empty variable counts as not set */
     }
     struct buf reason = BUF_INIT;
-    int err = set_named(f, n, value, FLAG_BY_ENV, &reason);
+    int err = set_by_ref(f, n, value, FLAG_BY_ENV, &reason);
     if (err != 0) {
         buf_append_cstr(error, "invalid value ");
-        gotext_quote(error, slice_cstr(value));
+        gocompat_quote(error, slice_cstr(value));
         buf_printf(error, " for %s: %s", name, buf_cstr(&reason));
     }
     buf_deinit(&reason);
     return err;
 }
 
-int flags_env(struct flags *f, const char *name, const char *value, struct buf *error)
+int flags_apply_variable(struct flags *f, const char *name, const char *value, struct buf *error)
 {
-    struct named n;
+    struct flag_ref n;
     if (value[0] != 0 && is_ignored_variable(name)) {
         return 0;
     }

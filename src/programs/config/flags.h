@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "base/strs.h"
+#include "base/strv.h"
 
 enum flag_type {
     FLAG_STRING,
@@ -65,17 +65,17 @@ struct flag_value {
 };
 
 enum {
-    FLAG_OLD_COUNT = 23, /* --experimental-* names (flags_old.c) */
+    FLAG_DEPRECATED_COUNT = 23, /* --experimental-* names (flags_deprecated.c) */
     FLAG_UNKNOWN_KEYS_MAX = 100,
 };
 
 struct flags {
     struct flag_value values[FLAG_COUNT];
-    bool is_own[FLAG_COUNT];         /* given by its present name */
-    size_t old_uses[FLAG_OLD_COUNT]; /* how often this old name was given */
-    bool old_value[FLAG_OLD_COUNT];  /* of a gate */
-    struct strs command_names;       /* names used on the command line, each once */
-    struct strs unknown_keys;        /* of the file: without effect; so many are told */
+    bool is_set_by_current_name[FLAG_COUNT];  /* given by its present name */
+    size_t alias_uses[FLAG_DEPRECATED_COUNT]; /* how often this old name was given */
+    bool alias_value[FLAG_DEPRECATED_COUNT];  /* of a gate */
+    struct strv command_names;                /* names used on the command line, each once */
+    struct strv unknown_keys;                 /* of the file: without effect; so many are told */
 };
 
 struct flag_spec {
@@ -105,10 +105,11 @@ bool flag_of_variable(const char *variable, enum flag_id *out);
 /* Applies one environment variable. Call it once per variable, because feature gates accumulate.
  * ERR_NOT_FOUND: the name is unknown or the value is empty. ERR_EXISTS: the flag of the same name
  * is on the command line. ERR_INVALID: bad value, described in *error. */
-MUST_USE int flags_env(struct flags *f, const char *name, const char *value, struct buf *error);
+MUST_USE int flags_apply_variable(struct flags *f, const char *name, const char *value,
+                                  struct buf *error);
 /* A YAML or JSON file; everything else goes back to its default.  ERR_UNSUPPORTED: etcd says this
  * text as it is on stderr, not in the log. */
-MUST_USE int flags_file(struct flags *f, struct slice content, struct buf *error);
+MUST_USE int flags_apply_file(struct flags *f, struct slice content, struct buf *error);
 
 /* Sets one value; on failure the reason ("parse error", "invalid value", ...) is appended. */
 MUST_USE int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_source source,
@@ -121,20 +122,20 @@ uint64_t flag_ms(const struct flags *f, enum flag_id id); /* DURATION */
 bool flag_is_given(const struct flags *f, enum flag_id id);
 /* The items of a list, split as Go does: an empty text that was given is one empty item, which
  * nothing matches; only what was not given is no list at all. */
-void flag_list(const struct flags *f, enum flag_id id, struct strs *out);
+void flag_list(const struct flags *f, enum flag_id id, struct strv *out);
 bool flag_has_items(const struct flags *f, enum flag_id id);
 bool flag_is_default(const struct flags *f, enum flag_id id);
 
 /* Old names, by number: of the flag's value, or of one feature gate. */
-bool flag_old_find(const char *name, size_t len, size_t *out);
-const char *flag_old_name(size_t old);
-enum flag_id flag_old_id(size_t old);
-bool flag_old_is_bool(size_t old);
-MUST_USE int flag_old_set(struct flags *f, size_t old, const char *text, enum flag_source source,
-                          struct buf *reason);
+bool flag_deprecated_find(const char *name, size_t len, size_t *out);
+const char *flag_deprecated_name(size_t alias);
+enum flag_id flag_deprecated_id(size_t alias);
+bool flag_deprecated_is_bool(size_t alias);
+MUST_USE int flag_deprecated_set(struct flags *f, size_t alias, const char *text,
+                                 enum flag_source source, struct buf *reason);
 /* Old and present name given at once: 3.6's text. */
-MUST_USE int flags_old_check(const struct flags *f, struct buf *error);
-void flags_old_warn(const struct flags *f);
+MUST_USE int flags_deprecated_check(const struct flags *f, struct buf *error);
+void flags_deprecated_warn(const struct flags *f);
 
 /* The synopsis (stderr) and the list of all flags (stdout). */
 void flags_usage(struct buf *out, bool is_etcd);

@@ -12,21 +12,21 @@
 #include <strings.h>
 
 #include "base/err.h"
-#include "base/gotext.h"
-#include "config/file_value.h"
+#include "base/gocompat.h"
+#include "config/yaml_value.h"
 #include "config/flags.h"
 
 enum { KEY_BYTES_MAX = 256 };
 
 struct reader {
     struct flags *flags;
-    struct buf *error;                         /* the first one */
-    const struct file_value *late[FLAG_COUNT]; /* texts that are read at the end */
-    bool has_bad_section;                      /* peer-transport-security is null */
+    struct buf *error;                             /* the first one */
+    const struct yaml_value *deferred[FLAG_COUNT]; /* texts that are read at the end */
+    bool has_bad_section;                          /* peer-transport-security is null */
 };
 
 /* In this order etcd reads what has a form of its own. */
-static const enum flag_id late_flags[] = {
+static const enum flag_id deferred_flags[] = {
     FLAG_ID_FEATURE_GATES,
     FLAG_ID_LISTEN_PEER_URLS,
     FLAG_ID_LISTEN_CLIENT_URLS,
@@ -50,16 +50,16 @@ static bool find_key(const char *key, enum flag_id *out)
     return false;
 }
 
-static const char *kind_name(enum file_kind kind)
+static const char *kind_name(enum yaml_value_kind kind)
 {
     switch (kind) {
-    case FILE_BOOL: return "bool";
-    case FILE_INT:
-    case FILE_FLOAT: return "number";
-    case FILE_ARRAY: return "array";
-    case FILE_OBJECT: return "object";
-    case FILE_NULL:
-    case FILE_STRING: return "string";
+    case YAML_VALUE_BOOL: return "bool";
+    case YAML_VALUE_INT:
+    case YAML_VALUE_FLOAT: return "number";
+    case YAML_VALUE_ARRAY: return "array";
+    case YAML_VALUE_OBJECT: return "object";
+    case YAML_VALUE_NULL:
+    case YAML_VALUE_STRING: return "string";
     }
     return "string";
 }
@@ -142,10 +142,10 @@ static bool is_list_flag(enum flag_id id)
            id == FLAG_ID_DISCOVERY_ENDPOINTS;
 }
 
-static bool is_late_flag(enum flag_id id)
+static bool is_deferred_flag(enum flag_id id)
 {
-    for (size_t i = 0; i < ARRAY_LEN(late_flags); i++) {
-        if (late_flags[i] == id) {
+    for (size_t i = 0; i < ARRAY_LEN(deferred_flags); i++) {
+        if (deferred_flags[i] == id) {
             return true;
         }
     }
@@ -165,18 +165,18 @@ static void set_plain(struct reader *r, enum flag_id id, const char *text)
 }
 
 /* 1.5, -1 or too large for the field. */
-static bool fits_number(enum flag_id id, const struct file_value *v)
+static bool fits_number(enum flag_id id, const struct yaml_value *v)
 {
     int64_t n;
     uint64_t u;
     enum flag_type t = flag_spec(id)->type;
     if (t == FLAG_UINT || t == FLAG_UINT32) {
-        return gotext_parse_uint(v->text, 10, t == FLAG_UINT32 ? 32 : 64, &u) == 0;
+        return gocompat_parse_uint(v->text, 10, t == FLAG_UINT32 ? 32 : 64, &u) == 0;
     }
-    return gotext_parse_int(v->text, 10, 64, &n) == 0;
+    return gocompat_parse_int(v->text, 10, 64, &n) == 0;
 }
 
-static void set_number(struct reader *r, enum flag_id id, const struct file_value *v)
+static void set_number(struct reader *r, enum flag_id id, const struct yaml_value *v)
 {
     struct buf text = BUF_INIT;
     if (!fits_number(id, v)) {
@@ -191,7 +191,7 @@ static void set_number(struct reader *r, enum flag_id id, const struct file_valu
 }
 
 /* Our lists are texts with commas, and a text ends at its first 0. */
-static bool fits_text(struct reader *r, enum flag_id id, const struct file_value *v)
+static bool fits_text(struct reader *r, enum flag_id id, const struct yaml_value *v)
 {
     bool has_zero = memchr(v->text.data, 0, v->text.len) != NULL;
     bool has_comma = is_list_flag(id) && memchr(v->text.data, ',', v->text.len) != NULL;
@@ -202,13 +202,13 @@ static bool fits_text(struct reader *r, enum flag_id id, const struct file_value
     return !has_zero && !has_comma;
 }
 
-static void set_text(struct reader *r, enum flag_id id, const struct file_value *v)
+static void set_text(struct reader *r, enum flag_id id, const struct yaml_value *v)
 {
     if (!fits_text(r, id, v)) {
         return;
     }
-    if (is_late_flag(id)) {
-        r->late[id] = v;
+    if (is_deferred_flag(id)) {
+        r->deferred[id] = v;
     } else if (id == FLAG_ID_V2_DEPRECATION &&
                !slice_equal_cstr(v->text, "write-only-skip-check")) {
         r->flags->values[id].source = FLAG_BY_FILE; /* etcd accepts any other text and ignores it */
@@ -217,18 +217,18 @@ static void set_text(struct reader *r, enum flag_id id, const struct file_value 
     }
 }
 
-static void set_list(struct reader *r, enum flag_id id, const struct file_value *v)
+static void set_list(struct reader *r, enum flag_id id, const struct yaml_value *v)
 {
     struct buf list = BUF_INIT;
     for (size_t i = 0; i < v->count; i++) {
-        const struct file_value *item = v->items[i];
-        if (item->kind != FILE_STRING && item->kind != FILE_NULL) {
+        const struct yaml_value *item = v->items[i];
+        if (item->kind != YAML_VALUE_STRING && item->kind != YAML_VALUE_NULL) {
             type_error(r, kind_name(item->kind), flag_spec(id)->file_key, "string");
         } else if (fits_text(r, id, item)) {
             /* Go decodes over the default: a null leaves what is there. */
             const char *kept = i == 0 ? flag_spec(id)->def : "";
             buf_printf(&list, "%s%s", i > 0 ? "," : "",
-                       item->kind == FILE_NULL ? kept : (const char *)item->text.data);
+                       item->kind == YAML_VALUE_NULL ? kept : (const char *)item->text.data);
         }
     }
     if (v->count > 0) {
@@ -237,20 +237,20 @@ static void set_list(struct reader *r, enum flag_id id, const struct file_value 
     buf_deinit(&list);
 }
 
-static void set_value(struct reader *r, enum flag_id id, const struct file_value *v)
+static void set_value(struct reader *r, enum flag_id id, const struct yaml_value *v)
 {
     const char *type = is_list_flag(id) ? "[]string" : go_type(id);
-    if (v->kind == FILE_NULL) {
+    if (v->kind == YAML_VALUE_NULL) {
         return; /* the default stays */
     }
-    if (is_list_flag(id) && v->kind == FILE_ARRAY) {
+    if (is_list_flag(id) && v->kind == YAML_VALUE_ARRAY) {
         set_list(r, id, v);
-    } else if (strcmp(type, "string") == 0 && v->kind == FILE_STRING) {
+    } else if (strcmp(type, "string") == 0 && v->kind == YAML_VALUE_STRING) {
         set_text(r, id, v);
-    } else if (strcmp(type, "bool") == 0 && v->kind == FILE_BOOL) {
+    } else if (strcmp(type, "bool") == 0 && v->kind == YAML_VALUE_BOOL) {
         set_plain(r, id, (const char *)v->text.data);
     } else if (strcmp(type, "bool") != 0 && strcmp(type, "string") != 0 && !is_list_flag(id) &&
-               (v->kind == FILE_INT || v->kind == FILE_FLOAT)) {
+               (v->kind == YAML_VALUE_INT || v->kind == YAML_VALUE_FLOAT)) {
         set_number(r, id, v);
     } else {
         type_error(r, kind_name(v->kind), flag_spec(id)->file_key, type);
@@ -285,56 +285,56 @@ static const struct section *find_section(const char *key)
 }
 
 /* experimental-*: a gate, or another name of a flag. */
-static void set_old(struct reader *r, size_t old, const struct file_value *v)
+static void set_deprecated(struct reader *r, size_t alias, const struct yaml_value *v)
 {
     struct buf reason = BUF_INIT;
-    if (flag_old_id(old) != FLAG_ID_FEATURE_GATES) {
-        r->flags->old_uses[old]++;
-        set_value(r, flag_old_id(old), v);
-    } else if (v->kind != FILE_BOOL && v->kind != FILE_NULL) {
-        type_error(r, kind_name(v->kind), flag_old_name(old), "bool");
-    } else if (v->kind == FILE_BOOL &&
-               flag_old_set(r->flags, old, (const char *)v->text.data, FLAG_BY_FILE, &reason) !=
-                   0 &&
+    if (flag_deprecated_id(alias) != FLAG_ID_FEATURE_GATES) {
+        r->flags->alias_uses[alias]++;
+        set_value(r, flag_deprecated_id(alias), v);
+    } else if (v->kind != YAML_VALUE_BOOL && v->kind != YAML_VALUE_NULL) {
+        type_error(r, kind_name(v->kind), flag_deprecated_name(alias), "bool");
+    } else if (v->kind == YAML_VALUE_BOOL &&
+               flag_deprecated_set(r->flags, alias, (const char *)v->text.data, FLAG_BY_FILE,
+                                   &reason) != 0 &&
                r->error->len == 0) {
         buf_append_slice(r->error, buf_slice(&reason));
     }
     buf_deinit(&reason);
 }
 
-static void take_object(struct reader *r, const struct file_value *object, const char *prefix);
+static void apply_object(struct reader *r, const struct yaml_value *object, const char *prefix);
 
-static void take_section(struct reader *r, const struct section *s, const struct file_value *v)
+static void apply_section(struct reader *r, const struct section *s, const struct yaml_value *v)
 {
     char prefix[KEY_BYTES_MAX];
-    if (v->kind == FILE_OBJECT) {
+    if (v->kind == YAML_VALUE_OBJECT) {
         (void)snprintf(prefix, sizeof(prefix), "%s.", s->key);
-        take_object(r, v, prefix);
-    } else if (v->kind != FILE_NULL) {
+        apply_object(r, v, prefix);
+    } else if (v->kind != YAML_VALUE_NULL) {
         type_error(r, kind_name(v->kind), s->key, s->type);
     } else {
         r->has_bad_section |= strcmp(s->key, "peer-transport-security") == 0;
     }
 }
 
-static void take_object(struct reader *r, const struct file_value *object, const char *prefix)
+static void apply_object(struct reader *r, const struct yaml_value *object, const char *prefix)
 {
     for (size_t i = 0; i < object->count; i++) {
-        const struct file_value *v = object->items[i];
+        const struct yaml_value *v = object->items[i];
         struct buf name = BUF_INIT;
         enum flag_id id;
-        size_t old;
+        size_t alias;
         buf_printf(&name, "%s%s", prefix, (const char *)v->key.data);
         const struct section *section = find_section(buf_cstr(&name));
         if (section != NULL) {
-            take_section(r, section, v);
+            apply_section(r, section, v);
         } else if (find_key(buf_cstr(&name), &id)) {
-            r->flags->is_own[id] = true;
+            r->flags->is_set_by_current_name[id] = true;
             set_value(r, id, v);
-        } else if (flag_old_find(buf_cstr(&name), name.len, &old)) {
-            set_old(r, old, v);
+        } else if (flag_deprecated_find(buf_cstr(&name), name.len, &alias)) {
+            set_deprecated(r, alias, v);
         } else if (r->flags->unknown_keys.count < FLAG_UNKNOWN_KEYS_MAX) {
-            strs_add(&r->flags->unknown_keys, buf_slice(&name));
+            strv_add(&r->flags->unknown_keys, buf_slice(&name));
         }
         buf_deinit(&name);
     }
@@ -342,7 +342,7 @@ static void take_object(struct reader *r, const struct file_value *object, const
 
 /* ---- texts with a form of their own ---- */
 
-static int late_error(struct reader *r, enum flag_id id, const char *text, const char *reason)
+static int deferred_error(struct reader *r, enum flag_id id, const char *text, const char *reason)
 {
     if (id == FLAG_ID_FEATURE_GATES) {
         buf_append_cstr(r->error, reason);
@@ -363,17 +363,17 @@ static int late_error(struct reader *r, enum flag_id id, const char *text, const
     return ERR_UNSUPPORTED;
 }
 
-static int take_late(struct reader *r)
+static int apply_deferred(struct reader *r)
 {
     int err = 0;
-    for (size_t i = 0; err == 0 && i < ARRAY_LEN(late_flags); i++) {
-        enum flag_id id = late_flags[i];
-        const struct file_value *v = r->late[id];
+    for (size_t i = 0; err == 0 && i < ARRAY_LEN(deferred_flags); i++) {
+        enum flag_id id = deferred_flags[i];
+        const struct yaml_value *v = r->deferred[id];
         struct buf reason = BUF_INIT;
         if (v != NULL && v->text.len > 0) { /* an empty text keeps the default */
             const char *text = (const char *)v->text.data;
             err = flag_set(r->flags, id, text, FLAG_BY_FILE, &reason);
-            err = err == 0 ? 0 : late_error(r, id, text, buf_cstr(&reason));
+            err = err == 0 ? 0 : deferred_error(r, id, text, buf_cstr(&reason));
         }
         if (err == 0 && id == FLAG_ID_FEATURE_GATES && r->has_bad_section) {
             buf_append_cstr(r->error, "invalid peer-transport-security");
@@ -385,7 +385,7 @@ static int take_late(struct reader *r)
 }
 
 /* All but --config-file itself. */
-static void back_to_defaults(struct flags *f)
+static void reset_to_defaults(struct flags *f)
 {
     char *config_file = mem_strdup(flag_text(f, FLAG_ID_CONFIG_FILE));
     flags_deinit(f);
@@ -394,24 +394,24 @@ static void back_to_defaults(struct flags *f)
     f->values[FLAG_ID_CONFIG_FILE].text = config_file;
 }
 
-int flags_file(struct flags *f, struct slice content, struct buf *error)
+int flags_apply_file(struct flags *f, struct slice content, struct buf *error)
 {
     struct reader r = {.flags = f, .error = error};
-    const struct file_value *root;
+    const struct yaml_value *root;
     struct arena arena;
-    back_to_defaults(f);
+    reset_to_defaults(f);
     arena_init(&arena, 0);
-    int err = file_value_read(&arena, content, &root, error);
-    if (err == 0 && root->kind != FILE_NULL && root->kind != FILE_OBJECT) {
+    int err = yaml_value_parse(&arena, content, &root, error);
+    if (err == 0 && root->kind != YAML_VALUE_NULL && root->kind != YAML_VALUE_OBJECT) {
         buf_printf(error,
                    "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal %s into "
                    "Go value of type embed.configYAML",
                    kind_name(root->kind));
     } else if (err == 0) {
-        take_object(&r, root, "");
+        apply_object(&r, root, "");
     }
     if (err == 0) {
-        err = error->len > 0 ? ERR_INVALID : take_late(&r);
+        err = error->len > 0 ? ERR_INVALID : apply_deferred(&r);
     }
     arena_deinit(&arena);
     return err;

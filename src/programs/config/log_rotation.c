@@ -6,7 +6,7 @@
  * defaults here; a maxsize below 0 makes etcd drop every line, and is the default here too.
  */
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/json.h"
 #include "httpapi/json_scan.h"
 #include "config/config.h"
@@ -43,22 +43,22 @@ static const char *kind_name(enum json_kind kind)
     return names[kind];
 }
 
-static void take_value(struct json_reader *r, size_t key, struct values *v, struct buf *error)
+static void read_value(struct json_reader *r, size_t key, struct values *v, struct buf *error)
 {
     enum json_kind kind = json_peek(r);
     const uint8_t *start = r->p;
     (void)json_skip(r);
     struct slice text = slice_make(start, (size_t)(r->p - start));
-    bool is_fit = kind == keys[key].kind;
+    bool is_valid = kind == keys[key].kind;
     if (kind == JSON_NONE || kind == JSON_NULL) {
         return;
     }
-    if (is_fit && kind == JSON_BOOL) {
+    if (is_valid && kind == JSON_BOOL) {
         v->of[key] = text.data[0] == 't';
-    } else if (is_fit && kind == JSON_NUMBER) {
-        is_fit = gotext_parse_int(text, 10, 64, &v->of[key]) == 0;
+    } else if (is_valid && kind == JSON_NUMBER) {
+        is_valid = gocompat_parse_int(text, 10, 64, &v->of[key]) == 0;
     }
-    if (is_fit || error->len > 0) {
+    if (is_valid || error->len > 0) {
         return; /* of several mistakes the first is told */
     }
     buf_printf(error, "invalid log rotation config: json: cannot unmarshal %s", kind_name(kind));
@@ -70,7 +70,7 @@ static void take_value(struct json_reader *r, size_t key, struct values *v, stru
                keys[key].name, keys[key].go_type);
 }
 
-static void take_object(struct json_reader *r, struct values *v, struct buf *error)
+static void read_object(struct json_reader *r, struct values *v, struct buf *error)
 {
     struct buf name = BUF_INIT;
     while (json_object_next(r, &name)) {
@@ -79,7 +79,7 @@ static void take_object(struct json_reader *r, struct values *v, struct buf *err
             key++;
         }
         if (key < ARRAY_LEN(keys)) {
-            take_value(r, key, v, error);
+            read_value(r, key, v, error);
         } else {
             (void)json_skip(r);
         }
@@ -89,11 +89,11 @@ static void take_object(struct json_reader *r, struct values *v, struct buf *err
 
 static int parse(const char *text, struct values *v, struct buf *error)
 {
-    char why[JSON_SCAN_WHY_MAX];
+    char reason[JSON_SCAN_ERROR_BYTES];
     struct json_reader r;
-    json_scan_whole(slice_cstr(text), why);
-    if (why[0] != '\0') {
-        buf_printf(error, "improperly formatted log rotation config: %s", why);
+    json_validate(slice_cstr(text), reason);
+    if (reason[0] != '\0') {
+        buf_printf(error, "improperly formatted log rotation config: %s", reason);
         return ERR_INVALID;
     }
     json_init(&r, slice_cstr(text));
@@ -106,7 +106,7 @@ static int parse(const char *text, struct values *v, struct buf *error)
         return ERR_INVALID;
     }
     if (json_object_begin(&r)) {
-        take_object(&r, v, error);
+        read_object(&r, v, error);
     }
     if (json_end(&r) != 0 && error->len == 0) {
         buf_append_cstr(error, "improperly formatted log rotation config: exceeded max depth");
@@ -115,7 +115,7 @@ static int parse(const char *text, struct values *v, struct buf *error)
 }
 
 /* One file at most, and something else than a stream when it stands alone. */
-static bool has_fitting_outputs(const char *outputs)
+static bool are_outputs_rotatable(const char *outputs)
 {
     static const char *const streams[] = {"default", "stderr", "stdout"};
     size_t count = 0, files = 0;
@@ -144,7 +144,7 @@ int config_log_rotation(const struct flags *f, struct os_log_rotation *out, stru
         *out = (struct os_log_rotation){0};
         return 0;
     }
-    if (!has_fitting_outputs(flag_text(f, FLAG_ID_LOG_OUTPUTS))) {
+    if (!are_outputs_rotatable(flag_text(f, FLAG_ID_LOG_OUTPUTS))) {
         buf_append_cstr(error, "--log-outputs requires a single file path when "
                                "--log-rotate-config-json is defined");
         return ERR_INVALID;

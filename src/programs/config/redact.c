@@ -127,7 +127,7 @@ static struct slice flag_name_of(const char *arg)
     return slice_make(arg + dashes, dashes == 0 ? 0 : strcspn(arg, "=") - dashes);
 }
 
-void redact_arguments(char *const *argv, size_t count, struct strs *out)
+void redact_arguments(char *const *argv, size_t count, struct strv *out)
 {
     struct buf arg = BUF_INIT;
     struct slice pending = SLICE_NULL; /* the previous argument, if it is a flag without "=" */
@@ -141,7 +141,7 @@ void redact_arguments(char *const *argv, size_t count, struct strs *out)
             buf_append(&arg, argv[i], (size_t)(equals + 1 - argv[i]));
             append_value(name, equals + 1, &arg);
         }
-        strs_add(out, buf_slice(&arg));
+        strv_add(out, buf_slice(&arg));
         pending = equals == NULL ? name : SLICE_NULL;
     }
     buf_deinit(&arg);
@@ -150,17 +150,17 @@ void redact_arguments(char *const *argv, size_t count, struct strs *out)
 void redact_command_line(struct buf *out)
 {
     struct buf raw = BUF_INIT;
-    struct strs args = {0}, shown = {0};
+    struct strv args = {0}, shown = {0};
     os_command_line(&raw);
     const char *text = buf_cstr(&raw);
     for (size_t at = 0; at < raw.len; at += strlen(text + at) + 1) {
-        strs_add(&args, slice_cstr(text + at));
+        strv_add(&args, slice_cstr(text + at));
     }
     redact_arguments(args.items, args.count, &shown);
     for (size_t i = 0; i < shown.count; i++) {
         buf_append(out, shown.items[i], strlen(shown.items[i]) + 1);
     }
-    strs_deinit(&shown);
-    strs_deinit(&args);
+    strv_deinit(&shown);
+    strv_deinit(&args);
     buf_deinit(&raw);
 }

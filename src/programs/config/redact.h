@@ -14,7 +14,7 @@
 #define CONFIG_REDACT_H
 
 #include "base/buf.h"
-#include "base/strs.h"
+#include "base/strv.h"
 
 /* Appends value to out, without secrets.  name is a flag without dashes, or an environment variable. */
 void redact_setting(const char *name, const char *value, struct buf *out);
@@ -23,7 +23,7 @@ void redact_setting(const char *name, const char *value, struct buf *out);
 void redact_urls(const char *text, struct buf *out);
 
 /* Adds the count arguments of a command line to out, without secrets.  The caller frees out. */
-void redact_arguments(char *const *argv, size_t count, struct strs *out);
+void redact_arguments(char *const *argv, size_t count, struct strv *out);
 
 /* As os_command_line, without secrets. */
 void redact_command_line(struct buf *out);

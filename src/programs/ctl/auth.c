@@ -15,8 +15,8 @@ enum { PASSWORD_MAX = 1 << 20 };
 
 #define CHANGE(name, type)                                                                         \
     CTL_METHOD("Auth", name, auth_##type), .flags = CTL_NO_TIMEOUT, .show = ctl_show_change
-#define QUESTION(name, type)                                                                       \
-    CTL_METHOD("Auth", name, auth_##type), .flags = CTL_READ | CTL_NO_TIMEOUT
+#define QUERY(name, type)                                                                          \
+    CTL_METHOD("Auth", name, auth_##type), .flags = CTL_RETRYABLE | CTL_NO_TIMEOUT
 
 CTL_SHOW(auth_status)
 CTL_SHOW(user_list)
@@ -25,40 +25,40 @@ CTL_SHOW(role_list)
 /* ---- auth
  * ---------------------------------------------------------------------------------------- */
 
-static int ask_plain(struct ctl *c, struct client *client, const char *method,
-                     const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc)
+static int call_header_only(struct ctl *c, struct client *client, const char *method,
+                            const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc)
 {
     Etcdserverpb__AuthEnableResponse resp; /* a header alone, as all of them */
-    return ctl_ask_pb(c, client, method, 0, req, desc, &resp.base, NULL);
+    return ctl_rpc_pb(c, client, method, 0, req, desc, &resp.base, NULL);
 }
 
 static int enable(struct ctl *c, struct client *client)
 {
     Etcdserverpb__AuthEnableRequest req = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
-    return ask_plain(c, client, "/etcdserverpb.Auth/AuthEnable", &req.base,
-                     &etcdserverpb__auth_enable_response__descriptor);
+    return call_header_only(c, client, "/etcdserverpb.Auth/AuthEnable", &req.base,
+                            &etcdserverpb__auth_enable_response__descriptor);
 }
 
 /* The role root and its grant to the user root, which enabling needs. */
-static int make_root(struct ctl *c, struct client *client)
+static int create_root_role(struct ctl *c, struct client *client)
 {
     Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     role.name = ctl_cstr(c, SLICE_LIT("root"));
     grant.user = role.name;
     grant.role = role.name;
-    int rc = ask_plain(c, client, "/etcdserverpb.Auth/RoleAdd", &role.base,
-                       &etcdserverpb__auth_role_add_response__descriptor);
+    int rc = call_header_only(c, client, "/etcdserverpb.Auth/RoleAdd", &role.base,
+                              &etcdserverpb__auth_role_add_response__descriptor);
     return rc != 0 ? rc
-                   : ask_plain(c, client, "/etcdserverpb.Auth/UserGrantRole", &grant.base,
-                               &etcdserverpb__auth_user_grant_role_response__descriptor);
+                   : call_header_only(c, client, "/etcdserverpb.Auth/UserGrantRole", &grant.base,
+                                      &etcdserverpb__auth_user_grant_role_response__descriptor);
 }
 
 int ctl_run_auth_enable(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct client *client;
-    int rc = ctl_need_args(c, 0, "auth enable command does not accept any arguments");
+    int rc = ctl_require_args(c, 0, "auth enable command does not accept any arguments");
     rc = rc != 0 ? rc : ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
@@ -66,7 +66,7 @@ int ctl_run_auth_enable(struct cli_ctx *ctx)
     rc = enable(c, client);
     if (rc != 0 &&
         slice_equal_cstr(buf_slice(&c->error.desc), err_text(ERR_RPC_ROOT_ROLE_NOT_EXIST))) {
-        rc = make_root(c, client);
+        rc = create_root_role(c, client);
         rc = rc != 0 ? rc : enable(c, client);
     }
     if (rc == 0) {
@@ -78,47 +78,47 @@ int ctl_run_auth_enable(struct cli_ctx *ctx)
 
 const struct ctl_call ctl_auth_disable = {
     CTL_METHOD("Auth", "AuthDisable", auth_disable),
-    .arg_text = "auth disable command does not accept any arguments",
+    .arg_error = "auth disable command does not accept any arguments",
     .show = ctl_show_text,
     .text = "Authentication Disabled",
 };
 
 const struct ctl_call ctl_auth_status = {
     CTL_METHOD("Auth", "AuthStatus", auth_status),
-    .flags = CTL_READ,
-    .arg_text = "auth status command does not accept any arguments",
+    .flags = CTL_RETRYABLE,
+    .arg_error = "auth status command does not accept any arguments",
     .show = show_auth_status,
 };
 
 /* ---- passwords
  * ----------------------------------------------------------------------------------- */
 
-static int ask_twice(struct ctl *c, const char *user, char **out)
+static int prompt_password_twice(struct ctl *c, const char *user, char **out)
 {
-    struct buf one = BUF_INIT;
-    struct buf two = BUF_INIT;
+    struct buf first = BUF_INIT;
+    struct buf second = BUF_INIT;
     struct buf prompt = BUF_INIT;
     int rc = 0;
     buf_printf(&prompt, "Password of %s: ", user);
-    int err = os_read_password(buf_cstr(&prompt), &one, PASSWORD_MAX);
-    if (err == 0 && one.len == 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "empty password");
+    int err = os_read_password(buf_cstr(&prompt), &first, PASSWORD_MAX);
+    if (err == 0 && first.len == 0) {
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "empty password");
     } else if (err == 0) {
         buf_clear(&prompt);
         buf_printf(&prompt, "Type password of %s again for confirmation: ", user);
-        err = os_read_password(buf_cstr(&prompt), &two, PASSWORD_MAX);
-        if (err == 0 && !slice_equal(buf_slice(&one), buf_slice(&two))) {
-            rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "given passwords are different");
+        err = os_read_password(buf_cstr(&prompt), &second, PASSWORD_MAX);
+        if (err == 0 && !slice_equal(buf_slice(&first), buf_slice(&second))) {
+            rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "given passwords are different");
         }
     }
     if (err != 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "failed to ask password: %s",
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "failed to ask password: %s",
                       err == ERR_END ? "EOF" : err_text(err));
     }
-    *out = ctl_cstr(c, buf_slice(&one));
+    *out = ctl_cstr(c, buf_slice(&first));
     buf_deinit(&prompt);
-    buf_deinit(&one);
-    buf_deinit(&two);
+    buf_deinit(&first);
+    buf_deinit(&second);
     return rc;
 }
 
@@ -127,9 +127,9 @@ static char *word_from_stdin(struct ctl *c)
 {
     struct buf line = BUF_INIT;
     (void)!os_read_line(&line, PASSWORD_MAX); /* end of input: an empty password */
-    struct slice word = gotext_trim(buf_slice(&line));
+    struct slice word = gocompat_trim(buf_slice(&line));
     size_t n = 0;
-    while (n < word.len && !gotext_is_space(word.data[n])) {
+    while (n < word.len && !gocompat_is_space(word.data[n])) {
         n++;
     }
     char *s = ctl_cstr(c, slice_make(word.data, n));
@@ -143,7 +143,7 @@ static int read_password(struct ctl *c, const char *user, char **out)
         *out = word_from_stdin(c);
         return 0;
     }
-    return ask_twice(c, user, out);
+    return prompt_password_twice(c, user, out);
 }
 
 /* ---- users
@@ -170,7 +170,7 @@ static int add_credentials(struct ctl *c, char **user, char **password)
     size_t n = (size_t)(colon - arg.data);
     *user = ctl_cstr(c, slice_make(arg.data, n));
     *password = ctl_cstr(c, slice_skip(arg, n + 1));
-    return n > 0 ? 0 : ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "empty user name is not allowed");
+    return n > 0 ? 0 : cli_fail(&c->fail, CLI_RC_BAD_ARGS, "empty user name is not allowed");
 }
 
 static int fill_user_add(struct ctl *c, struct ctl_exchange *x)
@@ -185,7 +185,7 @@ static int fill_user_add(struct ctl *c, struct ctl_exchange *x)
 const struct ctl_call ctl_user_add = {
     CHANGE("UserAdd", user_add),
     .arg_count = 1,
-    .arg_text = "user add command requires user name as its argument",
+    .arg_error = "user add command requires user name as its argument",
     .fill = fill_user_add,
     .text = "User $1 created",
 };
@@ -193,17 +193,18 @@ const struct ctl_call ctl_user_add = {
 const struct ctl_call ctl_user_delete = {
     CHANGE("UserDelete", user_delete),
     .arg_count = 1,
-    .arg_text = "user delete command requires user name as its argument",
+    .arg_error = "user delete command requires user name as its argument",
     .text = "User $1 deleted",
 };
 
-static int ask_role(struct ctl *c, struct client *client, char *role, struct buf *raw,
-                    Etcdserverpb__AuthRoleGetResponse *resp)
+static int fetch_role(struct ctl *c, struct client *client, char *role, struct buf *raw,
+                      Etcdserverpb__AuthRoleGetResponse *resp)
 {
     Etcdserverpb__AuthRoleGetRequest req = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
     req.role = role;
-    return ctl_ask_pb(c, client, "/etcdserverpb.Auth/RoleGet", CTL_READ | CTL_NO_TIMEOUT, &req.base,
-                      &etcdserverpb__auth_role_get_response__descriptor, &resp->base, raw);
+    return ctl_rpc_pb(c, client, "/etcdserverpb.Auth/RoleGet", CTL_RETRYABLE | CTL_NO_TIMEOUT,
+                      &req.base, &etcdserverpb__auth_role_get_response__descriptor, &resp->base,
+                      raw);
 }
 
 static int print_detail(struct ctl *c, struct client *client, const char *user,
@@ -215,9 +216,9 @@ static int print_detail(struct ctl *c, struct client *client, const char *user,
         struct buf raw = BUF_INIT;
         Etcdserverpb__AuthRoleGetResponse role;
         buf_append_byte(&c->out, '\n');
-        rc = ask_role(c, client, resp->roles[i], &raw, &role);
+        rc = fetch_role(c, client, resp->roles[i], &raw, &role);
         rc = rc != 0 ? rc
-                     : ctl_printed(
+                     : ctl_print_status(
                            c, print_role_get(&c->printer, buf_slice(&raw), resp->roles[i], &role));
         buf_deinit(&raw);
     }
@@ -229,20 +230,20 @@ static int show_user_get(struct ctl *c, struct ctl_exchange *x)
     const Etcdserverpb__AuthUserGetRequest *req = x->req;
     return cli_bool(c->cli, "detail")
                ? print_detail(c, x->client, req->name, x->reply)
-               : ctl_printed(c,
-                             print_user_get(&c->printer, buf_slice(&x->raw), req->name, x->reply));
+               : ctl_print_status(
+                     c, print_user_get(&c->printer, buf_slice(&x->raw), req->name, x->reply));
 }
 
 const struct ctl_call ctl_user_get = {
-    QUESTION("UserGet", user_get),
+    QUERY("UserGet", user_get),
     .arg_count = 1,
-    .arg_text = "user get command requires user name as its argument",
+    .arg_error = "user get command requires user name as its argument",
     .show = show_user_get,
 };
 
 const struct ctl_call ctl_user_list = {
-    QUESTION("UserList", user_list),
-    .arg_text = "user list command requires no arguments",
+    QUERY("UserList", user_list),
+    .arg_error = "user list command requires no arguments",
     .show = show_user_list,
 };
 
@@ -255,7 +256,7 @@ static int fill_user_passwd(struct ctl *c, struct ctl_exchange *x)
 const struct ctl_call ctl_user_passwd = {
     CHANGE("UserChangePassword", user_change_password),
     .arg_count = 1,
-    .arg_text = "user passwd command requires user name as its argument",
+    .arg_error = "user passwd command requires user name as its argument",
     .fill = fill_user_passwd,
     .text = "Password updated",
 };
@@ -263,14 +264,14 @@ const struct ctl_call ctl_user_passwd = {
 const struct ctl_call ctl_user_grant_role = {
     CHANGE("UserGrantRole", user_grant_role),
     .arg_count = 2,
-    .arg_text = "user grant command requires user name and role name as its argument",
+    .arg_error = "user grant command requires user name and role name as its argument",
     .text = "Role $2 is granted to user $1",
 };
 
 const struct ctl_call ctl_user_revoke_role = {
     CHANGE("UserRevokeRole", user_revoke_role),
     .arg_count = 2,
-    .arg_text = "user revoke-role requires user name and role name as its argument",
+    .arg_error = "user revoke-role requires user name and role name as its argument",
     .text = "Role $2 is revoked from user $1",
 };
 
@@ -280,33 +281,34 @@ const struct ctl_call ctl_user_revoke_role = {
 const struct ctl_call ctl_role_add = {
     CHANGE("RoleAdd", role_add),
     .arg_count = 1,
-    .arg_text = "role add command requires role name as its argument",
+    .arg_error = "role add command requires role name as its argument",
     .text = "Role $1 created",
 };
 
 const struct ctl_call ctl_role_delete = {
     CHANGE("RoleDelete", role_delete),
     .arg_count = 1,
-    .arg_text = "role delete command requires role name as its argument",
+    .arg_error = "role delete command requires role name as its argument",
     .text = "Role $1 deleted",
 };
 
 static int show_role_get(struct ctl *c, struct ctl_exchange *x)
 {
     const Etcdserverpb__AuthRoleGetRequest *req = x->req;
-    return ctl_printed(c, print_role_get(&c->printer, buf_slice(&x->raw), req->role, x->reply));
+    return ctl_print_status(c,
+                            print_role_get(&c->printer, buf_slice(&x->raw), req->role, x->reply));
 }
 
 const struct ctl_call ctl_role_get = {
-    QUESTION("RoleGet", role_get),
+    QUERY("RoleGet", role_get),
     .arg_count = 1,
-    .arg_text = "role get command requires role name as its argument",
+    .arg_error = "role get command requires role name as its argument",
     .show = show_role_get,
 };
 
 const struct ctl_call ctl_role_list = {
-    QUESTION("RoleList", role_list),
-    .arg_text = "role list command requires no arguments",
+    QUERY("RoleList", role_list),
+    .arg_error = "role list command requires no arguments",
     .show = show_role_list,
 };
 
@@ -319,14 +321,14 @@ static int permission_range(struct ctl *c, const struct slice *args, size_t coun
     *key = args[0];
     *end = SLICE_NULL;
     if (is_prefix && is_from && (count == 1 || key->len == 0)) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "--from-key and --prefix flags are mutually exclusive");
     }
     if (key->len == 0) {
         *key = ZERO_KEY;
         *end = is_prefix || is_from ? ZERO_KEY : SLICE_NULL;
     } else if (count > 1 && (is_prefix || is_from)) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "unexpected endkey argument with --%s flag",
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "unexpected endkey argument with --%s flag",
                         is_prefix ? "prefix" : "from-key");
     } else if (count > 1) {
         *end = args[1];
@@ -345,7 +347,7 @@ static int fill_role_grant(struct ctl *c, struct ctl_exchange *x)
     Etcdserverpb__AuthRoleGrantPermissionRequest *req = x->req;
     struct slice key, end;
     if (cli->arg_count < 3) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "role grant command requires role name, permission type, and key [endkey] "
                         "as its argument");
     }
@@ -355,7 +357,7 @@ static int fill_role_grant(struct ctl *c, struct ctl_exchange *x)
         i++;
     }
     if (i == ARRAY_LEN(types)) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "invalid permission type: %s", type);
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "invalid permission type: %s", type);
     }
     int rc = permission_range(c, cli->args + 2, cli->arg_count - 2, &key, &end);
     if (rc != 0) {
@@ -382,7 +384,7 @@ static int fill_role_revoke(struct ctl *c, struct ctl_exchange *x)
     Etcdserverpb__AuthRoleRevokePermissionRequest *req = x->req;
     struct slice key, end;
     if (cli->arg_count < 2) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "role revoke-permission command requires role name and key [endkey] as its "
                         "argument");
     }
@@ -413,7 +415,7 @@ static int show_role_revoke(struct ctl *c, struct ctl_exchange *x)
     buf_printf(&text, " is revoked from role %s", req->role);
     int err = print_change(&c->printer, buf_slice(&x->raw), &r->base, r->header, buf_cstr(&text));
     buf_deinit(&text);
-    return ctl_printed(c, err);
+    return ctl_print_status(c, err);
 }
 
 const struct ctl_call ctl_role_revoke = {

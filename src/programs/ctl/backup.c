@@ -14,8 +14,8 @@
 
 enum {
     POLL_MS = 200,
-    CUT_MS = 1000,      /* applied changes are in the uploader's database file by then */
-    PATIENCE_MS = 5000, /* `wait` then prints what holds it up */
+    CUT_MS = 1000,           /* applied changes are in the uploader's database file by then */
+    EXPLAIN_AFTER_MS = 5000, /* `wait` then prints what holds it up */
     WAIT_MAX_MS = 3600000,
 };
 
@@ -36,19 +36,19 @@ static const char *area_state(const struct backup_status *s, enum backup_area ar
     if (s->uploader == NULL) {
         return "unknown";
     }
-    const struct backup_word *w = &s->uploader->word;
-    bool has_result = area == BACKUP_AREA_VERIFICATION ? w->check.time_s > 0 : w->has_point;
+    const struct backup_member_state *w = &s->uploader->state;
+    bool has_result = area == BACKUP_AREA_VERIFICATION ? w->verification.time_s > 0 : w->has_point;
     return has_result ? "ok" : "pending";
 }
 
 /* ---- status as text ---- */
 
-static void show_findings(const struct backup_status *s, enum backup_severity least,
+static void show_findings(const struct backup_status *s, enum backup_severity min_severity,
                           struct buf *out)
 {
     for (size_t i = 0; i < s->count; i++) {
         const struct backup_problem *p = &backup_problems[s->findings[i].id];
-        if (p->severity >= least) {
+        if (p->severity >= min_severity) {
             buf_printf(out, "%-14s", backup_severity_name(p->severity));
             backup_finding_text(&s->findings[i], out);
             buf_printf(out, p->advice[0] != '\0' ? "\n              %s\n" : "%s\n", p->advice);
@@ -56,31 +56,31 @@ static void show_findings(const struct backup_status *s, enum backup_severity le
     }
 }
 
-static void show_verification(const struct backup_result *r, struct buf *out)
+static void show_verification(const struct backup_verify_record *r, struct buf *out)
 {
     static const char *const found[] = {
         [BACKUP_DIFFERS] = "damaged",
         [BACKUP_EQUAL] = "equal to the cluster",
         [BACKUP_INTACT] = "encrypted; all objects are present and unchanged",
     };
-    char time[BACKUP_SAID_BYTES];
+    char time[BACKUP_RFC3339_BYTES];
     if (r->time_s > 0) {
-        backup_time_say(r->time_s, time);
-        buf_printf(out, ": revision %" PRId64 ", %s: %s", r->revision, time, found[r->found]);
+        backup_time_rfc3339(r->time_s, time);
+        buf_printf(out, ": revision %" PRId64 ", %s: %s", r->revision, time, found[r->outcome]);
     }
 }
 
 static void show(const struct backup_status *s, struct buf *out)
 {
     const struct backup_report *r = shown_report(s);
-    const struct backup_word *w = &r->word;
-    char time[BACKUP_SAID_BYTES];
+    const struct backup_member_state *w = &r->state;
+    char time[BACKUP_RFC3339_BYTES];
     buf_printf(out, "repository    %s: ", area_state(s, BACKUP_AREA_REPOSITORY));
     buf_append_slice(out, r->url.len > 0 ? r->url : s->reports[0].url);
-    buf_printf(out, ", timeline %" PRIu32 "\nchange log    %s: ", w->life,
+    buf_printf(out, ", timeline %" PRIu32 "\nchange log    %s: ", w->timeline,
                area_state(s, BACKUP_AREA_LOG));
     if (w->revision > 0) {
-        backup_time_say(w->point_s, time);
+        backup_time_rfc3339(w->point_s, time);
         buf_printf(out, "revision %" PRId64 " of %s", w->revision, time);
     } else {
         buf_append_cstr(out, "nothing is uploaded yet");
@@ -91,11 +91,11 @@ static void show(const struct backup_status *s, struct buf *out)
     }
     buf_printf(out, "\nbase backup   %s", area_state(s, BACKUP_AREA_BASE));
     if (s->uploader != NULL && r->base_s > 0) {
-        backup_time_say(r->base_s, time);
+        backup_time_rfc3339(r->base_s, time);
         buf_printf(out, ": %s", time);
     }
     buf_printf(out, "\nverification  %s", area_state(s, BACKUP_AREA_VERIFICATION));
-    show_verification(&w->check, out);
+    show_verification(&w->verification, out);
     buf_append_cstr(out, s->count > 0 ? "\n\n" : "\n");
     show_findings(s, BACKUP_NOTE, out);
 }
@@ -127,24 +127,25 @@ static void show_json(const struct backup_status *s, struct buf *out)
     static const char *const found[] = {
         [BACKUP_DIFFERS] = "damaged", [BACKUP_EQUAL] = "equal", [BACKUP_INTACT] = "intact"};
     const struct backup_report *r = shown_report(s);
-    const struct backup_word *w = &r->word;
-    char time[BACKUP_SAID_BYTES];
+    const struct backup_member_state *w = &r->state;
+    char time[BACKUP_RFC3339_BYTES];
     buf_append_cstr(out, "{\"store\":");
     json_put_go_string(out, r->url.len > 0 ? r->url : s->reports[0].url);
-    buf_printf(out, ",\"life\":%" PRIu32 ",\"revision\":%" PRId64, w->life, w->revision);
+    buf_printf(out, ",\"life\":%" PRIu32 ",\"revision\":%" PRId64, w->timeline, w->revision);
     if (w->revision > 0) {
-        backup_time_say(w->point_s, time);
+        backup_time_rfc3339(w->point_s, time);
         buf_printf(out, ",\"time\":\"%s\",\"age_ms\":%" PRIu64, time, w->lag_ms);
     }
     buf_append_cstr(out, ",\"shipper\":");
     json_put_go_string(out, s->uploader != NULL ? r->name : SLICE_NULL);
-    if (w->pieces_of > 0) {
-        buf_printf(out, ",\"pieces\":%" PRIu32 ",\"pieces_of\":%" PRIu32, w->pieces, w->pieces_of);
+    if (w->pieces_total > 0) {
+        buf_printf(out, ",\"pieces\":%" PRIu32 ",\"pieces_of\":%" PRIu32, w->pieces,
+                   w->pieces_total);
     }
-    if (w->check.time_s > 0) {
-        backup_time_say(w->check.time_s, time);
+    if (w->verification.time_s > 0) {
+        backup_time_rfc3339(w->verification.time_s, time);
         buf_printf(out, ",\"checked\":{\"revision\":%" PRId64 ",\"time\":\"%s\",\"found\":\"%s\"}",
-                   w->check.revision, time, found[w->check.found]);
+                   w->verification.revision, time, found[w->verification.outcome]);
     }
     buf_printf(out,
                ",\"severity\":\"%s\",\"repository\":\"%s\",\"change_log\":\"%s\","
@@ -165,7 +166,7 @@ static int status_run(struct ctl *c, struct ctl_backup *b)
     }
     (c->printer.format == PRINT_JSON ? show_json : show)(s, &c->out);
     if (s->severity >= BACKUP_WARNING) {
-        rc = ctl_fail(&c->fail, CTL_RC_ERROR, "the backup needs attention: ");
+        rc = cli_fail(&c->fail, CLI_RC_ERROR, "the backup needs attention: ");
         backup_finding_text(&s->findings[0], &c->fail.text);
     }
     return rc;
@@ -177,29 +178,29 @@ int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
 {
     struct ctl *c = b->c;
     const struct backup_status *s = &b->status;
-    uint64_t begun_ms = env_mono_ms(c->env);
+    uint64_t started_ms = env_mono_ms(c->env);
     bool has_explained = false;
-    ctl_pause(c, CUT_MS);
-    while (env_mono_ms(c->env) - begun_ms < max_ms) {
-        uint64_t waited_ms = env_mono_ms(c->env) - begun_ms;
+    ctl_sleep(c, CUT_MS);
+    while (env_mono_ms(c->env) - started_ms < max_ms) {
+        uint64_t waited_ms = env_mono_ms(c->env) - started_ms;
         int rc = ctl_backup_poll(b, false, BACKUP_REQUEST_UPLOAD);
         if (rc != 0) {
             return rc;
         }
-        const struct backup_word *w = s->uploader != NULL ? &s->uploader->word : NULL;
+        const struct backup_member_state *w = s->uploader != NULL ? &s->uploader->state : NULL;
         if (w != NULL && w->has_point && w->revision >= revision && waited_ms >= CUT_MS &&
             w->lag_ms <= waited_ms - CUT_MS) {
             return 0;
         }
-        if (!has_explained && waited_ms >= PATIENCE_MS && s->severity >= BACKUP_WARNING) {
+        if (!has_explained && waited_ms >= EXPLAIN_AFTER_MS && s->severity >= BACKUP_WARNING) {
             has_explained = true;
             buf_append_cstr(&c->err, "still waiting for the backup:\n");
             show_findings(s, BACKUP_WARNING, &c->err);
             ctl_flush(c);
         }
-        ctl_pause(c, POLL_MS);
+        ctl_sleep(c, POLL_MS);
     }
-    return ctl_fail(&c->fail, CTL_RC_ERROR,
+    return cli_fail(&c->fail, CLI_RC_ERROR,
                     "revision %" PRId64 " is not in the backup after %" PRIu64
                     " s: `backup status` shows why",
                     revision, max_ms / 1000);
@@ -222,7 +223,7 @@ static int wait_run(struct ctl *c, struct ctl_backup *b)
 static int run(struct ctl *c, const char *usage, int (*body)(struct ctl *c, struct ctl_backup *b))
 {
     struct client *client;
-    int rc = ctl_need_args(c, 0, usage);
+    int rc = ctl_require_args(c, 0, usage);
     rc = rc != 0 ? rc : ctl_connect(c, &client);
     if (rc != 0) {
         return rc;

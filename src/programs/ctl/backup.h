@@ -27,7 +27,7 @@ struct ctl_backup {
     int64_t cluster_revision;
     /* Private. */
     struct ctl *c;
-    struct client *given;
+    struct client *default_client;
     bool can_search;
     struct ctl_backup_source main; /* client NULL: `given` is used */
     struct ctl_backup_source direct[RAFT_MEMBERS_MAX];
@@ -53,12 +53,12 @@ MUST_USE int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t m
 
 /* Call before backup_cmd_open.  If neither argument `url_at` nor the environment names a
  * repository, appends the cluster's to the arguments. */
-MUST_USE int ctl_backup_prepare(struct ctl *c, size_t url_at);
+MUST_USE int ctl_backup_prepare(struct ctl *c, size_t url_index);
 
 /* The `row` of a command that ctl_run_backup_read runs. */
 struct ctl_backup_reader {
     int (*run)(struct cli_ctx *ctx); /* of cairnutl */
-    size_t url_at;
+    size_t url_index;
 };
 
 int ctl_run_backup_read(struct cli_ctx *ctx);

@@ -4,8 +4,8 @@
  */
 #include "ctl/backup.h"
 
-#include "base/gotext.h"
-#include "ctl/state.h"
+#include "base/gocompat.h"
+#include "ctl/member_query.h"
 
 enum {
     POLL_MS = 120,
@@ -17,7 +17,7 @@ struct ctl_backup *ctl_backup_create(struct ctl *c, struct client *client, bool 
 {
     struct ctl_backup *b = mem_zalloc(sizeof(*b));
     b->c = c;
-    b->given = client;
+    b->default_client = client;
     b->can_search = can_search;
     return b;
 }
@@ -40,13 +40,14 @@ void ctl_backup_destroy(struct ctl_backup *b)
     mem_free(b);
 }
 
-static int call(struct ctl *c, struct client *client, struct slice request, struct buf *reply)
+static int call_status(struct ctl *c, struct client *client, struct slice request,
+                       struct buf *reply)
 {
     buf_clear(reply);
-    return ctl_ask(c, client, "/cairnpb.Backup/Status", CTL_READ, request, reply);
+    return ctl_rpc(c, client, "/cairnpb.Backup/Status", CTL_RETRYABLE, request, reply);
 }
 
-static void forget_failure(struct ctl *c)
+static void clear_failure(struct ctl *c)
 {
     c->fail.rc = 0;
     buf_clear(&c->fail.text);
@@ -57,8 +58,8 @@ static void forget_failure(struct ctl *c)
 static int members_list(struct ctl_backup *b, Etcdserverpb__MemberListResponse *out)
 {
     Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    return ctl_ask_pb(b->c, b->given, "/etcdserverpb.Cluster/MemberList", CTL_READ, &req.base,
-                      &etcdserverpb__member_list_response__descriptor, &out->base, NULL);
+    return ctl_rpc_pb(b->c, b->default_client, "/etcdserverpb.Cluster/MemberList", CTL_RETRYABLE,
+                      &req.base, &etcdserverpb__member_list_response__descriptor, &out->base, NULL);
 }
 
 /* ---- finding a member that has the status ---- */
@@ -74,11 +75,11 @@ static bool try_endpoint(struct ctl_backup *b, struct slice endpoint, struct sli
 {
     source_close(&b->main);
     bool is_found = ctl_connect_to(b->c, &endpoint, 1, &b->main.client) == 0 &&
-                    call(b->c, b->main.client, request, &b->main.reply) == 0;
+                    call_status(b->c, b->main.client, request, &b->main.reply) == 0;
     if (!is_found) {
         source_close(&b->main);
     }
-    forget_failure(b->c);
+    clear_failure(b->c);
     return is_found;
 }
 
@@ -87,7 +88,7 @@ static bool search(struct ctl_backup *b, struct slice request)
     struct ctl *c = b->c;
     Etcdserverpb__MemberListResponse list;
     for (size_t i = 0; c->endpoint_count > 1 && i < c->endpoint_count; i++) {
-        if (try_endpoint(b, gotext_trim(c->endpoints[i]), request)) {
+        if (try_endpoint(b, gocompat_trim(c->endpoints[i]), request)) {
             return true;
         }
     }
@@ -99,19 +100,20 @@ static bool search(struct ctl_backup *b, struct slice request)
         }
     }
     source_close(&b->main);
-    forget_failure(c);
+    clear_failure(c);
     return false;
 }
 
-static int ask_main(struct ctl_backup *b, struct slice request)
+static int poll_main(struct ctl_backup *b, struct slice request)
 {
     bool is_found = b->main.client != NULL;
-    int rc = call(b->c, is_found ? b->main.client : b->given, request, &b->main.reply);
+    int rc =
+        call_status(b->c, is_found ? b->main.client : b->default_client, request, &b->main.reply);
     if (rc == 0 || !b->can_search || !(is_found || lacks_status(b->c))) {
         return rc;
     }
     /* If no member has it, the last call restores the error and the advice. */
-    return search(b, request) ? 0 : call(b->c, b->given, request, &b->main.reply);
+    return search(b, request) ? 0 : call_status(b->c, b->default_client, request, &b->main.reply);
 }
 
 /* ---- members that must be asked directly ---- */
@@ -139,14 +141,14 @@ static struct ctl_backup_source *direct_source(struct ctl_backup *b, uint64_t id
     return s;
 }
 
-static void take_own_report(struct slice reply, struct backup_report *r)
+static void use_own_report(struct slice reply, struct backup_report *r)
 {
     struct backup_report *all = mem_alloc_array(RAFT_MEMBERS_MAX + 1, sizeof(*all));
     size_t count;
     int64_t revision;
     if (backup_status_decode(reply, all, RAFT_MEMBERS_MAX + 1, &count, &revision) == 0) {
-        bool is_old_uploader = all[0].interval_ms == 0 && all[0].word.is_shipping;
-        if (all[0].word.member_id == r->word.member_id || is_old_uploader) {
+        bool is_old_uploader = all[0].interval_ms == 0 && all[0].state.is_uploading;
+        if (all[0].state.member_id == r->state.member_id || is_old_uploader) {
             *r = all[0];
         }
     }
@@ -154,20 +156,20 @@ static void take_own_report(struct slice reply, struct backup_report *r)
 }
 
 /* Replaces the placeholder *r with the member's own report, if it can be had. */
-static void ask_directly(struct ctl_backup *b, struct backup_report *r, struct slice request)
+static void poll_directly(struct ctl_backup *b, struct backup_report *r, struct slice request)
 {
-    struct ctl_backup_source *s = direct_source(b, r->word.member_id);
+    struct ctl_backup_source *s = direct_source(b, r->state.member_id);
     if (s == NULL || s->client == NULL) {
         /* The placeholder stays. */
-    } else if (call(b->c, s->client, request, &s->reply) == 0) {
-        take_own_report(buf_slice(&s->reply), r);
+    } else if (call_status(b->c, s->client, request, &s->reply) == 0) {
+        use_own_report(buf_slice(&s->reply), r);
     } else if (lacks_status(b->c)) {
         r->problems = 0;
         backup_report_add(r, BACKUP_PROBLEM_NOT_CONFIGURED, SLICE_NULL);
     } else {
         source_close(s);
     }
-    forget_failure(b->c);
+    clear_failure(b->c);
 }
 
 /* ---- polling ---- */
@@ -178,14 +180,14 @@ int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests)
     size_t count = 0;
     wire_append_u64(&request, 1, with_revision);
     wire_append_u64(&request, 2, requests);
-    int rc = ask_main(b, buf_slice(&request));
+    int rc = poll_main(b, buf_slice(&request));
     if (rc == 0 && backup_status_decode(buf_slice(&b->main.reply), b->reports,
                                         ARRAY_LEN(b->reports), &count, &b->cluster_revision) != 0) {
         rc = ctl_bad_reply(b->c, ERR_MALFORMED);
     }
     for (size_t i = 1; rc == 0 && i < count; i++) {
         if (backup_report_has(&b->reports[i], BACKUP_PROBLEM_STATUS_DENIED)) {
-            ask_directly(b, &b->reports[i], buf_slice(&request));
+            poll_directly(b, &b->reports[i], buf_slice(&request));
         }
     }
     if (rc == 0) {
@@ -224,10 +226,10 @@ static void add_timeouts(struct ctl_backup *b, uint64_t waited_ms)
 
 int ctl_backup_check_access(struct ctl_backup *b)
 {
-    uint64_t begun_ms = env_mono_ms(b->c->env);
+    uint64_t started_ms = env_mono_ms(b->c->env);
     for (;;) { /* ends after ACCESS_WAIT_MS */
         int rc = ctl_backup_poll(b, false, BACKUP_REQUEST_ACCESS);
-        uint64_t waited_ms = env_mono_ms(b->c->env) - begun_ms;
+        uint64_t waited_ms = env_mono_ms(b->c->env) - started_ms;
         if (rc != 0 || has_results(&b->status, waited_ms)) {
             return rc;
         }
@@ -235,6 +237,6 @@ int ctl_backup_check_access(struct ctl_backup *b)
             add_timeouts(b, waited_ms);
             return 0;
         }
-        ctl_pause(b->c, POLL_MS);
+        ctl_sleep(b->c, POLL_MS);
     }
 }

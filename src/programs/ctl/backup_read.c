@@ -35,7 +35,7 @@ static void append_argument(struct cli_ctx *ctx, struct slice text)
     ctx->args = args;
 }
 
-static int take_location(struct ctl *c, struct ctl_backup *b, bool is_relative)
+static int use_cluster_repository(struct ctl *c, struct ctl_backup *b, bool is_relative)
 {
     const struct backup_status *s = &b->status;
     int rc = ctl_backup_poll(b, false, 0);
@@ -46,7 +46,7 @@ static int take_location(struct ctl *c, struct ctl_backup *b, bool is_relative)
     const struct backup_report *r =
         s->uploader != NULL && s->uploader->url.len > 0 ? s->uploader : &s->reports[0];
     if (r->location.len == 0 && !slice_has_prefix(r->url, SLICE_LIT("file://"))) {
-        return ctl_fail(&c->fail, CTL_RC_ERROR,
+        return cli_fail(&c->fail, CLI_RC_ERROR,
                         "members of version 0.2.0 do not report their repository's endpoint");
     }
     append_argument(c->cli, r->location.len > 0 ? r->location : r->url);
@@ -59,23 +59,23 @@ static int take_location(struct ctl *c, struct ctl_backup *b, bool is_relative)
     return 0;
 }
 
-int ctl_backup_prepare(struct ctl *c, size_t url_at)
+int ctl_backup_prepare(struct ctl *c, size_t url_index)
 {
     struct client *client;
     const struct cli_value *to = cli_value_find(c->cli, "to");
     bool is_relative = to != NULL && slice_has_prefix(to->text, SLICE_LIT("-"));
     adopt_key_flag(c->cli);
     int rc = ctl_apply_env(c);
-    if (rc == 0 && backup_cmd_fix_time(c->env, c->cli, &c->fail.text) != 0) {
-        rc = CTL_RC_BAD_ARGS;
+    if (rc == 0 && backup_cmd_resolve_time(c->env, c->cli, &c->fail.text) != 0) {
+        rc = CLI_RC_BAD_ARGS;
     }
-    if (rc != 0 || c->cli->arg_count != url_at || backup_cmd_has_url_variable()) {
+    if (rc != 0 || c->cli->arg_count != url_index || backup_cmd_has_url_variable()) {
         return rc;
     }
     rc = ctl_connect(c, &client);
     if (rc == 0) {
         struct ctl_backup *b = ctl_backup_create(c, client, true);
-        rc = take_location(c, b, is_relative);
+        rc = use_cluster_repository(c, b, is_relative);
         ctl_backup_destroy(b);
         client_destroy(client);
     }
@@ -89,8 +89,8 @@ int ctl_backup_prepare(struct ctl *c, size_t url_at)
 int ctl_run_backup_read(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
-    const struct ctl_backup_reader *row = cli_cmd_of(ctx)->row;
-    int rc = ctl_backup_prepare(c, row->url_at);
+    const struct ctl_backup_reader *row = cli_cmd_of(ctx)->user_data;
+    int rc = ctl_backup_prepare(c, row->url_index);
     if (rc != 0) {
         return rc;
     }

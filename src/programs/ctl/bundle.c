@@ -14,11 +14,11 @@
 enum { BLOCK = 512, NAME_MAX_BYTES = 99 };
 
 /* All texts; numbers are octal. */
-struct head {
-    char name[100], mode[8], uid[8], gid[8], size[12], time[12], sum[8], type, link[100];
+struct tar_header {
+    char name[100], mode[8], uid[8], gid[8], size[12], time[12], checksum[8], type, link[100];
     char magic[6], version[2], user[32], group[32], major[8], minor[8], prefix[155], rest[12];
 };
-_Static_assert(sizeof(struct head) == BLOCK, "a head of ustar is one block");
+_Static_assert(sizeof(struct tar_header) == BLOCK, "a head of ustar is one block");
 
 static void pad(struct buf *tar)
 {
@@ -28,7 +28,7 @@ static void pad(struct buf *tar)
 
 void bundle_add(struct bundle *b, const char *name, struct slice content)
 {
-    struct head h = {.type = '0', .magic = "ustar", .version = {'0', '0'}};
+    struct tar_header h = {.type = '0', .magic = "ustar", .version = {'0', '0'}};
     unsigned sum = 0;
     ensure(strlen(name) <= NAME_MAX_BYTES);
     (void)snprintf(h.name, sizeof(h.name), "%s", name);
@@ -37,11 +37,11 @@ void bundle_add(struct bundle *b, const char *name, struct slice content)
     (void)snprintf(h.gid, sizeof(h.gid), "%07o", 0);
     (void)snprintf(h.size, sizeof(h.size), "%011" PRIo64, (uint64_t)content.len);
     (void)snprintf(h.time, sizeof(h.time), "%011" PRIo64, (uint64_t)b->time_s);
-    memset(h.sum, ' ', sizeof(h.sum)); /* as which it is part of itself */
+    memset(h.checksum, ' ', sizeof(h.checksum)); /* as which it is part of itself */
     for (size_t i = 0; i < sizeof(h); i++) {
         sum += ((const unsigned char *)&h)[i];
     }
-    (void)snprintf(h.sum, sizeof(h.sum), "%06o", sum);
+    (void)snprintf(h.checksum, sizeof(h.checksum), "%06o", sum);
     buf_append(&b->tar, &h, sizeof(h));
     buf_append_slice(&b->tar, content);
     pad(&b->tar);
@@ -50,13 +50,13 @@ void bundle_add(struct bundle *b, const char *name, struct slice content)
 bool bundle_finish(struct bundle *b, struct buf *out)
 {
     static const char end[2 * BLOCK];
-    bool is_good = true;
+    bool ok = true;
     buf_append(&b->tar, end, sizeof(end));
-    for (size_t at = 0; at < b->tar.len && is_good; at += GRPC_GZIP_MAX) {
-        size_t left = b->tar.len - at;
-        is_good = grpc_gzip(
-            out, slice_make(b->tar.data + at, left < GRPC_GZIP_MAX ? left : GRPC_GZIP_MAX));
+    for (size_t offset = 0; offset < b->tar.len && ok; offset += GRPC_GZIP_MAX) {
+        size_t left = b->tar.len - offset;
+        ok = grpc_gzip(
+            out, slice_make(b->tar.data + offset, left < GRPC_GZIP_MAX ? left : GRPC_GZIP_MAX));
     }
     buf_deinit(&b->tar);
-    return is_good;
+    return ok;
 }

@@ -39,7 +39,7 @@ int ctl_call_connect(struct ctl *c, struct ctl_exchange *x)
     return x->client != NULL ? 0 : ctl_connect(c, &x->client);
 }
 
-static int reply_read(struct ctl *c, struct ctl_exchange *x)
+static int reply_decode(struct ctl *c, struct ctl_exchange *x)
 {
     const ProtobufCMessageDescriptor *d = x->call->reply;
     if (d == NULL) {
@@ -50,19 +50,19 @@ static int reply_read(struct ctl *c, struct ctl_exchange *x)
     return err == 0 ? 0 : ctl_bad_reply(c, err);
 }
 
-static int ask(struct ctl *c, struct ctl_exchange *x)
+static int send_request(struct ctl *c, struct ctl_exchange *x)
 {
     const struct ctl_call *call = x->call;
     if (call->request != NULL) {
         wire_pb_append(&x->body, x->req);
     }
-    int rc = ctl_ask(c, x->client, call->method, call->flags, buf_slice(&x->body), &x->raw);
-    rc = rc != 0 ? rc : reply_read(c, x);
+    int rc = ctl_rpc(c, x->client, call->method, call->flags, buf_slice(&x->body), &x->raw);
+    rc = rc != 0 ? rc : reply_decode(c, x);
     if (rc == 0) {
         return 0;
     }
     if (call->lease_verb != NULL) {
-        rc = ctl_fail(&c->fail, rc, "failed to %s lease (%s)", call->lease_verb,
+        rc = cli_fail(&c->fail, rc, "failed to %s lease (%s)", call->lease_verb,
                       ctl_cstr(c, buf_slice(&c->fail.text)));
     }
     return call->failed_rc != 0 ? (c->fail.rc = call->failed_rc) : rc;
@@ -71,15 +71,15 @@ static int ask(struct ctl *c, struct ctl_exchange *x)
 int ctl_run_call(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
-    struct ctl_exchange x = {.call = cli_cmd_of(ctx)->row, .body = BUF_INIT, .raw = BUF_INIT};
+    struct ctl_exchange x = {.call = cli_cmd_of(ctx)->user_data, .body = BUF_INIT, .raw = BUF_INIT};
     const struct ctl_call *call = x.call;
-    int rc = call->arg_text == NULL ? 0 : ctl_need_args(c, call->arg_count, call->arg_text);
+    int rc = call->arg_error == NULL ? 0 : ctl_require_args(c, call->arg_count, call->arg_error);
     if (rc == 0 && call->request != NULL) {
         request_make(c, &x);
     }
     rc = rc != 0 || call->fill == NULL ? rc : call->fill(c, &x);
     rc = rc != 0 ? rc : ctl_call_connect(c, &x);
-    rc = rc != 0 ? rc : ask(c, &x);
+    rc = rc != 0 ? rc : send_request(c, &x);
     rc = rc != 0 ? rc : call->show(c, &x);
     if (x.client != NULL) {
         client_destroy(x.client);
@@ -91,7 +91,7 @@ int ctl_run_call(struct cli_ctx *ctx)
 
 /* ---- sentences ---- */
 
-static void text_put(struct buf *out, const struct ctl_exchange *x)
+static void expand_text(struct buf *out, const struct ctl_exchange *x)
 {
     for (const char *p = x->call->text; *p != '\0'; p++) {
         if (*p == '$') {
@@ -106,15 +106,15 @@ int ctl_show_change(struct ctl *c, struct ctl_exchange *x)
 {
     struct buf text = BUF_INIT;
     const header_only *r = x->reply;
-    text_put(&text, x);
+    expand_text(&text, x);
     int err = print_change(&c->printer, buf_slice(&x->raw), &r->base, r->header, buf_cstr(&text));
     buf_deinit(&text);
-    return ctl_printed(c, err);
+    return ctl_print_status(c, err);
 }
 
 int ctl_show_text(struct ctl *c, struct ctl_exchange *x)
 {
-    text_put(&c->out, x);
+    expand_text(&c->out, x);
     buf_append_byte(&c->out, '\n');
     return 0;
 }

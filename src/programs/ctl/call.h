@@ -21,10 +21,10 @@ struct ctl_exchange;
 
 struct ctl_call {
     const char *method;
-    unsigned flags; /* of enum ctl_ask_flag */
+    unsigned flags; /* of enum ctl_rpc_flag */
     /* The arguments: exactly so many, or this text.  NULL: `fill` looks at them. */
     size_t arg_count;
-    const char *arg_text;
+    const char *arg_error;
     /* The request begins with the arguments, as far as its fields 1, 2, ... are strings. */
     const ProtobufCMessageDescriptor *request;          /* NULL: `fill` writes x->body */
     const ProtobufCMessageDescriptor *reply;            /* NULL: `show` reads x->raw */
@@ -66,7 +66,7 @@ int ctl_show_text(struct ctl *c, struct ctl_exchange *x);
 #define CTL_SHOW(name)                                                                             \
     static int show_##name(struct ctl *c, struct ctl_exchange *x)                                  \
     {                                                                                              \
-        return ctl_printed(c, print_##name(&c->printer, buf_slice(&x->raw), x->reply));            \
+        return ctl_print_status(c, print_##name(&c->printer, buf_slice(&x->raw), x->reply));       \
     }
 
 /* The rows. */

@@ -11,7 +11,7 @@
 
 #include "ctl/check.h"
 #include "ctl/kv_req.h"
-#include "ctl/run.h"
+#include "ctl/runtime.h"
 #include "cli/print_text.h"
 
 enum {
@@ -41,7 +41,7 @@ static const struct load loads[] = {
 
 struct check;
 
-struct lane {
+struct worker {
     struct check *check;
     struct client *client;
     uint64_t start_ns;
@@ -65,15 +65,15 @@ struct check {
     uint64_t sent;
     uint64_t done;
     uint64_t shown; /* of the bar */
-    struct lane *lanes;
-    size_t lane_count;
+    struct worker *workers;
+    size_t worker_count;
     size_t next;
     struct env_timer tick;
     struct ctl_check_stats stats;
     struct failure failures[ERRORS_MAX];
     size_t failure_count;
     bool is_interrupted;
-    bool is_over;
+    bool is_done;
 };
 
 static uint64_t now_ns(struct check *k)
@@ -83,14 +83,14 @@ static uint64_t now_ns(struct check *k)
 
 /* ---- the bar on stderr ---- */
 
-static void show_bar(struct check *k, uint64_t done, uint64_t all)
+static void show_bar(struct check *k, uint64_t done, uint64_t total)
 {
     enum { WIDTH = 60 };
     struct buf *out = &k->c->err;
-    double part = all == 0 ? 1 : (double)done / (double)all;
+    double part = total == 0 ? 1 : (double)done / (double)total;
     size_t full = (size_t)(part * WIDTH);
     double secs = (double)(now_ns(k) - k->start_ns) / 1e9;
-    buf_printf(out, "\r %" PRIu64 " / %" PRIu64 " [", done, all);
+    buf_printf(out, "\r %" PRIu64 " / %" PRIu64 " [", done, total);
     for (size_t i = 0; i < WIDTH; i++) {
         buf_append_byte(out, i < full ? '-' : i == full ? '>' : '_');
     }
@@ -100,7 +100,7 @@ static void show_bar(struct check *k, uint64_t done, uint64_t all)
 
 /* ---- puts ---- */
 
-static void note_failure(struct check *k, const struct client_status *status)
+static void record_failure(struct check *k, const struct client_status *status)
 {
     struct buf text = BUF_INIT;
     client_status_text(status, &text);
@@ -127,20 +127,20 @@ static void on_message(void *arg, struct slice msg)
 
 static void on_done(void *arg, const struct client_status *status)
 {
-    struct lane *l = arg;
-    struct check *k = l->check;
-    l->is_busy = false;
+    struct worker *w = arg;
+    struct check *k = w->check;
+    w->is_busy = false;
     k->done++;
     if (status->code == GRPC_OK) {
-        ctl_check_add(&k->stats, (double)(now_ns(k) - l->start_ns) / 1e9);
+        ctl_check_record_latency(&k->stats, (double)(now_ns(k) - w->start_ns) / 1e9);
     } else {
-        note_failure(k, status);
+        record_failure(k, status);
     }
     pump(k);
 }
 
 /* A random number at the head of a key of zero bytes. */
-static void put(struct check *k, struct lane *l)
+static void put(struct check *k, struct worker *w)
 {
     struct env_rand *rand = k->c->env->rand;
     struct buf body = BUF_INIT;
@@ -156,34 +156,34 @@ static void put(struct check *k, struct lane *l)
     wire_append_bytes(&body, 1, buf_slice(&key));
     wire_append_message_head(&body, 2, k->value_bytes);
     memset(buf_extend(&body, k->value_bytes), 0, k->value_bytes);
-    l->is_busy = true;
-    l->start_ns = now_ns(k);
+    w->is_busy = true;
+    w->start_ns = now_ns(k);
     k->sent++;
     struct client_call *call =
-        client_call_start(l->client, &(struct client_call_options){.method = "/etcdserverpb.KV/Put",
+        client_call_start(w->client, &(struct client_call_options){.method = "/etcdserverpb.KV/Put",
                                                                    .body = buf_slice(&body),
                                                                    .on_message = on_message,
                                                                    .on_done = on_done,
-                                                                   .arg = l});
+                                                                   .arg = w});
     ensure(call != NULL); /* a request of a kilobyte: as any other allocation */
     buf_deinit(&body);
     buf_deinit(&key);
 }
 
-static struct lane *free_lane(struct check *k)
+static struct worker *idle_worker(struct check *k)
 {
-    for (size_t i = 0; i < k->lane_count; i++) {
-        struct lane *l = &k->lanes[(k->next + i) % k->lane_count];
-        if (!l->is_busy) {
-            k->next = (k->next + i + 1) % k->lane_count;
-            return l;
+    for (size_t i = 0; i < k->worker_count; i++) {
+        struct worker *w = &k->workers[(k->next + i) % k->worker_count];
+        if (!w->is_busy) {
+            k->next = (k->next + i + 1) % k->worker_count;
+            return w;
         }
     }
     return NULL;
 }
 
 /* How many puts may have been sent by now. */
-static uint64_t due(struct check *k)
+static uint64_t puts_due(struct check *k)
 {
     if (k->rate == 0) {
         return k->limit;
@@ -196,15 +196,15 @@ static uint64_t due(struct check *k)
 
 static void pump(struct check *k)
 {
-    struct lane *l;
-    uint64_t most = k->is_interrupted ? 0 : due(k);
-    while (k->sent < most && (l = free_lane(k)) != NULL) {
-        put(k, l);
+    struct worker *w;
+    uint64_t allowed = k->is_interrupted ? 0 : puts_due(k);
+    while (k->sent < allowed && (w = idle_worker(k)) != NULL) {
+        put(k, w);
     }
     uint64_t ns = now_ns(k) - k->start_ns;
-    bool is_time_over = k->rate == 0 ? k->sent >= k->limit : ns >= k->seconds * 1000000000;
-    if ((is_time_over || k->is_interrupted) && k->done == k->sent && !k->is_over) {
-        k->is_over = true;
+    bool is_load_done = k->rate == 0 ? k->sent >= k->limit : ns >= k->seconds * 1000000000;
+    if ((is_load_done || k->is_interrupted) && k->done == k->sent && !k->is_done) {
+        k->is_done = true;
         os_loop_stop(k->c->env);
     }
 }
@@ -220,7 +220,7 @@ static void on_tick(struct env_timer *t)
         show_bar(k, k->rate == 0 ? k->done : at, k->rate == 0 ? k->limit : k->seconds);
     }
     pump(k);
-    if (!k->is_over) {
+    if (!k->is_done) {
         exec->ops->timer_start(exec, &k->tick, TICK_MS);
     }
 }
@@ -239,7 +239,7 @@ static void run_load(struct check *k)
     k->start_ns = now_ns(k);
     k->tick.fire = on_tick;
     exec->ops->timer_start(exec, &k->tick, 0);
-    while (!k->is_over) {
+    while (!k->is_done) {
         os_loop_run(k->c->env);
     }
     exec->ops->timer_stop(exec, &k->tick);
@@ -257,7 +257,7 @@ static struct wire_range_req keys_of(struct check *k)
 }
 
 /* quote: what stands around the command in the text. */
-static int refuse_old_keys(struct check *k, const char *quote)
+static int require_empty_prefix(struct check *k, const char *quote)
 {
     struct ctl *c = k->c;
     struct buf body = BUF_INIT;
@@ -265,13 +265,13 @@ static int refuse_old_keys(struct check *k, const char *quote)
     struct wire_range_resp resp = {0};
     struct wire_range_req req = keys_of(k);
     wire_range_req_encode(&body, &req);
-    int rc = ctl_ask(c, k->lanes[0].client, "/etcdserverpb.KV/Range", CTL_READ | CTL_NO_TIMEOUT,
-                     buf_slice(&body), &raw);
+    int rc = ctl_rpc(c, k->workers[0].client, "/etcdserverpb.KV/Range",
+                     CTL_RETRYABLE | CTL_NO_TIMEOUT, buf_slice(&body), &raw);
     int err = rc != 0 ? 0 : wire_range_resp_decode(buf_slice(&raw), &c->cli->arena, &resp);
     rc = err != 0 ? ctl_bad_reply(c, err) : rc;
     if (rc == 0 && resp.kv_count > 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_INVALID_INPUT, "prefix ");
-        gotext_quote(&c->fail.text, k->prefix);
+        rc = cli_fail(&c->fail, CLI_RC_INVALID_INPUT, "prefix ");
+        gocompat_quote(&c->fail.text, k->prefix);
         buf_printf(&c->fail.text, " has keys. Delete with %setcdctl del --prefix %s%s first", quote,
                    ctl_cstr(c, k->prefix), quote);
     }
@@ -287,12 +287,12 @@ static int delete_keys(struct check *k, int64_t *out_revision)
     struct buf raw = BUF_INIT;
     struct wire_delete_resp resp = {0};
     struct wire_delete_req req = {.key = k->prefix, .range_end = keys_of(k).range_end};
-    struct client_request ask = {.method = "/etcdserverpb.KV/DeleteRange",
-                                 .timeout_ms = CLEANUP_MS};
+    struct client_request request = {.method = "/etcdserverpb.KV/DeleteRange",
+                                     .timeout_ms = CLEANUP_MS};
     wire_delete_req_encode(&body, &req);
-    ask.body = buf_slice(&body);
-    int err = client_ask(k->lanes[0].client, &c->runner, &ask, &raw, &c->error);
-    int rc = err == 0 ? 0 : ctl_fail(&c->fail, CTL_RC_ERROR, "%s", buf_cstr(&c->error.text));
+    request.body = buf_slice(&body);
+    int err = client_sync_call(k->workers[0].client, &c->runner, &request, &raw, &c->error);
+    int rc = err == 0 ? 0 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&c->error.text));
     if (rc == 0 && wire_delete_resp_decode(buf_slice(&raw), &c->cli->arena, &resp) == 0) {
         *out_revision = resp.header.revision;
     }
@@ -301,15 +301,16 @@ static int delete_keys(struct check *k, int64_t *out_revision)
     return rc;
 }
 
-static int ask_slow(struct check *k, struct client *client, const char *method, struct slice body)
+static int call_cleanup(struct check *k, struct client *client, const char *method,
+                        struct slice body)
 {
     struct ctl *c = k->c;
     struct buf raw = BUF_INIT;
     struct client_request req = {.method = method, .body = body, .timeout_ms = CLEANUP_MS};
     ctl_flush(c);
-    int err = client_ask(client, &c->runner, &req, &raw, &c->error);
+    int err = client_sync_call(client, &c->runner, &req, &raw, &c->error);
     buf_deinit(&raw);
-    return err == 0 ? 0 : ctl_fail(&c->fail, CTL_RC_ERROR, "%s", buf_cstr(&c->error.text));
+    return err == 0 ? 0 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&c->error.text));
 }
 
 static int compact(struct check *k, int64_t revision)
@@ -319,7 +320,7 @@ static int compact(struct check *k, int64_t revision)
     struct wire_compaction_req req = {.revision = revision, .physical = true};
     wire_compaction_req_encode(&body, &req);
     buf_printf(&c->out, "Compacting with revision %" PRId64 "\n", revision);
-    int rc = ask_slow(k, k->lanes[0].client, "/etcdserverpb.KV/Compact", buf_slice(&body));
+    int rc = call_cleanup(k, k->workers[0].client, "/etcdserverpb.KV/Compact", buf_slice(&body));
     if (rc == 0) {
         buf_printf(&c->out, "Compacted with revision %" PRId64 "\n", revision);
     }
@@ -334,17 +335,17 @@ static int defrag_all(struct check *k)
     for (size_t i = 0; i < c->endpoint_count && rc == 0; i++) {
         struct client *client;
         buf_append_cstr(&c->out, "Defragmenting ");
-        gotext_quote(&c->out, c->endpoints[i]);
+        gocompat_quote(&c->out, c->endpoints[i]);
         buf_append_byte(&c->out, '\n');
         rc = ctl_connect_to(c, &c->endpoints[i], 1, &client);
         if (rc != 0) {
             return rc;
         }
-        rc = ask_slow(k, client, "/etcdserverpb.Maintenance/Defragment", SLICE_NULL);
+        rc = call_cleanup(k, client, "/etcdserverpb.Maintenance/Defragment", SLICE_NULL);
         client_destroy(client);
         if (rc == 0) {
             buf_append_cstr(&c->out, "Defragmented ");
-            gotext_quote(&c->out, c->endpoints[i]);
+            gocompat_quote(&c->out, c->endpoints[i]);
             buf_append_byte(&c->out, '\n');
         }
     }
@@ -376,26 +377,26 @@ static int find_load(struct ctl *c, const struct load **out)
             return 0;
         }
     }
-    return ctl_fail(&c->fail, CTL_RC_BAD_FEATURE, "unknown load option %s", ctl_cstr(c, name));
+    return cli_fail(&c->fail, CLI_RC_BAD_FEATURE, "unknown load option %s", ctl_cstr(c, name));
 }
 
 static void check_close(struct check *k)
 {
     ctl_flush(k->c);
-    for (size_t i = 0; i < k->lane_count; i++) {
-        client_destroy(k->lanes[i].client);
+    for (size_t i = 0; i < k->worker_count; i++) {
+        client_destroy(k->workers[i].client);
     }
-    mem_free(k->lanes);
+    mem_free(k->workers);
 }
 
 static int check_open(struct check *k, struct ctl *c, size_t clients)
 {
     *k = (struct check){.c = c, .prefix = cli_text(c->cli, "prefix")};
-    k->lanes = mem_alloc_array(clients, sizeof(*k->lanes));
-    for (; k->lane_count < clients; k->lane_count++) {
-        struct lane *l = &k->lanes[k->lane_count];
-        *l = (struct lane){.check = k};
-        int rc = ctl_connect(c, &l->client);
+    k->workers = mem_alloc_array(clients, sizeof(*k->workers));
+    for (; k->worker_count < clients; k->worker_count++) {
+        struct worker *w = &k->workers[k->worker_count];
+        *w = (struct worker){.check = k};
+        int rc = ctl_connect(c, &w->client);
         if (rc != 0) {
             check_close(k);
             return rc;
@@ -420,7 +421,7 @@ static int clean_up(struct check *k, bool wants_compact)
 static int run_perf(struct check *k, const struct load *load)
 {
     struct ctl *c = k->c;
-    int rc = refuse_old_keys(k, "'");
+    int rc = require_empty_prefix(k, "'");
     if (rc != 0) {
         return rc;
     }
@@ -430,7 +431,7 @@ static int run_perf(struct check *k, const struct load *load)
     k->seconds = PERF_SECONDS;
     k->limit = UINT64_MAX;
     rc = os_signal_watch(c->env, SIGINT, on_interrupt, k);
-    rc = rc == 0 ? 0 : ctl_fail(&c->fail, CTL_RC_ERROR, "%s", err_text(rc));
+    rc = rc == 0 ? 0 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", err_text(rc));
     if (rc != 0) {
         return rc;
     }
@@ -444,7 +445,7 @@ static int run_perf(struct check *k, const struct load *load)
     bool has_failed = print_failures(k);
     if (!ctl_check_verdict(&k->stats, load->perf_rate, has_failed, &c->out)) {
         c->is_quiet = true;
-        return c->fail.rc = CTL_RC_ERROR;
+        return c->fail.rc = CLI_RC_ERROR;
     }
     return 0;
 }
@@ -466,21 +467,21 @@ int ctl_run_check_perf(struct cli_ctx *ctx)
 
 /* ---- datascale ---- */
 
-static int no_memory_figure(struct ctl *c, const char *when)
+static int fail_no_memory_metric(struct ctl *c, const char *when)
 {
     buf_printf(&c->out,
                "FAIL: Could not read process_resident_memory_bytes %s the put operations.\n", when);
     c->is_quiet = true;
-    return c->fail.rc = CTL_RC_ERROR;
+    return c->fail.rc = CLI_RC_ERROR;
 }
 
 static int measure(struct check *k, const struct load *load)
 {
     struct ctl *c = k->c;
-    double before = ctl_check_memory(c), after;
+    double before = ctl_check_resident_bytes(c), after;
     int64_t revision = 0;
     if (before == 0) {
-        return no_memory_figure(c, "before");
+        return fail_no_memory_metric(c, "before");
     }
     buf_printf(&c->out,
                "Start data scale check for work load [%zu key-value pairs, %d bytes per key-value, "
@@ -488,16 +489,16 @@ static int measure(struct check *k, const struct load *load)
                load->scale_keys, 2 * SCALE_BYTES, load->scale_clients);
     ctl_flush(c);
     run_load(k);
-    after = ctl_check_memory(c);
+    after = ctl_check_resident_bytes(c);
     if (after == 0) {
-        return no_memory_figure(c, "after");
+        return fail_no_memory_metric(c, "after");
     }
     int rc = delete_keys(k, &revision);
     rc = rc == 0 && cli_bool(c->cli, "auto-compact") ? compact(k, revision) : rc;
     rc = rc == 0 && cli_bool(c->cli, "auto-defrag") ? defrag_all(k) : rc;
     if (rc == 0 && print_failures(k)) {
         c->is_quiet = true;
-        return c->fail.rc = CTL_RC_ERROR;
+        return c->fail.rc = CLI_RC_ERROR;
     }
     if (rc == 0) {
         buf_printf(&c->out, "PASS: Approximate system memory used : %.2f MB.\n",
@@ -518,7 +519,7 @@ int ctl_run_check_datascale(struct cli_ctx *ctx)
     }
     k.key_bytes = k.value_bytes = SCALE_BYTES;
     k.limit = load->scale_keys;
-    rc = refuse_old_keys(&k, "");
+    rc = require_empty_prefix(&k, "");
     rc = rc != 0 ? rc : measure(&k, load);
     check_close(&k);
     return rc;

@@ -13,15 +13,15 @@ struct ctl_check_stats {
     uint64_t count; /* requests that went well */
     double seconds; /* of the whole */
     double sum;     /* of the times, in seconds, and of their squares */
-    double squares;
+    double sum_squares;
     double slowest;
 };
 
-void ctl_check_add(struct ctl_check_stats *s, double seconds);
+void ctl_check_record_latency(struct ctl_check_stats *s, double seconds);
 /* The lines of `check perf`; false: FAIL. */
 bool ctl_check_verdict(const struct ctl_check_stats *s, size_t rate, bool has_failed,
                        struct buf *out);
 /* process_resident_memory_bytes of the first endpoint, 0 after a line that says why not. */
-double ctl_check_memory(struct ctl *c);
+double ctl_check_resident_bytes(struct ctl *c);
 
 #endif

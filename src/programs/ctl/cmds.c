@@ -16,7 +16,7 @@
         .use = NULL                                                                                \
     }
 /* A command that is a row of ctl/call. */
-#define CALL(name) .run = ctl_run_call, .row = &ctl_##name
+#define CALL(name) .run = ctl_run_call, .user_data = &ctl_##name
 #define FLAGS_END                                                                                  \
     {                                                                                              \
         .name = NULL                                                                               \
@@ -236,7 +236,7 @@ static const struct cli_cmd member_cmds[] = {
                 "  @ member promote m3",
      .flags = member_replace_flags,
      .run = ctl_run_member_replace,
-     .is_own = true},
+     .is_cairn_only = true},
     END,
 };
 
@@ -344,16 +344,16 @@ static const struct cli_cmd upgrade_cmds[] = {
 };
 
 /* In parts: tools that read sources would see comments begin in it. */
-#define OF_PROD                                                                                    \
+#define PROD_ARGS                                                                                  \
     "--before-delete /registry/namespaces/prod --match '/registry/"                                \
     "*/prod/"                                                                                      \
     "*'"
 #define UNDELETE_EXAMPLE                                                                           \
     "  # Somebody deleted the namespace prod: what would come back?\n"                             \
-    "  @ backup undelete " OF_PROD "\n"                                                            \
+    "  @ backup undelete " PROD_ARGS "\n"                                                          \
     "  \n"                                                                                         \
     "  # The same again, for real\n"                                                               \
-    "  @ backup undelete " OF_PROD " --apply"
+    "  @ backup undelete " PROD_ARGS " --apply"
 
 static const struct cli_flag backup_flags[] = {
     BACKUP_CMD_FLAGS,
@@ -398,7 +398,7 @@ static const struct cli_cmd backup_cmds[] = {
      .run = ctl_run_backup_rollback},
 #define BACKUP_CMD(function, url_at, ...)                                                          \
     {__VA_ARGS__, .run = ctl_run_backup_read,                                                      \
-     .row = &(const struct ctl_backup_reader){function, url_at}},
+     .user_data = &(const struct ctl_backup_reader){function, url_at}},
 #include "utl/backup_cmds.def"
 #undef BACKUP_CMD
     END,
@@ -441,7 +441,7 @@ static const struct cli_cmd root_cmds[] = {
      .group = "cluster",
      .flags = doctor_flags,
      .run = ctl_run_doctor,
-     .is_own = true},
+     .is_cairn_only = true},
     {.use = "top [options]",
      .brief = "Show who costs the cluster what: methods, clients, prefixes; the slowest requests",
      .detail =
@@ -467,7 +467,7 @@ static const struct cli_cmd root_cmds[] = {
      .group = "cluster",
      .flags = top_flags,
      .run = ctl_run_top,
-     .is_own = true},
+     .is_cairn_only = true},
     {.use = "backup <subcommand>",
      .brief = "The backup that runs by itself, and going back to it. See `@ backup --help`",
      .detail =
@@ -478,7 +478,7 @@ static const struct cli_cmd root_cmds[] = {
      .persistent = backup_flags,
      .group = "cluster",
      .subs = backup_cmds,
-     .is_own = true},
+     .is_cairn_only = true},
     {.use = "quota [options]",
      .brief = "Show how much of its quota each member uses, or change the quota",
      .detail =
@@ -492,13 +492,13 @@ static const struct cli_cmd root_cmds[] = {
      .group = "cluster",
      .flags = quota_flags,
      .run = ctl_run_quota,
-     .is_own = true},
+     .is_cairn_only = true},
     {.use = "upgrade <subcommand>",
      .brief = "Finish a rolling upgrade. See `@ upgrade --help`",
      .detail = "Finish a rolling upgrade",
      .group = "cluster",
      .subs = upgrade_cmds,
-     .is_own = true},
+     .is_cairn_only = true},
     {.use = "get [options] <key> [range_end]",
      .brief = "Read a key or a range of keys",
      .group = "kv",

@@ -2,15 +2,15 @@
 #include "ctl/ctl.h"
 
 #include "base/log.h"
-#include "ctl/state.h"
+#include "ctl/member_query.h"
 #include "cli/print_text.h"
 #include "os/os.h"
 
 /* Who says no --command-timeout is told within a second that nobody is there.  That is time for a
  * server that was started a moment ago. */
-enum { PATIENCE_MS = 600 };
+enum { CONNECT_WAIT_MS = 600 };
 
-enum { PASSING_MS = 60000, PASSING_POLL_MS = 250 };
+enum { TRANSIENT_RETRY_MS = 60000, TRANSIENT_POLL_MS = 250 };
 
 /* ---- small helpers
  * ------------------------------------------------------------------------------- */
@@ -20,21 +20,21 @@ char *ctl_cstr(struct ctl *c, struct slice s)
     return cli_cstr(c->cli, s);
 }
 
-struct pause {
+struct sleep_timer {
     struct env_timer timer;
     struct ctl *c;
 };
 
-static void pause_over(struct env_timer *t)
+static void on_sleep_timer(struct env_timer *t)
 {
-    struct pause *p = container_of(t, struct pause, timer);
+    struct sleep_timer *p = container_of(t, struct sleep_timer, timer);
     p->c->runner.stop(p->c->runner.arg);
 }
 
-void ctl_pause(struct ctl *c, uint64_t ms)
+void ctl_sleep(struct ctl *c, uint64_t ms)
 {
     struct env_exec *exec = c->env->exec;
-    struct pause p = {.timer = {.fire = pause_over}, .c = c};
+    struct sleep_timer p = {.timer = {.fire = on_sleep_timer}, .c = c};
     exec->ops->timer_start(exec, &p.timer, ms);
     c->runner.run(c->runner.arg);
 }
@@ -52,9 +52,9 @@ void ctl_flush(struct ctl *c)
     }
 }
 
-int ctl_need_args(struct ctl *c, size_t n, const char *text)
+int ctl_require_args(struct ctl *c, size_t n, const char *text)
 {
-    return c->cli->arg_count == n ? 0 : ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "%s", text);
+    return c->cli->arg_count == n ? 0 : cli_fail(&c->fail, CLI_RC_BAD_ARGS, "%s", text);
 }
 
 static uint64_t flag_ms(struct ctl *c, const char *flag)
@@ -66,7 +66,7 @@ static uint64_t flag_ms(struct ctl *c, const char *flag)
 uint64_t ctl_timeout_ms(struct ctl *c)
 {
     /* Go's context is over before the call begins; here a fast answer might come in between. */
-    return cli_number(c->cli, "command-timeout") < 1000000 ? CLIENT_TIMEOUT_OVER
+    return cli_number(c->cli, "command-timeout") < 1000000 ? CLIENT_TIMEOUT_EXPIRED
                                                            : flag_ms(c, "command-timeout");
 }
 
@@ -92,29 +92,29 @@ static int apply_env(struct ctl *c)
             "(either unset environment variable or disable flag))",
             LOG_STR("environment-variable", conflict));
     c->is_quiet = true;
-    return ctl_fail(&c->fail, CTL_RC_ERROR, "conflicting environment variable");
+    return cli_fail(&c->fail, CLI_RC_ERROR, "conflicting environment variable");
 }
 
-static int check_tls_texts(struct ctl *c)
+static int check_tls_flags(struct ctl *c)
 {
     static const char *const flags[] = {"cert", "key", "cacert"};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         if (cli_is_changed(c->cli, flags[i]) && cli_text(c->cli, flags[i]).len == 0) {
-            return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "empty string is passed to --%s option",
+            return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "empty string is passed to --%s option",
                             flags[i]);
         }
     }
     return 0;
 }
 
-static int ask_password(struct ctl *c, const char *prompt, const char **out)
+static int prompt_password(struct ctl *c, const char *prompt, const char **out)
 {
     struct buf typed = BUF_INIT;
     ctl_flush(c);
     int err = os_read_password(prompt, &typed, CTL_STDIN_MAX);
     if (err != 0 && err != ERR_END) {
         buf_deinit(&typed);
-        return ctl_fail(&c->fail, CTL_RC_ERROR, "%s", err_text(err));
+        return cli_fail(&c->fail, CLI_RC_ERROR, "%s", err_text(err));
     }
     *out = ctl_cstr(c, buf_slice(&typed));
     buf_deinit(&typed);
@@ -132,7 +132,7 @@ int ctl_split_user(struct ctl *c, struct slice user, struct slice password, cons
     if (password.len > 0) {
         *out_password = ctl_cstr(c, password);
     } else if (colon == NULL) {
-        return ask_password(c, prompt, out_password);
+        return prompt_password(c, prompt, out_password);
     } else {
         size_t n = (size_t)(colon - user.data);
         *out_user = ctl_cstr(c, slice_make(user.data, n));
@@ -159,7 +159,7 @@ int ctl_apply_env(struct ctl *c)
     return rc;
 }
 
-int ctl_settings(struct ctl *c)
+int ctl_load_settings(struct ctl *c)
 {
     if (c->has_settings) {
         return 0;
@@ -169,17 +169,18 @@ int ctl_settings(struct ctl *c)
         cli_env_dump(c->cli, &c->err);
     }
     rc = rc != 0 ? rc : ctl_discover(c);
-    rc = rc != 0 ? rc : check_tls_texts(c);
+    rc = rc != 0 ? rc : check_tls_flags(c);
     rc = rc != 0 ? rc : read_user(c);
     if (rc == 0 && !print_format_parse(cli_text(c->cli, "write-out"), &c->printer.format)) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_FEATURE, "unsupported output format");
+        rc = cli_fail(&c->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
         buf_append_cstr(
             &c->advice,
             c->is_etcd_name ? "" : "  -w is one of simple, table, json, fields, protobuf.\n");
     }
     c->printer.is_hex = cli_bool(c->cli, "hex");
-    c->printer.is_for_people = !c->is_etcd_name && os_is_tty(OS_STDOUT);
-    c->printer.has_free_hand = c->printer.is_for_people && !cli_is_changed(c->cli, "write-out");
+    c->printer.is_interactive = !c->is_etcd_name && os_is_tty(OS_STDOUT);
+    c->printer.is_default_format =
+        c->printer.is_interactive && !cli_is_changed(c->cli, "write-out");
     c->has_settings = rc == 0;
     return rc;
 }
@@ -199,7 +200,7 @@ static int open_tls(struct ctl *c, const struct ctl_target *t, const struct net_
                                    .is_insecure = t->is_insecure};
     int rc = 0;
     if (client_tls_open(t->tls, c->env, &o, out, &error) != 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "%s", buf_cstr(&error));
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "%s", buf_cstr(&error));
     }
     buf_deinit(&error);
     return rc;
@@ -223,9 +224,9 @@ static int login(struct ctl *c, const struct ctl_target *t, struct client *clien
     int err = client_login(client, &c->runner, t->user, t->password, flag_ms(c, "dial-timeout"),
                            &c->error);
     if (err != 0) {
-        ctl_trouble(c, client, "/etcdserverpb.Auth/Authenticate");
+        ctl_explain_error(c, client, "/etcdserverpb.Auth/Authenticate");
     }
-    return err == 0 ? 0 : ctl_fail(&c->fail, CTL_RC_BAD_CONNECTION, "%s", buf_cstr(&c->error.text));
+    return err == 0 ? 0 : cli_fail(&c->fail, CLI_RC_BAD_CONNECTION, "%s", buf_cstr(&c->error.text));
 }
 
 static int create(struct ctl *c, const struct slice *endpoints, size_t count,
@@ -233,7 +234,7 @@ static int create(struct ctl *c, const struct slice *endpoints, size_t count,
 {
     int64_t send = cli_number(c->cli, "max-request-bytes");
     int64_t recv = cli_number(c->cli, "max-recv-bytes");
-    bool is_patient = c->is_etcd_name || cli_is_changed(c->cli, "command-timeout");
+    bool waits_full_timeout = c->is_etcd_name || cli_is_changed(c->cli, "command-timeout");
     struct client_conf conf = {
         .env = c->env,
         .endpoints = endpoints,
@@ -243,17 +244,17 @@ static int create(struct ctl *c, const struct slice *endpoints, size_t count,
         .ping_timeout_ms = flag_ms(c, "keepalive-timeout"),
         .send_bytes_max = send > 0 ? (size_t)send : 0,
         .recv_bytes_max = recv > 0 ? (size_t)recv : 0,
-        .patience_ms = is_patient ? 0 : PATIENCE_MS,
+        .fail_fast_ms = waits_full_timeout ? 0 : CONNECT_WAIT_MS,
     };
     int err = client_create(&conf, out);
     if (err == ERR_UNSUPPORTED) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "an endpoint with https:// behind a first one with http://: the first "
                         "decides for all, and nothing is sent to it in plain text");
     }
     return err == 0
                ? 0
-               : ctl_fail(&c->fail, CTL_RC_BAD_CONNECTION, "etcdclient: no available endpoints");
+               : cli_fail(&c->fail, CLI_RC_BAD_CONNECTION, "etcdclient: no available endpoints");
 }
 
 int ctl_connect_target(struct ctl *c, const struct ctl_target *t, struct client **out)
@@ -298,14 +299,14 @@ int ctl_connect_to(struct ctl *c, const struct slice *endpoints, size_t count, s
 
 int ctl_connect(struct ctl *c, struct client **out)
 {
-    int rc = ctl_settings(c);
+    int rc = ctl_load_settings(c);
     if (rc != 0) {
         return rc;
     }
     struct slice *trimmed = arena_alloc(&c->cli->arena, (c->endpoint_count + 1) * sizeof(*trimmed));
     size_t count = 0;
     for (size_t i = 0; i < c->endpoint_count; i++) {
-        struct slice one = gotext_trim(c->endpoints[i]);
+        struct slice one = gocompat_trim(c->endpoints[i]);
         if (one.len > 0 || c->endpoint_count == 1) { /* ",a:1": as good as "a:1" */
             trimmed[count++] = one;
         }
@@ -318,13 +319,13 @@ static int member_urls(struct ctl *c, struct slice **out, size_t *out_count)
     struct client *client;
     int rc = ctl_connect(c, &client);
     if (rc != 0) {
-        return c->fail.rc = CTL_RC_ERROR;
+        return c->fail.rc = CLI_RC_ERROR;
     }
     Etcdserverpb__MemberListResponse resp;
-    rc = ctl_member_list_ask(c, client, &resp);
+    rc = ctl_fetch_members(c, client, &resp);
     client_destroy(client);
     if (rc != 0) {
-        return ctl_fail(&c->fail, rc, "failed to fetch endpoints from etcd cluster member list: %s",
+        return cli_fail(&c->fail, rc, "failed to fetch endpoints from etcd cluster member list: %s",
                         ctl_cstr(c, buf_slice(&c->fail.text)));
     }
     size_t count = 0;
@@ -344,7 +345,7 @@ static int member_urls(struct ctl *c, struct slice **out, size_t *out_count)
 
 int ctl_endpoints(struct ctl *c, struct slice **out, size_t *out_count)
 {
-    int rc = ctl_settings(c);
+    int rc = ctl_load_settings(c);
     if (rc != 0) {
         return rc;
     }
@@ -361,42 +362,42 @@ int ctl_endpoints(struct ctl *c, struct slice **out, size_t *out_count)
 /* ---- asking
  * -------------------------------------------------------------------------------------- */
 
-static bool is_passing(const struct ctl *c)
+static bool is_transient_error(const struct ctl *c)
 {
-    struct slice answer = buf_slice(&c->error.desc);
-    return c->passing_err != 0 &&
-           err_rpc_from_text((const char *)answer.data, answer.len) == c->passing_err;
+    struct slice desc = buf_slice(&c->error.desc);
+    return c->transient_err != 0 &&
+           err_rpc_from_text((const char *)desc.data, desc.len) == c->transient_err;
 }
 
-int ctl_ask(struct ctl *c, struct client *client, const char *method, unsigned flags,
+int ctl_rpc(struct ctl *c, struct client *client, const char *method, unsigned flags,
             struct slice body, struct buf *reply)
 {
     struct client_request req = {.method = method,
                                  .body = body,
-                                 .is_read = (flags & CTL_READ) != 0,
+                                 .is_read = (flags & CTL_RETRYABLE) != 0,
                                  .timeout_ms =
                                      (flags & CTL_NO_TIMEOUT) != 0 ? 0 : ctl_timeout_ms(c)};
-    int err = client_ask(client, &c->runner, &req, reply, &c->error);
-    for (int waited = 0; err != 0 && is_passing(c) && waited < PASSING_MS;
-         waited += PASSING_POLL_MS) {
-        ctl_pause(c, PASSING_POLL_MS);
-        err = client_ask(client, &c->runner, &req, reply, &c->error);
+    int err = client_sync_call(client, &c->runner, &req, reply, &c->error);
+    for (int waited = 0; err != 0 && is_transient_error(c) && waited < TRANSIENT_RETRY_MS;
+         waited += TRANSIENT_POLL_MS) {
+        ctl_sleep(c, TRANSIENT_POLL_MS);
+        err = client_sync_call(client, &c->runner, &req, reply, &c->error);
     }
     if (err != 0) {
-        ctl_trouble(c, client, method);
+        ctl_explain_error(c, client, method);
     }
-    return err == 0 ? 0 : ctl_fail(&c->fail, CTL_RC_ERROR, "%s", buf_cstr(&c->error.text));
+    return err == 0 ? 0 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&c->error.text));
 }
 
 int ctl_bad_reply(struct ctl *c, int err)
 {
-    return ctl_fail(&c->fail, CTL_RC_ERROR,
+    return cli_fail(&c->fail, CLI_RC_ERROR,
                     "rpc error: code = Internal desc = grpc: failed to unmarshal the received "
                     "message: %s",
                     err_text(err));
 }
 
-int ctl_ask_pb(struct ctl *c, struct client *client, const char *method, unsigned flags,
+int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method, unsigned flags,
                const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc,
                ProtobufCMessage *resp, struct buf *raw)
 {
@@ -404,7 +405,7 @@ int ctl_ask_pb(struct ctl *c, struct client *client, const char *method, unsigne
     struct buf reply = BUF_INIT;
     struct buf *to = raw != NULL ? raw : &reply;
     wire_pb_append(&body, req);
-    int rc = ctl_ask(c, client, method, flags, buf_slice(&body), to);
+    int rc = ctl_rpc(c, client, method, flags, buf_slice(&body), to);
     if (rc == 0) {
         int err = wire_pb_unpack(desc, buf_slice(to), &c->cli->arena, resp);
         rc = err == 0 ? 0 : ctl_bad_reply(c, err);
@@ -414,7 +415,7 @@ int ctl_ask_pb(struct ctl *c, struct client *client, const char *method, unsigne
     return rc;
 }
 
-int ctl_printed(struct ctl *c, int err)
+int ctl_print_status(struct ctl *c, int err)
 {
     if (err == 0) {
         return 0;
@@ -422,7 +423,7 @@ int ctl_printed(struct ctl *c, int err)
     if (err != ERR_UNSUPPORTED) {
         return ctl_bad_reply(c, err);
     }
-    (void)ctl_fail(&c->fail, CTL_RC_BAD_FEATURE, "%s", "");
+    (void)cli_fail(&c->fail, CLI_RC_BAD_FEATURE, "%s", "");
     print_unsupported(&c->printer, &c->fail.text);
-    return CTL_RC_BAD_FEATURE;
+    return CLI_RC_BAD_FEATURE;
 }

@@ -46,16 +46,16 @@ struct ctl {
     struct buf out;
     struct buf err;
     struct client_error error; /* of the last ask */
-    struct ctl_fail fail;
+    struct cli_failure fail;
     struct buf advice; /* whole lines below "Error:": the way out; never under etcd's name */
     const char *const *environ_list;
     bool is_etcd_name; /* run as etcdctl: nothing on the terminal that etcdctl would not print */
-    bool is_about_one; /* advice: another member would not do */
-    bool is_quiet;     /* fail.rc stands without an "Error:" line */
-    int passing_err; /* an answer that passes by itself: ctl_ask asks again for a minute; 0: none */
+    bool targets_one_member; /* advice: another member would not do */
+    bool is_quiet;           /* fail.rc stands without an "Error:" line */
+    int transient_err; /* an answer that passes by itself: ctl_rpc asks again for a minute; 0: none */
     struct client_tls tls;
     struct client_tls dest_tls; /* make-mirror's destination */
-    /* Settings, after ctl_settings. */
+    /* Settings, after ctl_load_settings. */
     const char *user;
     const char *password;
     const char *token;
@@ -72,10 +72,10 @@ static inline struct ctl *ctl_of(struct cli_ctx *ctx)
 
 /* Reads environment variables, checks the TLS flags, asks for a password, chooses the format: once.
  * Non-zero: exit status. */
-MUST_USE int ctl_settings(struct ctl *c);
-/* Applies the ETCDCTL_* variables, once: part of ctl_settings. */
+MUST_USE int ctl_load_settings(struct ctl *c);
+/* Applies the ETCDCTL_* variables, once: part of ctl_load_settings. */
 MUST_USE int ctl_apply_env(struct ctl *c);
-/* Fills endpoints: part of ctl_settings. */
+/* Fills endpoints: part of ctl_load_settings. */
 MUST_USE int ctl_discover(struct ctl *c);
 /* A client to these endpoints (settings done), logged in when a user is given. */
 MUST_USE int ctl_connect_to(struct ctl *c, const struct slice *endpoints, size_t count,
@@ -85,7 +85,7 @@ MUST_USE int ctl_connect_target(struct ctl *c, const struct ctl_target *target,
 /* "name:password" in two; without a password that is asked for with this prompt. */
 MUST_USE int ctl_split_user(struct ctl *c, struct slice user, struct slice password,
                             const char *prompt, const char **out_user, const char **out_password);
-/* ctl_settings and ctl_connect_to the endpoints of the cluster. */
+/* ctl_load_settings and ctl_connect_to the endpoints of the cluster. */
 MUST_USE int ctl_connect(struct ctl *c, struct client **out);
 /* Endpoints of `endpoint` and `defrag`: as given, or with --cluster those of the member list. */
 MUST_USE int ctl_endpoints(struct ctl *c, struct slice **out, size_t *out_count);
@@ -96,39 +96,39 @@ void ctl_tls_close(struct ctl *c);
 /* --command-timeout in milliseconds, at least 1. */
 uint64_t ctl_timeout_ms(struct ctl *c);
 
-/* CTL_READ: may be asked again.  As for etcd's client that is also true of granting and revoking a
+/* CTL_RETRYABLE: may be asked again.  As for etcd's client that is also true of granting and revoking a
  * lease, taking back an alarm, and moving the leader. */
-enum ctl_ask_flag { CTL_READ = 1, CTL_NO_TIMEOUT = 2 };
+enum ctl_rpc_flag { CTL_RETRYABLE = 1, CTL_NO_TIMEOUT = 2 };
 /* One call; non-zero: exit status 1 with fail set (c->error has the parts). */
-MUST_USE int ctl_ask(struct ctl *c, struct client *client, const char *method, unsigned flags,
+MUST_USE int ctl_rpc(struct ctl *c, struct client *client, const char *method, unsigned flags,
                      struct slice body, struct buf *reply);
 /* The same with generated messages; resp lives in the cli's arena, raw receives the bytes (may be
  * NULL). */
-MUST_USE int ctl_ask_pb(struct ctl *c, struct client *client, const char *method, unsigned flags,
+MUST_USE int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method, unsigned flags,
                         const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc,
                         ProtobufCMessage *resp, struct buf *raw);
 /* Behind a call that failed with c->error: a line in the log under etcd's name; else the cause in
  * c->error.text, and what to do about it. */
-void ctl_trouble(struct ctl *c, struct client *client, const char *method);
+void ctl_explain_error(struct ctl *c, struct client *client, const char *method);
 /* The same for a call that was started as such; appends its text to out. */
-void ctl_trouble_status(struct ctl *c, const struct client *client, const char *method,
+void ctl_explain_status(struct ctl *c, const struct client *client, const char *method,
                         const struct client_status *status, struct buf *out);
 /* For commands that would wait without an end: under our own names 1 with fail set when no endpoint
  * can be reached.  etcdctl waits. */
-MUST_USE int ctl_reach(struct ctl *c, struct client *client);
+MUST_USE int ctl_check_reachable(struct ctl *c, struct client *client);
 /* A reply that does not parse. */
 MUST_USE int ctl_bad_reply(struct ctl *c, int err);
 /* Turns a printer's result into an exit status. */
-MUST_USE int ctl_printed(struct ctl *c, int err);
+MUST_USE int ctl_print_status(struct ctl *c, int err);
 
 /* Lets the loop run for so long. */
-void ctl_pause(struct ctl *c, uint64_t ms);
+void ctl_sleep(struct ctl *c, uint64_t ms);
 /* Writes out and err now. */
 void ctl_flush(struct ctl *c);
 /* NUL-terminated copy in the cli's arena. */
 char *ctl_cstr(struct ctl *c, struct slice s);
 /* 128 and fail set unless the command has exactly n arguments. */
-MUST_USE int ctl_need_args(struct ctl *c, size_t n, const char *text);
+MUST_USE int ctl_require_args(struct ctl *c, size_t n, const char *text);
 
 extern const struct cli_cmd ctl_root;
 extern const struct cli_group ctl_groups[];

@@ -5,7 +5,7 @@
 #include "ctl/ctl.h"
 #include "os/os.h"
 
-static void add(void *arg, bool is_secure, const struct os_srv *srv)
+static void add_endpoint(void *arg, bool is_secure, const struct os_srv *srv)
 {
     struct ctl *c = arg;
     struct buf url = BUF_INIT;
@@ -28,9 +28,9 @@ int ctl_discover(struct ctl *c)
     if (domain.len > 0) {
         c->endpoints = arena_alloc(&c->cli->arena, OS_SRV_CLIENTS_MAX * sizeof(*c->endpoints));
         if (!os_lookup_clients(ctl_cstr(c, domain),
-                               ctl_cstr(c, cli_text(c->cli, "discovery-srv-name")), add, c,
+                               ctl_cstr(c, cli_text(c->cli, "discovery-srv-name")), add_endpoint, c,
                                &error)) {
-            rc = ctl_fail(&c->fail, CTL_RC_ERROR, "dns lookup errors: %s", buf_cstr(&error));
+            rc = cli_fail(&c->fail, CLI_RC_ERROR, "dns lookup errors: %s", buf_cstr(&error));
         }
     }
     /* What was found and not wanted leaves those of --endpoints, as in etcdctl. */

@@ -5,7 +5,7 @@
 #include <math.h>
 #include <string.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/json.h"
 #include "cli/print_text.h"
 
@@ -22,21 +22,22 @@ static bool is_finding(const struct doctor_check *check, double value)
 }
 
 /* A worse row of the same name has spoken. */
-static bool is_told(const struct doctor_findings *f, const struct doctor_finding *one)
+static bool is_duplicate(const struct doctor_findings *f, const struct doctor_finding *finding)
 {
     for (size_t i = 0; i < f->count; i++) {
-        if (f->items[i].member == one->member &&
-            strcmp(f->items[i].check->name, one->check->name) == 0) {
+        if (f->items[i].member == finding->member &&
+            strcmp(f->items[i].check->name, finding->check->name) == 0) {
             return true;
         }
     }
     return false;
 }
 
-static void add(struct doctor_findings *f, struct doctor_finding one)
+static void add(struct doctor_findings *f, struct doctor_finding finding)
 {
-    if (is_finding(one.check, one.value) && f->count < DOCTOR_FINDINGS_MAX && !is_told(f, &one)) {
-        f->items[f->count++] = one;
+    if (is_finding(finding.check, finding.value) && f->count < DOCTOR_FINDINGS_MAX &&
+        !is_duplicate(f, &finding)) {
+        f->items[f->count++] = finding;
     }
 }
 
@@ -73,16 +74,16 @@ static void add_conditions(struct doctor_findings *f, const struct doctor_state 
 static void sort(struct doctor_findings *f)
 {
     for (size_t i = 1; i < f->count; i++) {
-        struct doctor_finding one = f->items[i];
+        struct doctor_finding finding = f->items[i];
         size_t at = i;
-        for (; at > 0 && f->items[at - 1].check->severity < one.check->severity; at--) {
+        for (; at > 0 && f->items[at - 1].check->severity < finding.check->severity; at--) {
             f->items[at] = f->items[at - 1];
         }
-        f->items[at] = one;
+        f->items[at] = finding;
     }
 }
 
-void doctor_judge(const struct doctor_state *s, struct doctor_findings *out)
+void doctor_evaluate(const struct doctor_state *s, struct doctor_findings *out)
 {
     out->count = 0;
     for (size_t i = 0; i < s->reported_count && i < DOCTOR_FINDINGS_MAX / 2; i++) {
@@ -90,13 +91,13 @@ void doctor_judge(const struct doctor_state *s, struct doctor_findings *out)
     }
     for (size_t i = 0; i < doctor_check_count; i++) {
         const struct doctor_check *check = &doctor_checks[i];
-        if (check->of_cluster != NULL) {
-            add(out, (struct doctor_finding){check, NULL, check->of_cluster(s)});
+        if (check->measure_cluster != NULL) {
+            add(out, (struct doctor_finding){check, NULL, check->measure_cluster(s)});
             continue;
         }
         for (size_t k = 0; k < s->count; k++) {
             const struct doctor_member *m = &s->members[k];
-            add(out, (struct doctor_finding){check, m, check->of_member(s, m)});
+            add(out, (struct doctor_finding){check, m, check->measure_member(s, m)});
         }
     }
     for (size_t k = 0; k < s->count; k++) {
@@ -105,7 +106,7 @@ void doctor_judge(const struct doctor_state *s, struct doctor_findings *out)
     sort(out);
 }
 
-int doctor_rc(const struct doctor_findings *f)
+int doctor_exit_status(const struct doctor_findings *f)
 {
     return f->count == 0 ? 0 : (int)f->items[0].check->severity;
 }
@@ -131,17 +132,18 @@ static void put_value(struct buf *out, const struct doctor_finding *f)
 {
     switch (f->check->unit) {
     case DOCTOR_COUNT: buf_printf(out, "%.0f", f->value); break;
-    case DOCTOR_SHARE: buf_printf(out, "%.0f %%", f->value * 100); break;
+    case DOCTOR_FRACTION: buf_printf(out, "%.0f %%", f->value * 100); break;
     case DOCTOR_SECONDS: put_duration(out, f->value); break;
     }
 }
 
 /* Members change by a quorum only. */
-static void put_lost(struct buf *out, const struct doctor_state *s, const struct doctor_member *m)
+static void put_lost_disk_advice(struct buf *out, const struct doctor_state *s,
+                                 const struct doctor_member *m)
 {
-    size_t answering;
-    size_t voters = doctor_voters(s, &answering);
-    if (answering > voters / 2) {
+    size_t responding;
+    size_t voters = doctor_voters(s, &responding);
+    if (responding > voters / 2) {
         buf_printf(out,
                    "If its disk is lost: `cairnctl member replace %s` puts a new one in its place.",
                    m->name);
@@ -152,17 +154,17 @@ static void put_lost(struct buf *out, const struct doctor_state *s, const struct
     }
 }
 
-static void put_name(struct buf *out, const struct doctor_state *s, const struct doctor_finding *f,
-                     char what)
+static void put_placeholder(struct buf *out, const struct doctor_state *s,
+                            const struct doctor_finding *f, char letter)
 {
-    static const struct doctor_member nobody = {
+    static const struct doctor_member no_member = {
         .name = "", .failure = "", .advice = "", .endpoint = "", .version = ""};
-    const struct doctor_member *m = f->member != NULL ? f->member : &nobody;
-    switch (what) {
+    const struct doctor_member *m = f->member != NULL ? f->member : &no_member;
+    switch (letter) {
     case 'V': put_value(out, f); break;
     case 'R': buf_append_cstr(out, m->failure); break;
     case 'A': buf_append_cstr(out, m->advice); break;
-    case 'L': put_lost(out, s, m); break;
+    case 'L': put_lost_disk_advice(out, s, m); break;
     case 'E': buf_append_cstr(out, m->endpoint); break;
     case 'W': buf_append_cstr(out, m->version); break;
     case 'N': buf_append_cstr(out, m->name); break;
@@ -174,28 +176,28 @@ static void put_name(struct buf *out, const struct doctor_state *s, const struct
 }
 
 /* The template with its names filled in, in one line with single blanks. */
-static void fill(struct buf *out, const struct doctor_state *s, const struct doctor_finding *f,
-                 const char *template)
+static void expand_template(struct buf *out, const struct doctor_state *s,
+                            const struct doctor_finding *f, const char *template)
 {
-    struct buf all = BUF_INIT;
+    struct buf expanded = BUF_INIT;
     size_t begin = out->len;
     for (const char *p = template; *p != '\0'; p++) {
         if (*p == '$' && !f->check->is_verbatim) {
-            put_name(&all, s, f, *++p);
+            put_placeholder(&expanded, s, f, *++p);
         } else {
-            buf_append_byte(&all, (uint8_t)*p);
+            buf_append_byte(&expanded, (uint8_t)*p);
         }
     }
-    for (size_t i = 0; i < all.len; i++) {
-        bool is_blank = all.data[i] == ' ' || all.data[i] == '\n';
+    for (size_t i = 0; i < expanded.len; i++) {
+        bool is_blank = expanded.data[i] == ' ' || expanded.data[i] == '\n';
         if (!is_blank) {
-            buf_append_byte(out, all.data[i]);
+            buf_append_byte(out, expanded.data[i]);
         } else if (out->len > begin && out->data[out->len - 1] != ' ') {
             buf_append_byte(out, ' ');
         }
     }
     out->len -= out->len > begin && out->data[out->len - 1] == ' ';
-    buf_deinit(&all);
+    buf_deinit(&expanded);
 }
 
 /* ---- for people ---- */
@@ -223,7 +225,7 @@ static void put_wrapped(struct buf *out, struct slice text)
     buf_append_byte(out, '\n');
 }
 
-static void put_who(struct buf *out, const struct doctor_member *m)
+static void put_member_prefix(struct buf *out, const struct doctor_member *m)
 {
     if (m != NULL && m->id != 0) {
         buf_printf(out, "%s: ", m->name[0] != '\0' ? m->name : "unnamed member");
@@ -231,14 +233,14 @@ static void put_who(struct buf *out, const struct doctor_member *m)
 }
 
 /* What helps three members alike stands once, below the last of them. */
-static bool is_said_next(const struct doctor_state *s, const struct doctor_findings *f, size_t i,
-                         struct slice mend)
+static bool is_same_as_next_remedy(const struct doctor_state *s, const struct doctor_findings *f,
+                                   size_t i, struct slice remedy)
 {
     struct buf next = BUF_INIT;
     if (i + 1 < f->count) {
-        fill(&next, s, &f->items[i + 1], f->items[i + 1].check->mend);
+        expand_template(&next, s, &f->items[i + 1], f->items[i + 1].check->remedy);
     }
-    bool is_same = slice_equal(buf_slice(&next), mend);
+    bool is_same = slice_equal(buf_slice(&next), remedy);
     buf_deinit(&next);
     return is_same;
 }
@@ -249,15 +251,15 @@ void doctor_print(const struct doctor_state *s, const struct doctor_findings *f,
         buf_append_cstr(out, "nothing found\n");
     }
     for (size_t i = 0; i < f->count; i++) {
-        const struct doctor_finding *one = &f->items[i];
+        const struct doctor_finding *finding = &f->items[i];
         struct buf text = BUF_INIT;
-        put_who(&text, one->member);
-        fill(&text, s, one, one->check->what);
-        buf_printf(out, "%-*s", INDENT, severities[one->check->severity]);
+        put_member_prefix(&text, finding->member);
+        expand_template(&text, s, finding, finding->check->message);
+        buf_printf(out, "%-*s", INDENT, severities[finding->check->severity]);
         put_wrapped(out, buf_slice(&text));
         buf_clear(&text);
-        fill(&text, s, one, one->check->mend);
-        if (text.len > 0 && !is_said_next(s, f, i, buf_slice(&text))) {
+        expand_template(&text, s, finding, finding->check->remedy);
+        if (text.len > 0 && !is_same_as_next_remedy(s, f, i, buf_slice(&text))) {
             buf_printf(out, "%*s", INDENT, "");
             put_wrapped(out, buf_slice(&text));
         }
@@ -286,11 +288,11 @@ static void put_finding(struct buf *out, const struct doctor_state *s,
         put_field(out, "endpoint", slice_cstr(f->member->endpoint));
     }
     buf_append_cstr(out, ",\"value\":");
-    gotext_json_float(out, f->value);
-    fill(&text, s, f, f->check->what);
+    gocompat_json_float(out, f->value);
+    expand_template(&text, s, f, f->check->message);
     put_field(out, "what", buf_slice(&text));
     buf_clear(&text);
-    fill(&text, s, f, f->check->mend);
+    expand_template(&text, s, f, f->check->remedy);
     put_field(out, "mend", buf_slice(&text));
     buf_append_byte(out, '}');
     buf_deinit(&text);

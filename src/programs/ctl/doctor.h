@@ -46,19 +46,19 @@ struct doctor_member {
     double minor;    /* 3.X, that its program can be */
     double lag;      /* entries that it has not applied, though another had earlier */
     double db_bytes;
-    double used_bytes;
+    double in_use_bytes;
     double quota_bytes;
-    double counted_bytes;     /* against the quota, when it is not the whole file: a Cairn's */
-    double ahead_s;           /* its clock before ours */
-    double certificate_s;     /* until its certificate ends */
-    double sync_s;            /* 99 of 100 syncs of its log are faster */
-    double trip_s;            /* 99 of 100 round trips to the slowest peer are faster */
-    double stalled_s;         /* nothing written has become durable for so long */
-    double damaged_runs;      /* of pages, that its disk did not return, since its start */
-    double lost_runs;         /* of them, that have not come back */
-    double descriptors_share; /* open of allowed */
+    double quota_used_bytes;   /* against the quota, when it is not the whole file: a Cairn's */
+    double clock_offset_s;     /* its clock before ours */
+    double certificate_left_s; /* until its certificate ends */
+    double fsync_p99_s;        /* 99 of 100 syncs of its log are faster */
+    double round_trip_p99_s;   /* 99 of 100 round trips to the slowest peer are faster */
+    double stalled_s;          /* nothing written has become durable for so long */
+    double corrupt_extents;    /* of pages, that its disk did not return, since its start */
+    double unrepaired_extents; /* of them, that have not come back */
+    double fd_usage;           /* open of allowed */
     double elections_per_hour;
-    bool has_page; /* its /metrics could be read */
+    bool has_metrics; /* its /metrics could be read */
     /* The conditions that the member reports as active (health/conditions.def), each as a check. */
     const struct doctor_check *conditions;
     size_t condition_count;
@@ -68,7 +68,7 @@ struct doctor_member {
 struct doctor_state {
     const struct doctor_member *members;
     size_t count;
-    double certificate_s;        /* until our own certificate ends */
+    double certificate_left_s;   /* until our own certificate ends */
     double cluster_minor;        /* of the cluster's version, 3.X */
     double possible_minor;       /* that all members can be */
     const char *downgrade;       /* target of a downgrade that is under way; "": none */
@@ -92,9 +92,9 @@ struct doctor_findings {
         items[DOCTOR_FINDINGS_MAX]; /* the worst first, then in order of the table */
 };
 
-void doctor_judge(const struct doctor_state *s, struct doctor_findings *out);
+void doctor_evaluate(const struct doctor_state *s, struct doctor_findings *out);
 /* 0 for nothing and notes, 1 for warnings, 2 for what is critical. */
-int doctor_rc(const struct doctor_findings *f);
+int doctor_exit_status(const struct doctor_findings *f);
 
 /* For people: at most 100 columns wide. */
 void doctor_print(const struct doctor_state *s, const struct doctor_findings *f, struct buf *out);
@@ -104,21 +104,21 @@ void doctor_print_json(const struct doctor_state *s, const struct doctor_finding
 
 /* ---- the table ---- */
 
-enum doctor_unit { DOCTOR_COUNT, DOCTOR_SHARE, DOCTOR_SECONDS };
+enum doctor_unit { DOCTOR_COUNT, DOCTOR_FRACTION, DOCTOR_SECONDS };
 
 struct doctor_check {
     const char *name;
     enum doctor_severity severity;
     /* One of the two.  A finding is what lies above the limit. */
-    double (*of_member)(const struct doctor_state *s, const struct doctor_member *m);
-    double (*of_cluster)(const struct doctor_state *s);
+    double (*measure_member)(const struct doctor_state *s, const struct doctor_member *m);
+    double (*measure_cluster)(const struct doctor_state *s);
     double limit;
     bool is_below; /* a finding is what lies below the limit */
     enum doctor_unit unit;
     /* $V the value, $R why it did not answer, $A what helps against that, $N the member's name, $I its id, $E
      * its endpoint, $W its version, $X the newest version, $D the target of a downgrade */
-    const char *what;
-    const char *mend;
+    const char *message;
+    const char *remedy;
     bool is_verbatim; /* '$' in the two texts is an ordinary character */
     /* A finding of this check makes conditions redundant whose names start with this; or NULL. */
     const char *covers;
@@ -131,6 +131,6 @@ extern const size_t doctor_check_count;
 /* The highest that a member can be: 3.X; NAN: nobody knows. */
 double doctor_newest_minor(const struct doctor_state *s);
 /* Members with a vote, and those of them that answer. */
-size_t doctor_voters(const struct doctor_state *s, size_t *out_answering);
+size_t doctor_voters(const struct doctor_state *s, size_t *out_responding);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/doctor_cmd: `doctor`: looks at a cluster (ctl_look), judges (doctor), prints, and packs what
+ * ctl/doctor_cmd: `doctor`: looks at a cluster (doctor_collector), judges (doctor), prints, and packs what
  * it has seen for a bug report.  Cairn's own; not there under etcd's names.
  *
  * The bundle holds what members say of themselves.  No request in here reads a key, and none of the
@@ -11,7 +11,7 @@
 #include "base/version.h"
 #include "ctl/bundle.h"
 #include "cli/commit.h"
-#include "ctl/look.h"
+#include "ctl/doctor_collect.h"
 #include "os/os.h"
 
 enum { BUNDLE_MODE = 0600 };
@@ -24,23 +24,23 @@ static void add_buf(struct bundle *b, const char *name, struct buf *content)
     buf_clear(content);
 }
 
-static void add_answers(struct bundle *b, struct ctl_look *l)
+static void add_responses(struct bundle *b, struct doctor_collector *col)
 {
-    struct ctl *c = l->c;
+    struct ctl *c = col->c;
     struct buf text = BUF_INIT;
     struct printer json = {.format = PRINT_JSON, .out = &text, .err = &text};
     Etcdserverpb__MemberListResponse members;
-    struct print_status *rows = arena_alloc(&c->cli->arena, (l->seen_count + 1) * sizeof(*rows));
+    struct print_status *rows = arena_alloc(&c->cli->arena, (col->probe_count + 1) * sizeof(*rows));
     size_t count = 0;
-    if (l->member_list.len > 0 &&
-        wire_pb_unpack(&etcdserverpb__member_list_response__descriptor, l->member_list,
+    if (col->member_list.len > 0 &&
+        wire_pb_unpack(&etcdserverpb__member_list_response__descriptor, col->member_list,
                        &c->cli->arena, &members.base) == 0 &&
-        print_member_list(&json, l->member_list, &members) == 0) {
+        print_member_list(&json, col->member_list, &members) == 0) {
         add_buf(b, "members.json", &text);
     }
-    for (size_t i = 0; i < l->seen_count; i++) {
-        if (l->seen[i].status != NULL) {
-            rows[count++] = (struct print_status){l->seen[i].endpoint, l->seen[i].status};
+    for (size_t i = 0; i < col->probe_count; i++) {
+        if (col->probes[i].status != NULL) {
+            rows[count++] = (struct print_status){col->probes[i].endpoint, col->probes[i].status};
         }
     }
     if (print_endpoint_status(&json, rows, count) == 0) {
@@ -49,38 +49,39 @@ static void add_answers(struct bundle *b, struct ctl_look *l)
     buf_deinit(&text);
 }
 
-static void add_pages(struct bundle *b, const struct ctl_look *l)
+static void add_metrics(struct bundle *b, const struct doctor_collector *col)
 {
-    for (size_t i = 0; i < l->seen_count; i++) {
-        const Etcdserverpb__StatusResponse *st = l->seen[i].status;
+    for (size_t i = 0; i < col->probe_count; i++) {
+        const Etcdserverpb__StatusResponse *st = col->probes[i].status;
         char name[40];
-        if (l->seen[i].page.len > 0) {
+        if (col->probes[i].metrics.len > 0) {
             (void)snprintf(name, sizeof(name), "metrics-%llx.txt",
                            (unsigned long long)st->header->member_id);
-            bundle_add(b, name, l->seen[i].page);
+            bundle_add(b, name, col->probes[i].metrics);
         }
     }
 }
 
-static int write_bundle(struct ctl_look *l, const struct doctor_findings *f, const char *path)
+static int write_bundle(struct doctor_collector *col, const struct doctor_findings *f,
+                        const char *path)
 {
-    struct ctl *c = l->c;
+    struct ctl *c = col->c;
     struct bundle b = {.time_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000};
     struct buf text = BUF_INIT, file = BUF_INIT;
     int rc = 0;
     buf_append_cstr(&text, "cairnctl version: " VERSION_CAIRN "\n");
-    cmd_commit_line(&text);
+    cli_commit_line(&text);
     add_buf(&b, "version.txt", &text);
-    doctor_print(&l->state, f, &text);
+    doctor_print(&col->state, f, &text);
     add_buf(&b, "doctor.txt", &text);
-    doctor_print_json(&l->state, f, &text);
+    doctor_print_json(&col->state, f, &text);
     add_buf(&b, "doctor.json", &text);
-    add_answers(&b, l);
-    add_pages(&b, l);
+    add_responses(&b, col);
+    add_metrics(&b, col);
     if (!bundle_finish(&b, &file)) {
-        rc = ctl_fail(&c->fail, CTL_RC_ERROR, "%s", err_text(ERR_NOMEM));
+        rc = cli_fail(&c->fail, CLI_RC_ERROR, "%s", err_text(ERR_NOMEM));
     } else if (env_write_file(c->env->disk, path, buf_slice(&file), BUNDLE_MODE) != 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_ERROR, "cannot write %s: %s", path, os_last_text_go());
+        rc = cli_fail(&c->fail, CLI_RC_ERROR, "cannot write %s: %s", path, os_last_error_text_go());
     } else {
         buf_printf(&c->err,
                    "%s: what the members say of themselves; no keys, no values, no secrets\n",
@@ -93,40 +94,40 @@ static int write_bundle(struct ctl_look *l, const struct doctor_findings *f, con
 
 /* ---- the command ---- */
 
-static int show(struct ctl_look *l, const struct doctor_findings *f)
+static int show(struct doctor_collector *col, const struct doctor_findings *f)
 {
-    switch (l->c->printer.format) {
-    case PRINT_SIMPLE: doctor_print(&l->state, f, &l->c->out); return 0;
-    case PRINT_JSON: doctor_print_json(&l->state, f, &l->c->out); return 0;
+    switch (col->c->printer.format) {
+    case PRINT_SIMPLE: doctor_print(&col->state, f, &col->c->out); return 0;
+    case PRINT_JSON: doctor_print_json(&col->state, f, &col->c->out); return 0;
     case PRINT_FIELDS:
     case PRINT_TABLE:
     case PRINT_PROTOBUF: break;
     }
-    return ctl_printed(l->c, ERR_UNSUPPORTED);
+    return ctl_print_status(col->c, ERR_UNSUPPORTED);
 }
 
 int ctl_run_doctor(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
-    struct ctl_look look;
+    struct doctor_collector collector;
     struct doctor_findings findings;
     struct slice path = cli_text(ctx, "bundle");
-    int rc = ctl_need_args(c, 0, "doctor command accepts no arguments");
-    rc = rc != 0 ? rc : ctl_settings(c);
+    int rc = ctl_require_args(c, 0, "doctor command accepts no arguments");
+    rc = rc != 0 ? rc : ctl_load_settings(c);
     if (rc != 0) {
         return rc;
     }
-    rc = ctl_look_init(&look, c);
+    rc = doctor_collect(&collector, c);
     buf_clear(&c->advice); /* it stands in the findings */
     if (rc == 0) {
-        doctor_judge(&look.state, &findings);
-        rc = show(&look, &findings);
-        rc = rc != 0 || path.len == 0 ? rc : write_bundle(&look, &findings, ctl_cstr(c, path));
+        doctor_evaluate(&collector.state, &findings);
+        rc = show(&collector, &findings);
+        rc = rc != 0 || path.len == 0 ? rc : write_bundle(&collector, &findings, ctl_cstr(c, path));
         if (rc == 0) {
-            rc = doctor_rc(&findings);
+            rc = doctor_exit_status(&findings);
             c->is_quiet = rc != 0; /* the findings stand for it */
         }
     }
-    ctl_look_deinit(&look);
+    doctor_collector_deinit(&collector);
     return rc;
 }

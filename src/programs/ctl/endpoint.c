@@ -15,7 +15,7 @@ struct health;
 enum probe_step { STEP_READ, STEP_ALARMS, STEP_STATUS };
 
 struct probe {
-    struct health *all;
+    struct health *health;
     struct client *client; /* NULL once it is over */
     struct print_health row;
     struct buf error;
@@ -39,19 +39,19 @@ static uint64_t now_ns(struct ctl *c)
 
 static void probe_done(struct probe *p)
 {
-    struct health *all = p->all;
+    struct health *health = p->health;
     p->row.error = p->error.len == 0 ? "" : buf_cstr(&p->error);
-    all->rows[all->done++] = p->row;
-    if (all->done == all->count) {
-        all->c->runner.stop(all->c->runner.arg);
+    health->rows[health->done++] = p->row;
+    if (health->done == health->count) {
+        health->c->runner.stop(health->c->runner.arg);
     }
 }
 
-static void alarms_seen(struct probe *p, struct slice msg)
+static void handle_alarms(struct probe *p, struct slice msg)
 {
     static const char *const names[] = {"UNKNOWN ", "NOSPACE ", "CORRUPT "};
     Etcdserverpb__AlarmResponse resp;
-    if (wire_pb_unpack(&etcdserverpb__alarm_response__descriptor, msg, &p->all->c->cli->arena,
+    if (wire_pb_unpack(&etcdserverpb__alarm_response__descriptor, msg, &p->health->c->cli->arena,
                        &resp.base) != 0) {
         return;
     }
@@ -65,10 +65,10 @@ static void alarms_seen(struct probe *p, struct slice msg)
 }
 
 /* Of the errors only our own: etcd's were seen in the steps before. */
-static void status_seen(struct probe *p, struct slice msg)
+static void handle_status(struct probe *p, struct slice msg)
 {
     Etcdserverpb__StatusResponse resp;
-    if (wire_pb_unpack(&etcdserverpb__status_response__descriptor, msg, &p->all->c->cli->arena,
+    if (wire_pb_unpack(&etcdserverpb__status_response__descriptor, msg, &p->health->c->cli->arena,
                        &resp.base) != 0) {
         return;
     }
@@ -85,20 +85,20 @@ static void on_message(void *arg, struct slice msg)
 {
     struct probe *p = arg;
     if (p->step == STEP_ALARMS) {
-        alarms_seen(p, msg);
+        handle_alarms(p, msg);
     } else if (p->step == STEP_STATUS) {
-        status_seen(p, msg);
+        handle_status(p, msg);
     }
 }
 
 static void on_done(void *arg, const struct client_status *status);
 
-static void probe_ask(struct probe *p, const char *method, struct slice body)
+static void probe_send(struct probe *p, const char *method, struct slice body)
 {
     struct client_call_options opts = {.method = method,
                                        .body = body,
                                        .is_read = true,
-                                       .timeout_ms = ctl_timeout_ms(p->all->c),
+                                       .timeout_ms = ctl_timeout_ms(p->health->c),
                                        .on_message = on_message,
                                        .on_done = on_done,
                                        .arg = p};
@@ -124,52 +124,52 @@ static void on_done(void *arg, const struct client_status *status)
     }
     if (p->step == STEP_ALARMS) {
         p->step = STEP_STATUS;
-        probe_ask(p, "/etcdserverpb.Maintenance/Status", SLICE_NULL);
+        probe_send(p, "/etcdserverpb.Maintenance/Status", SLICE_NULL);
         return;
     }
-    p->row.took_ns = (int64_t)(now_ns(p->all->c) - p->start_ns);
+    p->row.took_ns = (int64_t)(now_ns(p->health->c) - p->start_ns);
     /* Permission denied went through the cluster too. */
     p->row.is_healthy = status->code == GRPC_OK ||
                         slice_equal_cstr(status->text, err_text(ERR_RPC_PERMISSION_DENIED));
     if (!p->row.is_healthy) {
-        ctl_trouble_status(p->all->c, p->client, "/etcdserverpb.KV/Range", status, &p->error);
+        ctl_explain_status(p->health->c, p->client, "/etcdserverpb.KV/Range", status, &p->error);
         probe_done(p);
         return;
     }
     p->step = STEP_ALARMS;
-    probe_ask(p, "/etcdserverpb.Maintenance/Alarm", SLICE_NULL);
+    probe_send(p, "/etcdserverpb.Maintenance/Alarm", SLICE_NULL);
 }
 
-static int health_start(struct health *all, const struct slice *endpoints)
+static int health_start(struct health *health, const struct slice *endpoints)
 {
-    struct ctl *c = all->c;
+    struct ctl *c = health->c;
     struct buf body = BUF_INIT;
     struct wire_range_req req = {.key = SLICE_LIT("health")};
     int rc = 0;
     wire_range_req_encode(&body, &req);
-    for (size_t i = 0; i < all->count && rc == 0; i++) {
-        struct probe *p = &all->probes[i];
-        p->all = all;
+    for (size_t i = 0; i < health->count && rc == 0; i++) {
+        struct probe *p = &health->probes[i];
+        p->health = health;
         p->row.endpoint = ctl_cstr(c, endpoints[i]);
         rc = ctl_connect_to(c, &endpoints[i], 1, &p->client);
-        if (rc == CTL_RC_BAD_CONNECTION) {
+        if (rc == CLI_RC_BAD_CONNECTION) {
             /* The login or the address failed: this endpoint's result, not the command's. */
             buf_append_slice(&p->error, buf_slice(&c->fail.text));
             probe_done(p);
             rc = 0;
         } else if (rc == 0) {
             p->start_ns = now_ns(c);
-            probe_ask(p, "/etcdserverpb.KV/Range", buf_slice(&body));
+            probe_send(p, "/etcdserverpb.KV/Range", buf_slice(&body));
         }
     }
     buf_deinit(&body);
     return rc;
 }
 
-static bool health_is_bad(const struct health *all)
+static bool has_unhealthy(const struct health *health)
 {
-    for (size_t i = 0; i < all->count; i++) {
-        if (all->rows[i].error[0] != '\0') {
+    for (size_t i = 0; i < health->count; i++) {
+        if (health->rows[i].error[0] != '\0') {
             return true;
         }
     }
@@ -180,26 +180,28 @@ int ctl_run_endpoint_health(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct slice *endpoints;
-    struct health all = {.c = c};
-    int rc = ctl_endpoints(c, &endpoints, &all.count);
+    struct health health = {.c = c};
+    int rc = ctl_endpoints(c, &endpoints, &health.count);
     if (rc != 0) {
         return rc;
     }
-    all.probes = arena_zalloc(&ctx->arena, (all.count + 1) * sizeof(*all.probes));
-    all.rows = arena_zalloc(&ctx->arena, (all.count + 1) * sizeof(*all.rows));
-    rc = health_start(&all, endpoints);
-    while (rc == 0 && all.done < all.count) {
+    health.probes = arena_zalloc(&ctx->arena, (health.count + 1) * sizeof(*health.probes));
+    health.rows = arena_zalloc(&ctx->arena, (health.count + 1) * sizeof(*health.rows));
+    rc = health_start(&health, endpoints);
+    while (rc == 0 && health.done < health.count) {
         c->runner.run(c->runner.arg);
     }
-    rc = rc != 0 ? rc : ctl_printed(c, print_endpoint_health(&c->printer, all.rows, all.count));
-    if (rc == 0 && health_is_bad(&all)) {
-        rc = ctl_fail(&c->fail, CTL_RC_ERROR, "unhealthy cluster");
+    rc = rc != 0
+             ? rc
+             : ctl_print_status(c, print_endpoint_health(&c->printer, health.rows, health.count));
+    if (rc == 0 && has_unhealthy(&health)) {
+        rc = cli_fail(&c->fail, CLI_RC_ERROR, "unhealthy cluster");
     }
-    for (size_t i = 0; i < all.count; i++) {
-        if (all.probes[i].client != NULL) {
-            client_destroy(all.probes[i].client);
+    for (size_t i = 0; i < health.count; i++) {
+        if (health.probes[i].client != NULL) {
+            client_destroy(health.probes[i].client);
         }
-        buf_deinit(&all.probes[i].error);
+        buf_deinit(&health.probes[i].error);
     }
     return rc;
 }
@@ -208,16 +210,17 @@ int ctl_run_endpoint_health(struct cli_ctx *ctx)
  * -------------------------------------------------------- */
 
 /* Asks one endpoint; a failed call is reported on stderr and leaves 0 with *out_ok false. */
-static int ask_one(struct ctl *c, struct slice endpoint, const char *method, const char *what,
-                   const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc,
-                   ProtobufCMessage *resp, bool *out_ok)
+static int query_endpoint(struct ctl *c, struct slice endpoint, const char *method,
+                          const char *what, const ProtobufCMessage *req,
+                          const ProtobufCMessageDescriptor *desc, ProtobufCMessage *resp,
+                          bool *out_ok)
 {
     struct client *client;
     int rc = ctl_connect_to(c, &endpoint, 1, &client);
     if (rc != 0) {
         return rc;
     }
-    *out_ok = ctl_ask_pb(c, client, method, CTL_READ, req, desc, resp, NULL) == 0;
+    *out_ok = ctl_rpc_pb(c, client, method, CTL_RETRYABLE, req, desc, resp, NULL) == 0;
     if (!*out_ok) {
         buf_printf(&c->err, "Failed to get the %s of endpoint %s (%s)\n", what,
                    ctl_cstr(c, endpoint), buf_cstr(&c->fail.text));
@@ -243,17 +246,18 @@ int ctl_run_endpoint_status(struct cli_ctx *ctx)
     for (size_t i = 0; i < count && rc == 0; i++) {
         Etcdserverpb__StatusResponse *resp = arena_alloc(&ctx->arena, sizeof(*resp));
         bool is_ok = false;
-        rc = ask_one(c, endpoints[i], "/etcdserverpb.Maintenance/Status", "status", &req.base,
-                     &etcdserverpb__status_response__descriptor, &resp->base, &is_ok);
+        rc =
+            query_endpoint(c, endpoints[i], "/etcdserverpb.Maintenance/Status", "status", &req.base,
+                           &etcdserverpb__status_response__descriptor, &resp->base, &is_ok);
         if (is_ok) {
             rows[n++] = (struct print_status){ctl_cstr(c, endpoints[i]), resp};
         }
         has_failed = has_failed || !is_ok;
     }
-    rc = rc != 0 ? rc : ctl_printed(c, print_endpoint_status(&c->printer, rows, n));
+    rc = rc != 0 ? rc : ctl_print_status(c, print_endpoint_status(&c->printer, rows, n));
     if (rc == 0 && has_failed) {
         c->is_quiet = true; /* the lines above stand for it */
-        rc = CTL_RC_ERROR;
+        rc = CLI_RC_ERROR;
     }
     return rc;
 }
@@ -275,13 +279,13 @@ int ctl_run_endpoint_hashkv(struct cli_ctx *ctx)
     for (size_t i = 0; i < count && rc == 0; i++) {
         Etcdserverpb__HashKVResponse *resp = arena_alloc(&ctx->arena, sizeof(*resp));
         bool is_ok = false;
-        rc = ask_one(c, endpoints[i], "/etcdserverpb.Maintenance/HashKV", "hash", &req.base,
-                     &etcdserverpb__hash_kvresponse__descriptor, &resp->base, &is_ok);
+        rc = query_endpoint(c, endpoints[i], "/etcdserverpb.Maintenance/HashKV", "hash", &req.base,
+                            &etcdserverpb__hash_kvresponse__descriptor, &resp->base, &is_ok);
         if (is_ok) {
             rows[n++] = (struct print_hashkv){ctl_cstr(c, endpoints[i]), resp};
         }
         has_failed = has_failed || !is_ok;
     }
-    rc = rc != 0 ? rc : ctl_printed(c, print_endpoint_hashkv(&c->printer, rows, n));
-    return rc == 0 && has_failed ? CTL_RC_ERROR : rc; /* fail has the last reason */
+    rc = rc != 0 ? rc : ctl_print_status(c, print_endpoint_hashkv(&c->printer, rows, n));
+    return rc == 0 && has_failed ? CLI_RC_ERROR : rc; /* fail has the last reason */
 }

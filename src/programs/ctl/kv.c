@@ -31,7 +31,7 @@ static int parts_add(void *arg, struct slice msg)
         return ERR_NOMEM;
     }
     buf_append_slice(&p->raw, msg);
-    ARRAY_ROOM(p->ends, p->count, p->cap, 16);
+    ARRAY_RESERVE(p->ends, p->count, p->cap, 16);
     p->ends[p->count++] = p->raw.len;
     return 0;
 }
@@ -78,9 +78,9 @@ static int get_stream(struct ctl *c, struct client *client, struct slice body, s
                                  .body = body,
                                  .is_read = true,
                                  .timeout_ms = ctl_timeout_ms(c)};
-    int err = client_ask_stream(client, &c->runner, &req, parts_add, p, &c->error);
+    int err = client_sync_stream(client, &c->runner, &req, parts_add, p, &c->error);
     if (err != 0) {
-        return ctl_fail(&c->fail, CTL_RC_ERROR, "%s",
+        return cli_fail(&c->fail, CLI_RC_ERROR, "%s",
                         err == ERR_NOMEM ? err_text(err) : buf_cstr(&c->error.text));
     }
     err = parts_join(p, &c->cli->arena, out);
@@ -96,7 +96,7 @@ static int get_stream(struct ctl *c, struct client *client, struct slice body, s
 static int get_once(struct ctl *c, struct client *client, struct slice body, struct buf *raw,
                     struct wire_range_resp *out)
 {
-    int rc = ctl_ask(c, client, "/etcdserverpb.KV/Range", CTL_READ, body, raw);
+    int rc = ctl_rpc(c, client, "/etcdserverpb.KV/Range", CTL_RETRYABLE, body, raw);
     if (rc != 0) {
         return rc;
     }
@@ -107,23 +107,23 @@ static int get_once(struct ctl *c, struct client *client, struct slice body, str
 static int get_print(struct ctl *c, struct slice raw, const struct wire_range_resp *resp)
 {
     if (cli_bool(c->cli, "count-only") && c->printer.format != PRINT_FIELDS) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--count-only is only for `--write-out=fields`");
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--count-only is only for `--write-out=fields`");
     }
     if (cli_bool(c->cli, "print-value-only")) {
         if (c->printer.format != PRINT_SIMPLE) {
-            return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+            return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                             "print-value-only is only for `--write-out=simple`");
         }
         c->printer.is_value_only = true;
     }
-    return ctl_printed(c, print_get(&c->printer, raw, resp));
+    return ctl_print_status(c, print_get(&c->printer, raw, resp));
 }
 
 /* Whoever looks on may take silence for a key without a value. */
-static void say_none(struct ctl *c, const struct wire_range_req *req,
-                     const struct wire_range_resp *resp)
+static void hint_if_empty(struct ctl *c, const struct wire_range_req *req,
+                          const struct wire_range_resp *resp)
 {
-    if (c->printer.has_free_hand && resp->count == 0) {
+    if (c->printer.is_default_format && resp->count == 0) {
         buf_append_cstr(&c->err,
                         req->range_end.len > 0
                             ? "There are no such keys.\n"
@@ -150,7 +150,7 @@ int ctl_run_get(struct cli_ctx *ctx)
                                  : get_once(c, client, buf_slice(&body), &raw, &resp);
     rc = rc != 0 ? rc : get_print(c, buf_slice(&raw), &resp);
     if (rc == 0) {
-        say_none(c, &req, &resp);
+        hint_if_empty(c, &req, &resp);
     }
     client_destroy(client);
     buf_deinit(&body);
@@ -163,16 +163,16 @@ int ctl_run_get(struct cli_ctx *ctx)
 /* ---- put, del, compaction
  * ------------------------------------------------------------------------ */
 
-struct value_room {
+struct stdin_value {
     const struct ctl *c;
     struct buf text;
 };
 
 static bool value_from_stdin(void *arg, struct slice *out)
 {
-    struct value_room *room = arg;
-    struct buf *text = &room->text;
-    if (!room->c->is_etcd_name && os_is_tty(OS_STDIN) && os_is_tty(OS_STDERR)) {
+    struct stdin_value *input = arg;
+    struct buf *text = &input->text;
+    if (!input->c->is_etcd_name && os_is_tty(OS_STDIN) && os_is_tty(OS_STDERR)) {
         (void)!os_write(
             OS_STDERR,
             SLICE_LIT("The value is what you type now; ctrl-D in a new line ends it.\n"));
@@ -186,13 +186,13 @@ static bool value_from_stdin(void *arg, struct slice *out)
 
 static int fill_put(struct ctl *c, struct ctl_exchange *x)
 {
-    struct value_room room = {.c = c, .text = BUF_INIT};
+    struct stdin_value input = {.c = c, .text = BUF_INIT};
     struct wire_put_req req;
-    int rc = ctl_put_req(c->cli, value_from_stdin, &room, &req, &c->fail);
+    int rc = ctl_put_req(c->cli, value_from_stdin, &input, &req, &c->fail);
     if (rc == 0) {
         wire_put_req_encode(&x->body, &req);
     }
-    buf_deinit(&room.text);
+    buf_deinit(&input.text);
     return rc;
 }
 
@@ -201,7 +201,7 @@ static int show_put(struct ctl *c, struct ctl_exchange *x)
     struct wire_put_resp resp;
     int err = wire_put_resp_decode(buf_slice(&x->raw), &resp);
     return err != 0 ? ctl_bad_reply(c, err)
-                    : ctl_printed(c, print_put(&c->printer, buf_slice(&x->raw), &resp));
+                    : ctl_print_status(c, print_put(&c->printer, buf_slice(&x->raw), &resp));
 }
 
 const struct ctl_call ctl_put = {
@@ -214,8 +214,8 @@ const struct ctl_call ctl_put = {
 static void del_wait(struct ctl *c)
 {
     if (c->fail.is_delayed_del) {
-        buf_append_slice(&c->err, buf_slice(&c->fail.before));
-        buf_clear(&c->fail.before);
+        buf_append_slice(&c->err, buf_slice(&c->fail.preamble));
+        buf_clear(&c->fail.preamble);
         c->fail.is_delayed_del = false;
         ctl_flush(c);
         os_loop_run_for(c->env, DEL_WAIT_MS);
@@ -238,7 +238,7 @@ static int show_del(struct ctl *c, struct ctl_exchange *x)
     struct wire_delete_resp resp;
     int err = wire_delete_resp_decode(buf_slice(&x->raw), &c->cli->arena, &resp);
     return err != 0 ? ctl_bad_reply(c, err)
-                    : ctl_printed(c, print_del(&c->printer, buf_slice(&x->raw), &resp));
+                    : ctl_print_status(c, print_del(&c->printer, buf_slice(&x->raw), &resp));
 }
 
 const struct ctl_call ctl_del = {
@@ -253,7 +253,7 @@ static int fill_compaction(struct ctl *c, struct ctl_exchange *x)
     struct wire_compaction_req req = {.physical = cli_bool(c->cli, "physical")};
     int rc = 0;
     if (text_parse_i64(c->cli->args[0], 10, &req.revision, &reason) != 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_ERROR, "%s", buf_cstr(&reason));
+        rc = cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&reason));
     }
     wire_compaction_req_encode(&x->body, &req);
     x->number = req.revision;
@@ -270,7 +270,7 @@ static int show_compaction(struct ctl *c, struct ctl_exchange *x)
 const struct ctl_call ctl_compaction = {
     .method = "/etcdserverpb.KV/Compact",
     .arg_count = 1,
-    .arg_text = "compaction command needs 1 argument",
+    .arg_error = "compaction command needs 1 argument",
     .fill = fill_compaction,
     .show = show_compaction,
 };
@@ -291,10 +291,10 @@ static int next_line(struct txn_input *in, struct slice *out)
     buf_clear(&in->line);
     int err = os_read_line(&in->line, CTL_STDIN_MAX);
     if (err != 0) {
-        return ctl_fail(&in->c->fail, CTL_RC_INVALID_INPUT, "%s",
+        return cli_fail(&in->c->fail, CLI_RC_INVALID_INPUT, "%s",
                         err == ERR_END ? "EOF" : err_text(err));
     }
-    *out = gotext_trim(buf_slice(&in->line));
+    *out = gocompat_trim(buf_slice(&in->line));
     /* What the parsers return points into the line. */
     *out = slice_make(ctl_cstr(in->c, *out), out->len);
     return 0;
@@ -390,11 +390,12 @@ static int send_txn(struct ctl *c, struct client *client, const struct wire_txn_
     bool is_read = is_read_only(txn->success, txn->success_count) &&
                    is_read_only(txn->failure, txn->failure_count);
     wire_txn_req_encode(&body, txn);
-    int rc = ctl_ask(c, client, "/etcdserverpb.KV/Txn",
-                     CTL_NO_TIMEOUT | (is_read ? (unsigned)CTL_READ : 0), buf_slice(&body), &raw);
+    int rc =
+        ctl_rpc(c, client, "/etcdserverpb.KV/Txn",
+                CTL_NO_TIMEOUT | (is_read ? (unsigned)CTL_RETRYABLE : 0), buf_slice(&body), &raw);
     int err = rc != 0 ? 0 : wire_txn_resp_decode(buf_slice(&raw), &c->cli->arena, &resp);
     rc = err != 0 ? ctl_bad_reply(c, err) : rc;
-    rc = rc != 0 ? rc : ctl_printed(c, print_txn(&c->printer, buf_slice(&raw), &resp));
+    rc = rc != 0 ? rc : ctl_print_status(c, print_txn(&c->printer, buf_slice(&raw), &resp));
     buf_deinit(&body);
     buf_deinit(&raw);
     return rc;
@@ -407,7 +408,7 @@ int ctl_run_txn(struct cli_ctx *ctx)
     struct wire_txn_req txn = {0};
     struct txn_input in = {
         .c = c, .line = BUF_INIT, .is_interactive = cli_bool(ctx, "interactive")};
-    int rc = ctl_need_args(c, 0, "txn command does not accept argument");
+    int rc = ctl_require_args(c, 0, "txn command does not accept argument");
     rc = rc != 0 ? rc : ctl_connect(c, &client);
     if (rc != 0) {
         return rc;

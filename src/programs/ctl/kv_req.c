@@ -51,20 +51,21 @@ struct slice ctl_prefix_end(struct arena *a, struct slice key)
     return wire_prefix_end(key, arena_alloc(a, key.len));
 }
 
-int ctl_is_serializable(struct slice text, struct slice shown, bool *out, struct ctl_fail *fail)
+int ctl_parse_consistency(struct slice text, struct slice shown, bool *out,
+                          struct cli_failure *fail)
 {
     *out = slice_equal_cstr(text, "s");
     if (*out || slice_equal_cstr(text, "l")) {
         return 0;
     }
-    (void)ctl_fail(fail, CTL_RC_BAD_FEATURE, "unknown consistency flag ");
-    gotext_quote(&fail->text, shown);
-    return CTL_RC_BAD_FEATURE;
+    (void)cli_fail(fail, CLI_RC_BAD_FEATURE, "unknown consistency flag ");
+    gocompat_quote(&fail->text, shown);
+    return CLI_RC_BAD_FEATURE;
 }
 
 /* --prefix, --from-key, RANGE_END: the same for get and del. */
 static int key_range(struct cli_ctx *ctx, struct slice *key, struct slice *end,
-                     struct ctl_fail *fail)
+                     struct cli_failure *fail)
 {
     bool is_prefix = cli_bool(ctx, "prefix");
     bool is_from = cli_bool(ctx, "from-key");
@@ -72,7 +73,7 @@ static int key_range(struct cli_ctx *ctx, struct slice *key, struct slice *end,
     *end = SLICE_NULL;
     if (ctx->arg_count > 1) {
         if (is_prefix || is_from) {
-            return ctl_fail(fail, CTL_RC_BAD_ARGS,
+            return cli_fail(fail, CLI_RC_BAD_ARGS,
                             "too many arguments, only accept one argument when `--prefix` or "
                             "`--from-key` is set");
         }
@@ -104,7 +105,7 @@ static bool choose(const struct choice *list, size_t count, struct slice text, i
     return text.len == 0;
 }
 
-static int get_sort(struct cli_ctx *ctx, struct wire_range_req *out, struct ctl_fail *fail)
+static int get_sort(struct cli_ctx *ctx, struct wire_range_req *out, struct cli_failure *fail)
 {
     static const struct choice orders[] = {{"ASCEND", WIRE_SORT_ASCEND},
                                            {"DESCEND", WIRE_SORT_DESCEND}};
@@ -116,11 +117,11 @@ static int get_sort(struct cli_ctx *ctx, struct wire_range_req *out, struct ctl_
     struct slice order = cli_text(ctx, "order");
     struct slice target = cli_text(ctx, "sort-by");
     if (!choose(orders, ARRAY_LEN(orders), order, &out->sort_order)) {
-        return ctl_fail(fail, CTL_RC_BAD_FEATURE, "bad sort order %.*s", (int)order.len,
+        return cli_fail(fail, CLI_RC_BAD_FEATURE, "bad sort order %.*s", (int)order.len,
                         (const char *)order.data);
     }
     if (!choose(targets, ARRAY_LEN(targets), target, &out->sort_target)) {
-        return ctl_fail(fail, CTL_RC_BAD_FEATURE, "bad sort target %.*s", (int)target.len,
+        return cli_fail(fail, CLI_RC_BAD_FEATURE, "bad sort target %.*s", (int)target.len,
                         (const char *)target.data);
     }
     /* Ascending by key is the order of the store itself. */
@@ -136,7 +137,7 @@ static int64_t positive(struct cli_ctx *ctx, const char *flag)
     return v > 0 ? v : 0;
 }
 
-static int get_filters(struct cli_ctx *ctx, struct wire_range_req *out, struct ctl_fail *fail)
+static int get_filters(struct cli_ctx *ctx, struct wire_range_req *out, struct cli_failure *fail)
 {
     int64_t min_create = cli_number(ctx, "min-create-rev");
     int64_t min_mod = cli_number(ctx, "min-mod-rev");
@@ -145,39 +146,39 @@ static int get_filters(struct cli_ctx *ctx, struct wire_range_req *out, struct c
     out->min_mod_revision = positive(ctx, "min-mod-rev");
     out->max_mod_revision = positive(ctx, "max-mod-rev");
     if (out->max_create_revision > 0 && min_create > out->max_create_revision) {
-        return ctl_fail(fail, CTL_RC_BAD_FEATURE,
+        return cli_fail(fail, CLI_RC_BAD_FEATURE,
                         "getMinCreateRev(=%" PRId64 ") > getMaxCreateRev(=%" PRId64 ")", min_create,
                         out->max_create_revision);
     }
     if (out->max_mod_revision > 0 && min_mod > out->max_mod_revision) {
-        return ctl_fail(fail, CTL_RC_BAD_FEATURE,
+        return cli_fail(fail, CLI_RC_BAD_FEATURE,
                         "getMinModRev(=%" PRId64 ") > getMaxModRev(=%" PRId64 ")", min_mod,
                         out->max_mod_revision);
     }
     return 0;
 }
 
-int ctl_get_req(struct cli_ctx *ctx, struct wire_range_req *out, struct ctl_fail *fail)
+int ctl_get_req(struct cli_ctx *ctx, struct wire_range_req *out, struct cli_failure *fail)
 {
     *out = (struct wire_range_req){0};
     if (ctx->arg_count == 0) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS,
+        return cli_fail(fail, CLI_RC_BAD_ARGS,
                         "get command needs one argument as key and an optional argument as "
                         "range_end");
     }
     if (cli_bool(ctx, "prefix") && cli_bool(ctx, "from-key")) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS,
+        return cli_fail(fail, CLI_RC_BAD_ARGS,
                         "`--prefix` and `--from-key` cannot be set at the same time, choose one");
     }
     out->keys_only = cli_bool(ctx, "keys-only");
     out->count_only = cli_bool(ctx, "count-only");
     if (out->keys_only && out->count_only) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS,
+        return cli_fail(fail, CLI_RC_BAD_ARGS,
                         "`--keys-only` and `--count-only` cannot be set at the same time, choose "
                         "one");
     }
     struct slice consistency = cli_text(ctx, "consistency");
-    int rc = ctl_is_serializable(consistency, consistency, &out->serializable, fail);
+    int rc = ctl_parse_consistency(consistency, consistency, &out->serializable, fail);
     rc = rc != 0 ? rc : key_range(ctx, &out->key, &out->range_end, fail);
     rc = rc != 0 ? rc : get_sort(ctx, out, fail);
     rc = rc != 0 ? rc : get_filters(ctx, out, fail);
@@ -187,55 +188,55 @@ int ctl_get_req(struct cli_ctx *ctx, struct wire_range_req *out, struct ctl_fail
 }
 
 int ctl_put_req(struct cli_ctx *ctx, bool (*read_value)(void *arg, struct slice *out), void *arg,
-                struct wire_put_req *out, struct ctl_fail *fail)
+                struct wire_put_req *out, struct cli_failure *fail)
 {
     static const char needs[] = "put command needs 1 argument and input from stdin or 2 arguments";
     *out = (struct wire_put_req){.prev_kv = cli_bool(ctx, "prev-kv"),
                                  .ignore_value = cli_bool(ctx, "ignore-value"),
                                  .ignore_lease = cli_bool(ctx, "ignore-lease")};
     if (ctx->arg_count == 0) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS, "%s", needs);
+        return cli_fail(fail, CLI_RC_BAD_ARGS, "%s", needs);
     }
     out->key = ctx->args[0];
     if (out->ignore_value && ctx->arg_count > 1) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS,
+        return cli_fail(fail, CLI_RC_BAD_ARGS,
                         "put command needs only 1 argument when 'ignore-value' is set");
     }
     if (!out->ignore_value && ctx->arg_count > 1) {
         out->value = ctx->args[1];
     } else if (!out->ignore_value && !read_value(arg, &out->value)) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS, "%s", needs);
+        return cli_fail(fail, CLI_RC_BAD_ARGS, "%s", needs);
     }
     struct buf reason = BUF_INIT;
     int rc = 0;
     if (text_parse_i64(cli_text(ctx, "lease"), 16, &out->lease, &reason) != 0) {
-        rc = ctl_fail(fail, CTL_RC_BAD_ARGS, "bad lease ID (%s), expecting ID in Hex",
+        rc = cli_fail(fail, CLI_RC_BAD_ARGS, "bad lease ID (%s), expecting ID in Hex",
                       buf_cstr(&reason));
     }
     buf_deinit(&reason);
     return rc;
 }
 
-int ctl_del_req(struct cli_ctx *ctx, struct wire_delete_req *out, struct ctl_fail *fail)
+int ctl_del_req(struct cli_ctx *ctx, struct wire_delete_req *out, struct cli_failure *fail)
 {
     *out = (struct wire_delete_req){.prev_kv = cli_bool(ctx, "prev-kv")};
     if (ctx->arg_count == 0 || ctx->arg_count > 2) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS,
+        return cli_fail(fail, CLI_RC_BAD_ARGS,
                         "del command needs one argument as key and an optional argument as "
                         "range_end");
     }
     if (cli_bool(ctx, "prefix") && cli_bool(ctx, "from-key")) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS,
+        return cli_fail(fail, CLI_RC_BAD_ARGS,
                         "`--prefix` and `--from-key` cannot be set at the same time, choose one");
     }
     int rc = key_range(ctx, &out->key, &out->range_end, fail);
     if (rc == 0 && ctx->arg_count > 1 && !cli_bool(ctx, "range")) {
         fail->is_delayed_del = true;
-        buf_append_cstr(&fail->before, "Warning: Keys between ");
-        gotext_quote(&fail->before, ctx->args[0]);
-        buf_append_cstr(&fail->before, " and ");
-        gotext_quote(&fail->before, ctx->args[1]);
-        buf_append_cstr(&fail->before,
+        buf_append_cstr(&fail->preamble, "Warning: Keys between ");
+        gocompat_quote(&fail->preamble, ctx->args[0]);
+        buf_append_cstr(&fail->preamble, " and ");
+        gocompat_quote(&fail->preamble, ctx->args[1]);
+        buf_append_cstr(&fail->preamble,
                         " will be deleted. Please interrupt the command within next 2 seconds to "
                         "cancel. You can provide `--range` flag to avoid the delay.\n");
     }

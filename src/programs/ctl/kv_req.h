@@ -17,15 +17,16 @@ extern const struct cli_flag ctl_get_flags[];
 extern const struct cli_flag ctl_put_flags[];
 extern const struct cli_flag ctl_del_flags[];
 
-MUST_USE int ctl_get_req(struct cli_ctx *ctx, struct wire_range_req *out, struct ctl_fail *fail);
+MUST_USE int ctl_get_req(struct cli_ctx *ctx, struct wire_range_req *out, struct cli_failure *fail);
 /* read_value(arg, out) gives the value when it is not an argument; false: there is none. */
 MUST_USE int ctl_put_req(struct cli_ctx *ctx, bool (*read_value)(void *arg, struct slice *out),
-                         void *arg, struct wire_put_req *out, struct ctl_fail *fail);
-MUST_USE int ctl_del_req(struct cli_ctx *ctx, struct wire_delete_req *out, struct ctl_fail *fail);
+                         void *arg, struct wire_put_req *out, struct cli_failure *fail);
+MUST_USE int ctl_del_req(struct cli_ctx *ctx, struct wire_delete_req *out,
+                         struct cli_failure *fail);
 
 /* "l" or "s". */
-MUST_USE int ctl_is_serializable(struct slice text, struct slice shown, bool *out,
-                                 struct ctl_fail *fail);
+MUST_USE int ctl_parse_consistency(struct slice text, struct slice shown, bool *out,
+                                   struct cli_failure *fail);
 /* End of the range of keys with this prefix. */
 struct slice ctl_prefix_end(struct arena *a, struct slice key);
 

@@ -12,7 +12,7 @@ static int lease_id(struct ctl *c, int64_t *out)
     struct buf reason = BUF_INIT;
     int rc = 0;
     if (text_parse_i64(c->cli->args[0], 16, out, &reason) != 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "bad lease ID arg (%s), expecting ID in Hex",
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "bad lease ID arg (%s), expecting ID in Hex",
                       buf_cstr(&reason));
     }
     buf_deinit(&reason);
@@ -25,7 +25,7 @@ static int fill_grant(struct ctl *c, struct ctl_exchange *x)
     struct buf reason = BUF_INIT;
     int rc = 0;
     if (text_parse_i64(c->cli->args[0], 10, &req->ttl, &reason) != 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "bad TTL (%s)", buf_cstr(&reason));
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "bad TTL (%s)", buf_cstr(&reason));
     }
     buf_deinit(&reason);
     return rc;
@@ -33,14 +33,14 @@ static int fill_grant(struct ctl *c, struct ctl_exchange *x)
 
 static int show_grant(struct ctl *c, struct ctl_exchange *x)
 {
-    return ctl_printed(c, print_lease_grant(&c->printer, x->reply));
+    return ctl_print_status(c, print_lease_grant(&c->printer, x->reply));
 }
 
 const struct ctl_call ctl_lease_grant = {
     CTL_METHOD("Lease", "LeaseGrant", lease_grant),
-    .flags = CTL_READ,
+    .flags = CTL_RETRYABLE,
     .arg_count = 1,
-    .arg_text = "lease grant command needs TTL argument",
+    .arg_error = "lease grant command needs TTL argument",
     .fill = fill_grant,
     .show = show_grant,
     .lease_verb = "grant",
@@ -55,14 +55,14 @@ static int fill_revoke(struct ctl *c, struct ctl_exchange *x)
 static int show_revoke(struct ctl *c, struct ctl_exchange *x)
 {
     const Etcdserverpb__LeaseRevokeRequest *req = x->req;
-    return ctl_printed(c, print_lease_revoke(&c->printer, req->id, x->reply));
+    return ctl_print_status(c, print_lease_revoke(&c->printer, req->id, x->reply));
 }
 
 const struct ctl_call ctl_lease_revoke = {
     CTL_METHOD("Lease", "LeaseRevoke", lease_revoke),
-    .flags = CTL_READ,
+    .flags = CTL_RETRYABLE,
     .arg_count = 1,
-    .arg_text = "lease revoke command needs 1 argument",
+    .arg_error = "lease revoke command needs 1 argument",
     .fill = fill_revoke,
     .show = show_revoke,
     .lease_verb = "revoke",
@@ -79,29 +79,29 @@ static int fill_time_to_live(struct ctl *c, struct ctl_exchange *x)
 static int show_time_to_live(struct ctl *c, struct ctl_exchange *x)
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *req = x->req;
-    return ctl_printed(c, print_lease_time_to_live(&c->printer, x->reply, req->keys));
+    return ctl_print_status(c, print_lease_time_to_live(&c->printer, x->reply, req->keys));
 }
 
 const struct ctl_call ctl_lease_time_to_live = {
     CTL_METHOD("Lease", "LeaseTimeToLive", lease_time_to_live),
-    .flags = CTL_READ | CTL_NO_TIMEOUT,
+    .flags = CTL_RETRYABLE | CTL_NO_TIMEOUT,
     .arg_count = 1,
-    .arg_text = "lease timetolive command needs lease ID as argument",
+    .arg_error = "lease timetolive command needs lease ID as argument",
     .fill = fill_time_to_live,
     .show = show_time_to_live,
-    .failed_rc = CTL_RC_BAD_CONNECTION,
+    .failed_rc = CLI_RC_BAD_CONNECTION,
 };
 
 static int show_list(struct ctl *c, struct ctl_exchange *x)
 {
-    return ctl_printed(c, print_lease_list(&c->printer, x->reply));
+    return ctl_print_status(c, print_lease_list(&c->printer, x->reply));
 }
 
 const struct ctl_call ctl_lease_list = {
     CTL_METHOD("Lease", "LeaseLeases", lease_leases),
-    .flags = CTL_READ | CTL_NO_TIMEOUT,
+    .flags = CTL_RETRYABLE | CTL_NO_TIMEOUT,
     .show = show_list,
-    .failed_rc = CTL_RC_BAD_CONNECTION,
+    .failed_rc = CLI_RC_BAD_CONNECTION,
 };
 
 /* ---- keep-alive ---- */
@@ -131,32 +131,32 @@ static int renew(struct keep_alive *k, struct client *client, int64_t id)
     struct client_request req = {
         .method = "/etcdserverpb.Lease/LeaseKeepAlive", .body = buf_slice(&body), .is_read = true};
     k->has_reply = false;
-    int err = client_ask_stream(client, &c->runner, &req, on_keep_alive, k, &c->error);
+    int err = client_sync_stream(client, &c->runner, &req, on_keep_alive, k, &c->error);
     buf_deinit(&body);
     if (err == 0 && k->has_reply) {
         return 0;
     }
-    return ctl_fail(&c->fail, CTL_RC_BAD_CONNECTION, "%s",
+    return cli_fail(&c->fail, CLI_RC_BAD_CONNECTION, "%s",
                     c->error.code != GRPC_OK ? buf_cstr(&c->error.text)
                                              : err_text(err != 0 ? err : ERR_TRUNCATED));
 }
 
 /* Renewals go on until the lease is lost; each answer is printed as it comes. */
-struct keeping {
+struct keep_alive_loop {
     struct ctl *c;
     int rc;
 };
 
 static void on_renewed(void *arg, struct slice msg)
 {
-    struct keeping *k = arg;
+    struct keep_alive_loop *k = arg;
     struct ctl *c = k->c;
     struct arena scratch;
     Etcdserverpb__LeaseKeepAliveResponse resp;
     arena_init(&scratch, 0);
     if (k->rc == 0 && wire_pb_unpack(&etcdserverpb__lease_keep_alive_response__descriptor, msg,
                                      &scratch, &resp.base) == 0) {
-        k->rc = ctl_printed(c, print_lease_keep_alive(&c->printer, &resp));
+        k->rc = ctl_print_status(c, print_lease_keep_alive(&c->printer, &resp));
         ctl_flush(c);
     }
     arena_deinit(&scratch);
@@ -167,20 +167,20 @@ static void on_renewed(void *arg, struct slice msg)
 
 static void on_lost(void *arg)
 {
-    struct keeping *k = arg;
+    struct keep_alive_loop *k = arg;
     os_loop_stop(k->c->env);
 }
 
-static int keep_for_ever(struct ctl *c, struct client *client, int64_t id)
+static int keep_alive_until_lost(struct ctl *c, struct client *client, int64_t id)
 {
-    struct keeping k = {.c = c};
+    struct keep_alive_loop k = {.c = c};
     int64_t dial_ns = cli_number(c->cli, "dial-timeout");
     uint64_t dial_ms = dial_ns > 0 ? (uint64_t)dial_ns / 1000000 : 0;
     struct client_session *s =
         client_session_open(&(struct client_session_options){.client = client,
                                                              .env = c->env,
                                                              .lease = id,
-                                                             .first_wait_ms = dial_ms + 1000,
+                                                             .first_timeout_ms = dial_ms + 1000,
                                                              .on_renewed = on_renewed,
                                                              .on_lost = on_lost,
                                                              .arg = &k});
@@ -196,14 +196,14 @@ static int keep_for_ever(struct ctl *c, struct client *client, int64_t id)
     return k.rc;
 }
 
-static int keep_once(struct keep_alive *k, struct client *client, int64_t id)
+static int keep_alive_once(struct keep_alive *k, struct client *client, int64_t id)
 {
     struct ctl *c = k->c;
     int rc = renew(k, client, id);
     if (rc == 0 && k->resp.ttl <= 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_CONNECTION, "%s", err_text(ERR_RPC_LEASE_NOT_FOUND));
+        rc = cli_fail(&c->fail, CLI_RC_BAD_CONNECTION, "%s", err_text(ERR_RPC_LEASE_NOT_FOUND));
     }
-    return rc != 0 ? rc : ctl_printed(c, print_lease_keep_alive(&c->printer, &k->resp));
+    return rc != 0 ? rc : ctl_print_status(c, print_lease_keep_alive(&c->printer, &k->resp));
 }
 
 int ctl_run_lease_keep_alive(struct cli_ctx *ctx)
@@ -212,13 +212,14 @@ int ctl_run_lease_keep_alive(struct cli_ctx *ctx)
     struct client *client;
     struct keep_alive k = {.c = c};
     int64_t id = 0;
-    int rc = ctl_need_args(c, 1, "lease keep-alive command needs lease ID as argument");
+    int rc = ctl_require_args(c, 1, "lease keep-alive command needs lease ID as argument");
     rc = rc != 0 ? rc : lease_id(c, &id);
     rc = rc != 0 ? rc : ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }
-    rc = cli_bool(ctx, "once") ? keep_once(&k, client, id) : keep_for_ever(c, client, id);
+    rc = cli_bool(ctx, "once") ? keep_alive_once(&k, client, id)
+                               : keep_alive_until_lost(c, client, id);
     client_destroy(client);
     return rc;
 }

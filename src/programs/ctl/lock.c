@@ -7,18 +7,18 @@
 #include <stdio.h>
 
 #include "ctl/kv_req.h"
-#include "ctl/run.h"
+#include "ctl/runtime.h"
 
 /* Own place in the queue of a name. */
-struct place {
-    struct ctl_run run;
+struct contender {
+    struct ctl_runtime run;
     char *prefix; /* "NAME/" */
     char *key;    /* "NAME/<lease>" */
-    int64_t created;
+    int64_t create_rev;
     int64_t revision; /* of the answer that gave the lock */
 };
 
-static char *text_of(struct ctl *c, const char *prefix, bool has_id, int64_t id)
+static char *make_key(struct ctl *c, const char *prefix, bool has_id, int64_t id)
 {
     struct buf text = BUF_INIT;
     buf_append_cstr(&text, prefix);
@@ -35,7 +35,7 @@ static char *text_of(struct ctl *c, const char *prefix, bool has_id, int64_t id)
 
 /* ---- requests ---- */
 
-static struct wire_range_req oldest_of(struct place *p)
+static struct wire_range_req oldest_of(struct contender *p)
 {
     return (struct wire_range_req){
         .key = slice_cstr(p->prefix),
@@ -46,14 +46,14 @@ static struct wire_range_req oldest_of(struct place *p)
     };
 }
 
-static int transact(struct place *p, const struct wire_txn_req *txn, struct wire_txn_resp *resp)
+static int transact(struct contender *p, const struct wire_txn_req *txn, struct wire_txn_resp *resp)
 {
     struct ctl *c = p->run.c;
     struct buf body = BUF_INIT;
     struct buf raw = BUF_INIT;
     wire_txn_req_encode(&body, txn);
     int rc =
-        ctl_ask(c, p->run.client, "/etcdserverpb.KV/Txn", CTL_NO_TIMEOUT, buf_slice(&body), &raw);
+        ctl_rpc(c, p->run.client, "/etcdserverpb.KV/Txn", CTL_NO_TIMEOUT, buf_slice(&body), &raw);
     /* What the answer points into stays with the command. */
     struct slice kept = slice_make(ctl_cstr(c, buf_slice(&raw)), raw.len);
     int err = rc != 0 ? 0 : wire_txn_resp_decode(kept, &c->cli->arena, resp);
@@ -63,12 +63,12 @@ static int transact(struct place *p, const struct wire_txn_req *txn, struct wire
 }
 
 /* Enters the queue; *out_owner: the revision at which the oldest key was made, 0 = unknown. */
-static int enter(struct place *p, const char *value, bool asks_owner, int64_t *out_owner)
+static int enqueue(struct contender *p, const char *value, bool wants_owner, int64_t *out_owner)
 {
     struct ctl *c = p->run.c;
     int64_t lease = client_session_lease(p->run.session);
     struct wire_txn_resp resp = {0};
-    p->key = text_of(c, p->prefix, true, lease);
+    p->key = make_key(c, p->prefix, true, lease);
     struct wire_compare is_new = {.result = WIRE_EQUAL,
                                   .target = WIRE_COMPARE_CREATE,
                                   .key = slice_cstr(p->key),
@@ -80,7 +80,7 @@ static int enter(struct place *p, const char *value, bool asks_owner, int64_t *o
     struct wire_op get = {.kind = WIRE_OP_RANGE, .range = {.key = slice_cstr(p->key)}};
     struct wire_op success[] = {put, owner};
     struct wire_op failure[] = {get, owner};
-    size_t ops = asks_owner ? 2 : 1;
+    size_t ops = wants_owner ? 2 : 1;
     struct wire_txn_req txn = {&is_new, success, failure, 1, ops, ops};
     int rc = transact(p, &txn, &resp);
     if (rc != 0) {
@@ -90,18 +90,18 @@ static int enter(struct place *p, const char *value, bool asks_owner, int64_t *o
         return ctl_bad_reply(c, ERR_MALFORMED);
     }
     p->revision = resp.header.revision;
-    p->created =
+    p->create_rev =
         resp.succeeded ? resp.header.revision : resp.responses[0].range.kvs[0].create_revision;
     *out_owner = 0;
-    if (asks_owner) {
+    if (wants_owner) {
         const struct wire_range_resp *o = &resp.responses[1].range;
-        *out_owner = o->kv_count == 0 ? p->created : o->kvs[0].create_revision;
+        *out_owner = o->kv_count == 0 ? p->create_rev : o->kvs[0].create_revision;
     }
     return 0;
 }
 
 /* Gives the place up, if it is still ours. */
-static int leave(struct place *p)
+static int dequeue(struct contender *p)
 {
     struct ctl *c = p->run.c;
     struct wire_txn_resp resp;
@@ -109,7 +109,7 @@ static int leave(struct place *p)
                                    .target = WIRE_COMPARE_CREATE,
                                    .key = slice_cstr(p->key),
                                    .operand_field = 5,
-                                   .number = p->created};
+                                   .number = p->create_rev};
     struct wire_op del = {.kind = WIRE_OP_DELETE, .del = {.key = slice_cstr(p->key)}};
     struct wire_txn_req txn = {&is_ours, &del, NULL, 1, 1, 0};
     (void)c;
@@ -118,9 +118,9 @@ static int leave(struct place *p)
 
 /* ---- waiting ---- */
 
-static int cancelled(struct ctl *c)
+static int fail_canceled(struct ctl *c)
 {
-    return ctl_fail(&c->fail, CTL_RC_ERROR, "context canceled");
+    return cli_fail(&c->fail, CLI_RC_ERROR, "context canceled");
 }
 
 static bool has_delete(const struct wire_watch_resp *r)
@@ -134,26 +134,26 @@ static bool has_delete(const struct wire_watch_resp *r)
 }
 
 /* Until key is deleted, or a signal. */
-static int wait_for_delete(struct place *p, struct slice key, int64_t revision)
+static int wait_for_delete(struct contender *p, struct slice key, int64_t revision)
 {
     struct ctl *c = p->run.c;
-    struct client_watch *watch =
-        ctl_run_watch(&p->run, &(struct client_watch_options){.key = key, .revision = revision});
-    bool is_gone = false, is_ended = false;
+    struct client_watch *watch = ctl_runtime_watch(
+        &p->run, &(struct client_watch_options){.key = key, .revision = revision});
+    bool is_deleted = false, is_ended = false;
     int rc = 0;
-    while (rc == 0 && !is_gone && !is_ended) {
-        struct client_watch_answer *a = client_watcher_take(p->run.watcher);
+    while (rc == 0 && !is_deleted && !is_ended) {
+        struct client_watch_response *a = client_watcher_pop(p->run.watcher);
         if (a != NULL) {
-            is_gone = has_delete(&a->resp);
+            is_deleted = has_delete(&a->resp);
             is_ended = a->is_end;
             if (is_ended) {
-                rc = ctl_fail(&c->fail, CTL_RC_ERROR, "%s", buf_cstr(&a->error));
+                rc = cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&a->error));
             }
-            client_watch_answer_free(a);
+            client_watch_response_free(a);
         } else if (p->run.is_interrupted) {
-            rc = cancelled(c);
+            rc = fail_canceled(c);
         } else {
-            ctl_run_turn(&p->run);
+            ctl_runtime_wait(&p->run);
         }
     }
     if (!is_ended) {
@@ -163,7 +163,7 @@ static int wait_for_delete(struct place *p, struct slice key, int64_t revision)
 }
 
 /* Until no key of the prefix is older than ours. */
-static int wait_for_turn(struct place *p)
+static int wait_for_predecessors(struct contender *p)
 {
     struct buf raw = BUF_INIT;
     struct wire_range_resp older;
@@ -171,8 +171,8 @@ static int wait_for_turn(struct place *p)
     for (;;) {
         struct wire_range_req req = oldest_of(p);
         req.sort_order = WIRE_SORT_DESCEND;
-        req.max_create_revision = p->created - 1;
-        rc = ctl_run_range(&p->run, &req, &p->run.c->cli->arena, &raw, &older);
+        req.max_create_revision = p->create_rev - 1;
+        rc = ctl_runtime_range(&p->run, &req, &p->run.c->cli->arena, &raw, &older);
         if (rc != 0 || older.kv_count == 0) {
             break;
         }
@@ -186,71 +186,72 @@ static int wait_for_turn(struct place *p)
 }
 
 /* The own key as a `get`; fails when it is gone. */
-static int own_key(struct place *p, struct buf *raw, struct wire_range_resp *resp,
-                   const char *lost_text)
+static int get_own_key(struct contender *p, struct buf *raw, struct wire_range_resp *resp,
+                       const char *lost_text)
 {
     struct wire_range_req req = {.key = slice_cstr(p->key)};
-    int rc = ctl_run_range(&p->run, &req, &p->run.c->cli->arena, raw, resp);
+    int rc = ctl_runtime_range(&p->run, &req, &p->run.c->cli->arena, raw, resp);
     if (rc == 0 && resp->kv_count == 0 && lost_text != NULL) {
-        rc = ctl_fail(&p->run.c->fail, CTL_RC_ERROR, "%s", lost_text);
+        rc = cli_fail(&p->run.c->fail, CLI_RC_ERROR, "%s", lost_text);
     }
     return rc;
 }
 
-static int lock(struct place *p)
+static int lock(struct contender *p)
 {
     struct buf raw = BUF_INIT;
     struct wire_range_resp resp;
     int64_t owner = 0;
-    int rc = enter(p, "", true, &owner);
-    if (rc != 0 || owner == p->created) {
+    int rc = enqueue(p, "", true, &owner);
+    if (rc != 0 || owner == p->create_rev) {
         return rc;
     }
-    rc = wait_for_turn(p);
-    rc = rc != 0 ? rc : own_key(p, &raw, &resp, "mutex: session is expired");
+    rc = wait_for_predecessors(p);
+    rc = rc != 0 ? rc : get_own_key(p, &raw, &resp, "mutex: session is expired");
     if (rc == 0) {
         p->revision = resp.header.revision;
     } else {
-        struct ctl_fail why = p->run.c->fail; /* what counts, whatever leaving says */
-        ctl_fail_init(&p->run.c->fail);
-        (void)!leave(p);
-        ctl_fail_deinit(&p->run.c->fail);
-        p->run.c->fail = why;
+        struct cli_failure saved_fail = p->run.c->fail; /* what counts, whatever leaving says */
+        cli_failure_init(&p->run.c->fail);
+        (void)!dequeue(p);
+        cli_failure_deinit(&p->run.c->fail);
+        p->run.c->fail = saved_fail;
     }
     buf_deinit(&raw);
     return rc;
 }
 
 /* Prints the own key, then holds it until a signal or the end of the lease. */
-static int hold(struct place *p, const char *lost_text, const char *expired_text)
+static int hold(struct contender *p, const char *lost_text, const char *expired_text)
 {
     struct ctl *c = p->run.c;
     struct buf raw = BUF_INIT;
     struct wire_range_resp resp;
-    int rc = own_key(p, &raw, &resp, lost_text);
-    rc = rc != 0 ? rc : ctl_printed(c, print_get(&c->printer, buf_slice(&raw), &resp));
+    int rc = get_own_key(p, &raw, &resp, lost_text);
+    rc = rc != 0 ? rc : ctl_print_status(c, print_get(&c->printer, buf_slice(&raw), &resp));
     buf_deinit(&raw);
     while (rc == 0 && !p->run.is_interrupted && !client_session_is_lost(p->run.session)) {
-        ctl_run_turn(&p->run);
+        ctl_runtime_wait(&p->run);
     }
     if (rc != 0) {
         return rc;
     }
-    return p->run.is_interrupted ? leave(p) : ctl_fail(&c->fail, CTL_RC_ERROR, "%s", expired_text);
+    return p->run.is_interrupted ? dequeue(p)
+                                 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", expired_text);
 }
 
-static int place_open(struct place *p, struct ctl *c, struct client *client, int64_t ttl)
+static int contender_open(struct contender *p, struct ctl *c, struct client *client, int64_t ttl)
 {
-    ctl_run_init(&p->run, c, client);
-    p->prefix = text_of(c, ctl_cstr(c, c->cli->args[0]), false, 0);
-    int rc = ctl_run_session(&p->run, ttl);
-    return rc != 0 ? rc : ctl_run_signals(&p->run);
+    ctl_runtime_init(&p->run, c, client);
+    p->prefix = make_key(c, ctl_cstr(c, c->cli->args[0]), false, 0);
+    int rc = ctl_runtime_open_session(&p->run, ttl);
+    return rc != 0 ? rc : ctl_runtime_catch_signals(&p->run);
 }
 
-static void place_close(struct place *p)
+static void contender_close(struct contender *p)
 {
     ctl_flush(p->run.c);
-    ctl_run_deinit(&p->run);
+    ctl_runtime_deinit(&p->run);
     client_destroy(p->run.client);
 }
 
@@ -262,12 +263,12 @@ static int program_status(struct ctl *c, const struct os_exit *end)
     if (end->code == 0 && end->signo == 0) {
         return 0;
     }
-    (void)ctl_fail(&c->fail, end->signo != 0 ? 255 : end->code, "%s", "");
+    (void)cli_fail(&c->fail, end->signo != 0 ? 255 : end->code, "%s", "");
     os_exit_text(end, &c->fail.text);
     return c->fail.rc;
 }
 
-static int run_locked(struct place *p, const struct slice *argv, size_t argc)
+static int run_locked(struct contender *p, const struct slice *argv, size_t argc)
 {
     struct ctl *c = p->run.c;
     struct os_exit end;
@@ -276,18 +277,18 @@ static int run_locked(struct place *p, const struct slice *argv, size_t argc)
     buf_printf(&key, "ETCD_LOCK_KEY=%s", p->key);
     snprintf(revision, sizeof(revision), "ETCD_LOCK_REV=%" PRId64, p->revision);
     const char *const extra[] = {buf_cstr(&key), revision, NULL};
-    int rc = ctl_run_program(&p->run, argv, argc, extra, &end);
+    int rc = ctl_runtime_exec(&p->run, argv, argc, extra, &end);
     rc = rc != 0 ? rc : program_status(c, &end);
     buf_deinit(&key);
-    struct ctl_fail why = c->fail; /* the program's failure counts before the unlock's */
-    ctl_fail_init(&c->fail);
-    int unlock_rc = leave(p);
+    struct cli_failure saved_fail = c->fail; /* the program's failure counts before the unlock's */
+    cli_failure_init(&c->fail);
+    int unlock_rc = dequeue(p);
     if (rc != 0) {
-        ctl_fail_deinit(&c->fail);
-        c->fail = why;
+        cli_failure_deinit(&c->fail);
+        c->fail = saved_fail;
         return rc;
     }
-    ctl_fail_deinit(&why);
+    cli_failure_deinit(&saved_fail);
     return unlock_rc;
 }
 
@@ -295,38 +296,38 @@ int ctl_run_lock(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct client *client;
-    struct place p = {0};
+    struct contender p = {0};
     if (ctx->arg_count == 0) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "lock takes a lock name argument and an optional command to execute");
     }
     int rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }
-    rc = place_open(&p, c, client, cli_number(ctx, "ttl"));
+    rc = contender_open(&p, c, client, cli_number(ctx, "ttl"));
     rc = rc != 0 ? rc : lock(&p);
     if (rc == 0) {
         rc = ctx->arg_count > 1 ? run_locked(&p, ctx->args + 1, ctx->arg_count - 1)
                                 : hold(&p, "lock lost on init", "session expired");
     }
-    place_close(&p);
+    contender_close(&p);
     return rc;
 }
 
 /* ---- elect ---- */
 
-static int campaign(struct place *p, const char *value)
+static int campaign(struct contender *p, const char *value)
 {
     int64_t unused;
-    int rc = enter(p, value, false, &unused);
+    int rc = enqueue(p, value, false, &unused);
     if (rc != 0) {
         return rc;
     }
-    rc = wait_for_turn(p);
+    rc = wait_for_predecessors(p);
     if (rc != 0 && p->run.is_interrupted) {
-        (void)!leave(p);
-        return cancelled(p->run.c);
+        (void)!dequeue(p);
+        return fail_canceled(p->run.c);
     }
     return rc != 0 ? rc : hold(p, NULL, "elect: session expired");
 }
@@ -339,7 +340,7 @@ static int print_leader(struct ctl *c, const struct wire_header *header, const s
         .has_header = true, .header = *header, .kvs = &one, .kv_count = 1};
     struct buf raw = BUF_INIT;
     wire_range_resp_encode(&raw, &resp);
-    int rc = ctl_printed(c, print_get(&c->printer, buf_slice(&raw), &resp));
+    int rc = ctl_print_status(c, print_get(&c->printer, buf_slice(&raw), &resp));
     buf_deinit(&raw);
     ctl_flush(c);
     return rc;
@@ -347,21 +348,21 @@ static int print_leader(struct ctl *c, const struct wire_header *header, const s
 
 static int observer_lost(struct ctl *c)
 {
-    return ctl_fail(&c->fail, CTL_RC_ERROR, "elect: observer lost");
+    return cli_fail(&c->fail, CLI_RC_ERROR, "elect: observer lost");
 }
 
 /* The next answer of the one watch, or NULL with *rc set, or NULL and 0 for a signal. */
-static struct client_watch_answer *next_answer(struct place *p, int *rc)
+static struct client_watch_response *next_response(struct contender *p, int *rc)
 {
-    struct client_watch_answer *a;
-    while ((a = client_watcher_take(p->run.watcher)) == NULL) {
+    struct client_watch_response *a;
+    while ((a = client_watcher_pop(p->run.watcher)) == NULL) {
         if (p->run.is_interrupted) {
             return NULL;
         }
-        ctl_run_turn(&p->run);
+        ctl_runtime_wait(&p->run);
     }
     if (a->is_end) {
-        client_watch_answer_free(a);
+        client_watch_response_free(a);
         *rc = observer_lost(p->run.c);
         return NULL;
     }
@@ -369,19 +370,19 @@ static struct client_watch_answer *next_answer(struct place *p, int *rc)
 }
 
 /* Waits for the first key under the prefix; its pair goes out.  *out_revision: the pair's. */
-static int wait_for_leader(struct place *p, int64_t revision, struct buf *key,
+static int wait_for_leader(struct contender *p, int64_t revision, struct buf *key,
                            int64_t *out_revision)
 {
     struct slice prefix = slice_cstr(p->prefix);
-    struct client_watch *watch = ctl_run_watch(
+    struct client_watch *watch = ctl_runtime_watch(
         &p->run,
         &(struct client_watch_options){.key = prefix,
                                        .range_end = ctl_prefix_end(&p->run.c->cli->arena, prefix),
                                        .revision = revision});
-    struct client_watch_answer *a = NULL;
+    struct client_watch_response *a = NULL;
     int rc = 0;
     *out_revision = 0;
-    while (*out_revision == 0 && rc == 0 && (a = next_answer(p, &rc)) != NULL) {
+    while (*out_revision == 0 && rc == 0 && (a = next_response(p, &rc)) != NULL) {
         for (size_t i = 0; i < a->resp.event_count && *out_revision == 0; i++) {
             const struct wire_event *e = &a->resp.events[i];
             if (e->type == WIRE_EVENT_PUT) {
@@ -391,7 +392,7 @@ static int wait_for_leader(struct place *p, int64_t revision, struct buf *key,
                 rc = print_leader(p->run.c, &header, &e->kv);
             }
         }
-        client_watch_answer_free(a);
+        client_watch_response_free(a);
     }
     if (rc == 0) {
         client_watch_stop(watch);
@@ -400,20 +401,20 @@ static int wait_for_leader(struct place *p, int64_t revision, struct buf *key,
 }
 
 /* Prints every change of the leader's key until it goes. */
-static int follow_leader(struct place *p, struct slice key, int64_t revision)
+static int follow_leader(struct contender *p, struct slice key, int64_t revision)
 {
-    struct client_watch *watch = ctl_run_watch(
+    struct client_watch *watch = ctl_runtime_watch(
         &p->run, &(struct client_watch_options){.key = key, .revision = revision + 1});
-    struct client_watch_answer *a;
-    bool is_gone = false;
+    struct client_watch_response *a;
+    bool is_deleted = false;
     int rc = 0;
-    while (!is_gone && rc == 0 && (a = next_answer(p, &rc)) != NULL) {
-        for (size_t i = 0; i < a->resp.event_count && rc == 0 && !is_gone; i++) {
+    while (!is_deleted && rc == 0 && (a = next_response(p, &rc)) != NULL) {
+        for (size_t i = 0; i < a->resp.event_count && rc == 0 && !is_deleted; i++) {
             const struct wire_event *e = &a->resp.events[i];
-            is_gone = e->type == WIRE_EVENT_DELETE;
-            rc = is_gone ? 0 : print_leader(p->run.c, &a->resp.header, &e->kv);
+            is_deleted = e->type == WIRE_EVENT_DELETE;
+            rc = is_deleted ? 0 : print_leader(p->run.c, &a->resp.header, &e->kv);
         }
-        client_watch_answer_free(a);
+        client_watch_response_free(a);
     }
     if (rc == 0) {
         client_watch_stop(watch);
@@ -421,7 +422,7 @@ static int follow_leader(struct place *p, struct slice key, int64_t revision)
     return rc;
 }
 
-static int observe(struct place *p)
+static int observe(struct contender *p)
 {
     int rc = 0;
     while (rc == 0 && !p->run.is_interrupted) {
@@ -430,7 +431,7 @@ static int observe(struct place *p)
         struct wire_range_resp resp = {0};
         struct wire_range_req req = oldest_of(p);
         int64_t revision = 0;
-        rc = ctl_run_range(&p->run, &req, &p->run.c->cli->arena, &raw, &resp) != 0
+        rc = ctl_runtime_range(&p->run, &req, &p->run.c->cli->arena, &raw, &resp) != 0
                  ? observer_lost(p->run.c)
                  : 0;
         if (rc == 0 && resp.kv_count == 0) {
@@ -453,14 +454,14 @@ static int elect_args(struct cli_ctx *ctx, struct ctl *c)
 {
     bool is_observer = cli_bool(ctx, "listen");
     if (ctx->arg_count != 1 && ctx->arg_count != 2) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "elect takes one election name argument and an optional proposal argument");
     }
     if (ctx->arg_count == 1 && !is_observer) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "no proposal argument but -l not set");
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "no proposal argument but -l not set");
     }
     if (ctx->arg_count == 2 && is_observer) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "proposal given but -l is set");
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "proposal given but -l is set");
     }
     return 0;
 }
@@ -469,7 +470,7 @@ int ctl_run_elect(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct client *client;
-    struct place p = {0};
+    struct contender p = {0};
     bool is_candidate = ctx->arg_count == 2;
     int rc = ctx->arg_count == 1 || ctx->arg_count == 2 ? 0 : elect_args(ctx, c);
     rc = rc != 0 ? rc : ctl_connect(c, &client);
@@ -481,10 +482,10 @@ int ctl_run_elect(struct cli_ctx *ctx)
         client_destroy(client);
         return rc;
     }
-    rc = place_open(&p, c, client, CLIENT_SESSION_TTL_DEFAULT_S);
+    rc = contender_open(&p, c, client, CLIENT_SESSION_TTL_DEFAULT_S);
     if (rc == 0) {
         rc = is_candidate ? campaign(&p, ctl_cstr(c, ctx->args[1])) : observe(&p);
     }
-    place_close(&p);
+    contender_close(&p);
     return rc;
 }

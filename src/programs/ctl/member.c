@@ -6,45 +6,45 @@
 
 #include "ctl/call.h"
 #include "ctl/kv_req.h"
-#include "ctl/state.h"
+#include "ctl/member_query.h"
 #include "cli/print_text.h"
 #include "base/url.h"
 
-int ctl_member_urls(struct ctl *c, char ***out, size_t *out_count)
+int ctl_parse_peer_urls(struct ctl *c, char ***out, size_t *out_count)
 {
     struct slice text = cli_text(c->cli, "peer-urls");
     if (text.len == 0) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "member peer urls not provided");
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "member peer urls not provided");
     }
-    struct strs list = {0};
-    strs_split(&list, ctl_cstr(c, text), ',');
+    struct strv list = {0};
+    strv_split(&list, ctl_cstr(c, text), ',');
     *out = arena_alloc(&c->cli->arena, list.count * sizeof(**out));
     *out_count = list.count;
     for (size_t i = 0; i < list.count; i++) {
         (*out)[i] = ctl_cstr(c, slice_cstr(list.items[i]));
     }
-    strs_deinit(&list);
+    strv_deinit(&list);
     return 0;
 }
 
 /* The reference's client checks the URLs itself, once it is connected. */
 static int check_urls(struct ctl *c, char *const *urls, size_t count)
 {
-    struct strs given = {0};
-    struct strs checked = {0};
-    struct buf why = BUF_INIT;
+    struct strv given = {0};
+    struct strv checked = {0};
+    struct buf error = BUF_INIT;
     for (size_t i = 0; i < count; i++) {
-        strs_add(&given, slice_cstr(urls[i]));
+        strv_add(&given, slice_cstr(urls[i]));
     }
-    int err = urls_check(&given, &checked, &why);
-    int rc = err == 0 ? 0 : ctl_fail(&c->fail, CTL_RC_ERROR, "%s", buf_cstr(&why));
+    int err = urls_check(&given, &checked, &error);
+    int rc = err == 0 ? 0 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&error));
     if (err != 0 && !c->is_etcd_name) {
         buf_append_cstr(&c->advice,
                         "  The address of a peer is written as https://10.0.0.2:2380\n");
     }
-    strs_deinit(&given);
-    strs_deinit(&checked);
-    buf_deinit(&why);
+    strv_deinit(&given);
+    strv_deinit(&checked);
+    buf_deinit(&error);
     return rc;
 }
 
@@ -55,8 +55,8 @@ static int fill_list(struct ctl *c, struct ctl_exchange *x)
     Etcdserverpb__MemberListRequest *req = x->req;
     bool is_serializable;
     /* The reference names the default of `get` in this message, whatever was given. */
-    int rc = ctl_is_serializable(cli_text(c->cli, "consistency"), SLICE_LIT("l"), &is_serializable,
-                                 &c->fail);
+    int rc = ctl_parse_consistency(cli_text(c->cli, "consistency"), SLICE_LIT("l"),
+                                   &is_serializable, &c->fail);
     req->linearizable = rc == 0 && !is_serializable;
     return rc;
 }
@@ -65,7 +65,7 @@ CTL_SHOW(member_list)
 
 const struct ctl_call ctl_member_list = {
     CTL_METHOD("Cluster", "MemberList", member_list),
-    .flags = CTL_READ,
+    .flags = CTL_RETRYABLE,
     .fill = fill_list,
     .show = show_member_list,
 };
@@ -76,12 +76,12 @@ static int add_args(struct ctl *c)
 {
     const struct cli_ctx *cli = c->cli;
     if (cli->arg_count == 0) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "member name not provided");
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "member name not provided");
     }
     if (cli->arg_count == 1) {
         return 0;
     }
-    (void)ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "too many arguments");
+    (void)cli_fail(&c->fail, CLI_RC_BAD_ARGS, "too many arguments");
     for (size_t i = 0; i < cli->arg_count; i++) {
         struct slice s = cli->args[i];
         if (s.len >= 4 && strncasecmp((const char *)s.data, "http", 4) == 0) {
@@ -89,14 +89,14 @@ static int add_args(struct ctl *c)
             buf_append_slice(&c->fail.text, s);
         }
     }
-    return CTL_RC_BAD_ARGS;
+    return CLI_RC_BAD_ARGS;
 }
 
 static int fill_add(struct ctl *c, struct ctl_exchange *x)
 {
     Etcdserverpb__MemberAddRequest *req = x->req;
     int rc = add_args(c);
-    rc = rc != 0 ? rc : ctl_member_urls(c, &req->peerurls, &req->n_peerurls);
+    rc = rc != 0 ? rc : ctl_parse_peer_urls(c, &req->peerurls, &req->n_peerurls);
     rc = rc != 0 ? rc : ctl_call_connect(c, x);
     rc = rc != 0 ? rc : check_urls(c, req->peerurls, req->n_peerurls);
     req->islearner = cli_bool(c->cli, "learner");
@@ -104,7 +104,7 @@ static int fill_add(struct ctl *c, struct ctl_exchange *x)
 }
 
 /* A second member that is not started takes away the first one's majority: nobody expects that. */
-static void say_start(struct ctl *c, const Etcdserverpb__MemberAddResponse *reply)
+static void print_start_hint(struct ctl *c, const Etcdserverpb__MemberAddResponse *reply)
 {
     size_t voters = 0, started = 0;
     for (size_t i = 0; i < reply->n_members; i++) {
@@ -121,10 +121,10 @@ static void say_start(struct ctl *c, const Etcdserverpb__MemberAddResponse *repl
 
 static int show_add(struct ctl *c, struct ctl_exchange *x)
 {
-    int rc = ctl_printed(c, print_member_add(&c->printer, buf_slice(&x->raw), x->reply,
-                                             c->cli->args[0], cli_text(c->cli, "peer-urls")));
-    if (rc == 0 && c->printer.has_free_hand) {
-        say_start(c, x->reply);
+    int rc = ctl_print_status(c, print_member_add(&c->printer, buf_slice(&x->raw), x->reply,
+                                                  c->cli->args[0], cli_text(c->cli, "peer-urls")));
+    if (rc == 0 && c->printer.is_default_format) {
+        print_start_hint(c, x->reply);
     }
     return rc;
 }
@@ -144,7 +144,7 @@ _Static_assert(offsetof(by_id, id) == offsetof(Etcdserverpb__MemberUpdateRequest
                "the three requests begin alike");
 
 #define CHANGE(name, type)                                                                         \
-    CTL_METHOD("Cluster", name, type), .arg_count = 1, .arg_text = "member ID is not provided",    \
+    CTL_METHOD("Cluster", name, type), .arg_count = 1, .arg_error = "member ID is not provided",   \
                                        .show = show_change
 
 static int fill_id(struct ctl *c, struct ctl_exchange *x)
@@ -154,9 +154,9 @@ static int fill_id(struct ctl *c, struct ctl_exchange *x)
     int rc = 0;
     if (text_parse_u64(c->cli->args[0], 16, &req->id, &reason) != 0) {
         rc = c->is_etcd_name
-                 ? ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+                 ? cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                             "bad member ID arg (%s), expecting ID in Hex", buf_cstr(&reason))
-                 : ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+                 : cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                             "no member is called \"%s\" (one that was never started has no name "
                             "yet): `member list` shows names and ids",
                             ctl_cstr(c, c->cli->args[0]));
@@ -171,7 +171,7 @@ static int fill_member(struct ctl *c, struct ctl_exchange *x)
     by_id *req = x->req;
     int rc = c->is_etcd_name ? 0 : ctl_call_connect(c, x);
     if (rc == 0 && !c->is_etcd_name) {
-        rc = ctl_member_named(c, x->client, c->cli->args[0], &req->id);
+        rc = ctl_resolve_member(c, x->client, c->cli->args[0], &req->id);
     }
     /* An id that nobody has is for the server to judge. */
     return rc != 0 || req->id != 0 ? rc : fill_id(c, x);
@@ -180,7 +180,7 @@ static int fill_member(struct ctl *c, struct ctl_exchange *x)
 static int show_change(struct ctl *c, struct ctl_exchange *x)
 {
     const by_id *req = x->req;
-    return ctl_printed(
+    return ctl_print_status(
         c, print_member_change(&c->printer, buf_slice(&x->raw), req->id, x->call->text, x->reply));
 }
 
@@ -194,7 +194,7 @@ const struct ctl_call ctl_member_remove = {
 static int fill_promote(struct ctl *c, struct ctl_exchange *x)
 {
     int rc = fill_member(c, x);
-    c->passing_err = c->is_etcd_name ? 0 : ERR_RPC_LEARNER_NOT_READY;
+    c->transient_err = c->is_etcd_name ? 0 : ERR_RPC_LEARNER_NOT_READY;
     return rc;
 }
 
@@ -208,8 +208,8 @@ static int fill_update(struct ctl *c, struct ctl_exchange *x)
 {
     Etcdserverpb__MemberUpdateRequest *req = x->req;
     int rc = fill_member(c, x);
-    rc = rc != 0 ? rc : ctl_member_urls(c, &req->peerurls, &req->n_peerurls);
-    rc = rc != 0 ? rc : ctl_settings(c);
+    rc = rc != 0 ? rc : ctl_parse_peer_urls(c, &req->peerurls, &req->n_peerurls);
+    rc = rc != 0 ? rc : ctl_load_settings(c);
     return rc != 0 ? rc : check_urls(c, req->peerurls, req->n_peerurls);
 }
 

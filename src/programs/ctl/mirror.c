@@ -5,12 +5,12 @@
 #include <inttypes.h>
 
 #include "ctl/kv_req.h"
-#include "ctl/pages.h"
+#include "ctl/range_pager.h"
 
 enum { PAGE_KEYS = 1000, REPORT_MS = 30000 };
 
 struct mirror {
-    struct ctl_run run; /* of the source */
+    struct ctl_runtime run; /* of the source */
     struct client *dest;
     struct env_timer report;
     struct slice prefix;
@@ -33,7 +33,7 @@ static void on_report(struct env_timer *t)
 }
 
 /* The key with the destination's prefix instead of the source's. */
-static struct slice renamed(struct mirror *m, struct slice key)
+static struct slice dest_key(struct mirror *m, struct slice key)
 {
     size_t cut = m->prefix.len <= key.len ? m->prefix.len : 0;
     struct slice rest = slice_skip(key, cut);
@@ -54,23 +54,23 @@ static struct slice renamed(struct mirror *m, struct slice key)
 static int copy_base(struct mirror *m)
 {
     struct ctl *c = m->run.c;
-    struct ctl_pages pages;
+    struct ctl_range_pager pages;
     const struct wire_kv *kv;
     struct buf body = BUF_INIT;
     struct buf reply = BUF_INIT;
-    ctl_pages_init(&pages, &m->run, m->prefix, PAGE_KEYS);
-    int rc = ctl_pages_next(&pages, &kv);
+    ctl_range_pager_init(&pages, &m->run, m->prefix, PAGE_KEYS);
+    int rc = ctl_range_pager_next(&pages, &kv);
     while (rc == 0 && kv != NULL) {
         arena_reset(&m->arena);
-        struct wire_put_req put = {.key = renamed(m, kv->key), .value = kv->value};
+        struct wire_put_req put = {.key = dest_key(m, kv->key), .value = kv->value};
         buf_clear(&body);
         wire_put_req_encode(&body, &put);
-        rc = ctl_ask(c, m->dest, "/etcdserverpb.KV/Put", CTL_NO_TIMEOUT, buf_slice(&body), &reply);
+        rc = ctl_rpc(c, m->dest, "/etcdserverpb.KV/Put", CTL_NO_TIMEOUT, buf_slice(&body), &reply);
         m->total += rc == 0 ? 1 : 0;
-        rc = rc != 0 ? rc : ctl_pages_next(&pages, &kv);
+        rc = rc != 0 ? rc : ctl_range_pager_next(&pages, &kv);
     }
     m->revision = pages.revision;
-    ctl_pages_deinit(&pages);
+    ctl_range_pager_deinit(&pages);
     buf_deinit(&body);
     buf_deinit(&reply);
     return rc;
@@ -87,7 +87,7 @@ static int flush_ops(struct mirror *m)
     int rc = 0;
     if (m->op_count > 0) {
         wire_txn_req_encode(&body, &txn);
-        rc = ctl_ask(c, m->dest, "/etcdserverpb.KV/Txn", CTL_NO_TIMEOUT, buf_slice(&body), &reply);
+        rc = ctl_rpc(c, m->dest, "/etcdserverpb.KV/Txn", CTL_NO_TIMEOUT, buf_slice(&body), &reply);
     }
     m->op_count = 0;
     buf_deinit(&body);
@@ -97,7 +97,7 @@ static int flush_ops(struct mirror *m)
 
 static void add_op(struct mirror *m, const struct wire_event *e)
 {
-    struct slice key = renamed(m, e->kv.key);
+    struct slice key = dest_key(m, e->kv.key);
     m->ops[m->op_count++] =
         e->type == WIRE_EVENT_DELETE
             ? (struct wire_op){.kind = WIRE_OP_DELETE, .del = {.key = key}}
@@ -110,9 +110,9 @@ static int copy_events(struct mirror *m, const struct wire_watch_resp *r)
 {
     int64_t last = 0;
     int rc = 0;
-    size_t most = r->event_count < m->ops_max ? r->event_count : m->ops_max;
+    size_t ops_cap = r->event_count < m->ops_max ? r->event_count : m->ops_max;
     arena_reset(&m->arena);
-    m->ops = arena_alloc(&m->arena, (most + 1) * sizeof(*m->ops));
+    m->ops = arena_alloc(&m->arena, (ops_cap + 1) * sizeof(*m->ops));
     for (size_t i = 0; i < r->event_count && rc == 0; i++) {
         int64_t revision = r->events[i].kv.mod_revision;
         if ((last != 0 && revision > last) || m->op_count == m->ops_max) {
@@ -131,23 +131,23 @@ static int copy_changes(struct mirror *m)
     struct ctl *c = m->run.c;
     struct slice zero = slice_make("", 1);
     bool has_prefix = m->prefix.len > 0;
-    (void)ctl_run_watch(
+    (void)ctl_runtime_watch(
         &m->run, &(struct client_watch_options){
                      .key = has_prefix ? m->prefix : zero,
                      .range_end = has_prefix ? ctl_prefix_end(&c->cli->arena, m->prefix) : zero,
                      .revision = m->revision + 1});
     int rc = 0;
-    bool is_over = false;
-    while (rc == 0 && !is_over) {
-        struct client_watch_answer *a = client_watcher_take(m->run.watcher);
+    bool is_done = false;
+    while (rc == 0 && !is_done) {
+        struct client_watch_response *a = client_watcher_pop(m->run.watcher);
         if (a == NULL) {
-            ctl_run_turn(&m->run);
+            ctl_runtime_wait(&m->run);
             continue;
         }
-        is_over = a->is_end;
-        rc = is_over ? ctl_fail(&c->fail, CTL_RC_ERROR, "%s", buf_cstr(&a->error))
+        is_done = a->is_end;
+        rc = is_done ? cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&a->error))
                      : copy_events(m, &a->resp);
-        client_watch_answer_free(a);
+        client_watch_response_free(a);
     }
     return rc;
 }
@@ -181,8 +181,8 @@ static int mirror(struct mirror *m)
     bool has_none = cli_bool(c->cli, "no-dest-prefix");
     uint64_t ops_max = (uint64_t)cli_number(c->cli, "max-txn-ops");
     if (has_none && has_dest) {
-        return ctl_fail(
-            &c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(
+            &c->fail, CLI_RC_BAD_ARGS,
             "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
     }
     m->prefix = cli_text(c->cli, "prefix");
@@ -207,8 +207,8 @@ int ctl_run_make_mirror(struct cli_ctx *ctx)
     struct ctl *c = ctl_of(ctx);
     struct client *client;
     struct mirror m = {0};
-    int rc = ctl_need_args(c, 1, "make-mirror takes one destination argument");
-    rc = rc != 0 ? rc : ctl_settings(c);
+    int rc = ctl_require_args(c, 1, "make-mirror takes one destination argument");
+    rc = rc != 0 ? rc : ctl_load_settings(c);
     rc = rc != 0 ? rc : connect_dest(c, &m.dest);
     if (rc != 0) {
         return rc;
@@ -218,12 +218,12 @@ int ctl_run_make_mirror(struct cli_ctx *ctx)
         client_destroy(m.dest);
         return rc;
     }
-    ctl_run_init(&m.run, c, client);
+    ctl_runtime_init(&m.run, c, client);
     arena_init(&m.arena, 0);
     rc = mirror(&m);
     arena_deinit(&m.arena);
     ctl_flush(c);
-    ctl_run_deinit(&m.run);
+    ctl_runtime_deinit(&m.run);
     client_destroy(client);
     client_destroy(m.dest);
     return rc;

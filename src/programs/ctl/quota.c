@@ -8,9 +8,9 @@
  */
 #include <inttypes.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/json.h"
-#include "ctl/state.h"
+#include "ctl/member_query.h"
 #include "cli/size.h"
 
 #define SPACE "/cairnpb.Space/"
@@ -20,12 +20,12 @@ struct space {
     uint64_t used;
     uint64_t file;
     uint64_t full_in_ms; /* 0: never, as it goes now */
-    bool is_forgotten;   /* by the next start */
+    bool is_volatile;    /* by the next start */
     bool is_full;        /* nothing may grow */
-    bool is_silent;      /* the rest is not known */
+    bool is_unreachable; /* the rest is not known */
 };
 
-static int space_read(struct ctl *c, struct slice msg, struct space *out)
+static int space_decode(struct ctl *c, struct slice msg, struct space *out)
 {
     struct wire_scan s;
     uint64_t n[7] = {0};
@@ -39,7 +39,8 @@ static int space_read(struct ctl *c, struct slice msg, struct space *out)
 }
 
 /* set 0: only asked. */
-static int ask(struct ctl *c, const Etcdserverpb__Member *m, int64_t set, struct space *out)
+static int call_member(struct ctl *c, const Etcdserverpb__Member *m, int64_t new_quota,
+                       struct space *out)
 {
     struct buf body = BUF_INIT, reply = BUF_INIT;
     struct client *client;
@@ -47,13 +48,13 @@ static int ask(struct ctl *c, const Etcdserverpb__Member *m, int64_t set, struct
     if (rc != 0) {
         return rc;
     }
-    wire_append_u64(&body, 1, (uint64_t)set);
-    rc = ctl_ask(c, client, set == 0 ? SPACE "Status" : SPACE "SetQuota", CTL_READ,
+    wire_append_u64(&body, 1, (uint64_t)new_quota);
+    rc = ctl_rpc(c, client, new_quota == 0 ? SPACE "Status" : SPACE "SetQuota", CTL_RETRYABLE,
                  buf_slice(&body), &reply);
     if (rc != 0 && c->error.code == GRPC_UNIMPLEMENTED) {
         rc = ctl_fail_member(c, m, "runs an etcd: its quota is the flag it was started with");
     }
-    rc = rc != 0 ? rc : space_read(c, buf_slice(&reply), out);
+    rc = rc != 0 ? rc : space_decode(c, buf_slice(&reply), out);
     client_destroy(client);
     buf_deinit(&body);
     buf_deinit(&reply);
@@ -63,16 +64,16 @@ static int ask(struct ctl *c, const Etcdserverpb__Member *m, int64_t set, struct
 static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct space *s)
 {
     buf_printf(&c->out, "%s: ", m->name);
-    if (s->is_silent) {
+    if (s->is_unreachable) {
         buf_append_cstr(&c->out, "does not answer, and keeps the quota that it has\n");
         return;
     }
-    gotext_size(&c->out, s->used);
+    gocompat_size(&c->out, s->used);
     if (s->quota <= 0) {
         buf_append_cstr(&c->out, " used, no quota");
     } else {
         buf_append_cstr(&c->out, " of ");
-        gotext_size(&c->out, (uint64_t)s->quota);
+        gocompat_size(&c->out, (uint64_t)s->quota);
         buf_printf(&c->out, " used, %.0f %%", 100.0 * (double)s->used / (double)s->quota);
     }
     if (s->is_full) {
@@ -81,10 +82,9 @@ static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct spac
         buf_printf(&c->out, ", at the last hour's rate full within %" PRIu64 " h",
                    s->full_in_ms / 3600000 + 1);
     }
-    buf_append_cstr(&c->out,
-                    s->is_forgotten
-                        ? "; it could not be written down: a restart brings the old quota\n"
-                        : "\n");
+    buf_append_cstr(
+        &c->out,
+        s->is_volatile ? "; it could not be written down: a restart brings the old quota\n" : "\n");
 }
 
 /* A line for each member, so that those before a failure are told, too. */
@@ -93,7 +93,7 @@ static void show_json(struct ctl *c, const Etcdserverpb__Member *m, const struct
     struct buf *out = &c->out;
     buf_append_cstr(out, "{\"name\":");
     json_put_go_string(out, slice_cstr(m->name));
-    if (s->is_silent) {
+    if (s->is_unreachable) {
         buf_append_cstr(out, ",\"silent\":true}\n");
         return;
     }
@@ -105,36 +105,38 @@ static void show_json(struct ctl *c, const Etcdserverpb__Member *m, const struct
         buf_printf(out, ",\"full_in_ms\":%" PRIu64, s->full_in_ms);
     }
     buf_printf(out, ",\"full\":%s,\"kept\":%s}\n", s->is_full ? "true" : "false",
-               s->is_forgotten ? "false" : "true");
+               s->is_volatile ? "false" : "true");
 }
 
 /* Below what is used everything would be refused at once. */
-static int check(struct ctl *c, const Etcdserverpb__Member *m, int64_t set, const struct space *s)
+static int check_new_quota(struct ctl *c, const Etcdserverpb__Member *m, int64_t new_quota,
+                           const struct space *s)
 {
-    if (set == 0 || (uint64_t)set > s->used) {
+    if (new_quota == 0 || (uint64_t)new_quota > s->used) {
         return 0;
     }
     struct buf what = BUF_INIT;
     buf_append_cstr(&what, "uses ");
-    gotext_size(&what, s->used);
+    gocompat_size(&what, s->used);
     buf_append_cstr(&what, " already: a smaller quota would refuse all writes");
     int rc = ctl_fail_member(c, m, buf_cstr(&what));
     buf_deinit(&what);
     return rc;
 }
 
-static int look(struct ctl *c, const Etcdserverpb__Member *m, bool may_be_silent, struct space *out)
+static int fetch_space(struct ctl *c, const Etcdserverpb__Member *m, bool may_be_unreachable,
+                       struct space *out)
 {
     if (m->n_clienturls > 0) { /* else it was never started */
-        int rc = ask(c, m, 0, out);
+        int rc = call_member(c, m, 0, out);
         if (rc == 0 ||
             (c->error.code != GRPC_UNAVAILABLE && c->error.code != GRPC_DEADLINE_EXCEEDED)) {
             return rc;
         }
     }
-    *out = (struct space){.is_silent = true};
+    *out = (struct space){.is_unreachable = true};
     buf_clear(&c->advice);
-    if (may_be_silent) {
+    if (may_be_unreachable) {
         c->fail.rc = 0;
         return 0;
     }
@@ -148,23 +150,27 @@ int ctl_run_quota(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     Etcdserverpb__MemberListResponse list;
-    int64_t set = 0;
-    int rc = ctl_need_args(c, 0, "quota command accepts no arguments: --set changes it");
-    if (rc == 0 && cli_is_changed(ctx, "set") && size_parse(cli_text(ctx, "set"), &set) != 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--set takes a size like 16GiB, not \"%s\"",
+    int64_t new_quota = 0;
+    int rc = ctl_require_args(c, 0, "quota command accepts no arguments: --set changes it");
+    if (rc == 0 && cli_is_changed(ctx, "set") &&
+        size_parse(cli_text(ctx, "set"), &new_quota) != 0) {
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--set takes a size like 16GiB, not \"%s\"",
                       ctl_cstr(c, cli_text(ctx, "set")));
     }
-    rc = rc != 0 ? rc : ctl_members(c, &list);
+    rc = rc != 0 ? rc : ctl_fetch_started_members(c, &list);
     if (rc != 0) {
         return rc;
     }
     struct space *all = arena_zalloc(&c->cli->arena, (list.n_members + 1) * sizeof(*all));
     for (size_t i = 0; rc == 0 && i < list.n_members; i++) {
-        rc = look(c, list.members[i], set == 0 || cli_bool(ctx, "running-only"), &all[i]);
-        rc = rc != 0 ? rc : check(c, list.members[i], set, &all[i]);
+        rc = fetch_space(c, list.members[i], new_quota == 0 || cli_bool(ctx, "running-only"),
+                         &all[i]);
+        rc = rc != 0 ? rc : check_new_quota(c, list.members[i], new_quota, &all[i]);
     }
     for (size_t i = 0; rc == 0 && i < list.n_members; i++) {
-        rc = set == 0 || all[i].is_silent ? 0 : ask(c, list.members[i], set, &all[i]);
+        rc = new_quota == 0 || all[i].is_unreachable
+                 ? 0
+                 : call_member(c, list.members[i], new_quota, &all[i]);
         if (rc == 0) {
             (c->printer.format == PRINT_JSON ? show_json : show)(c, list.members[i], &all[i]);
         }

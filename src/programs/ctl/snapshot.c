@@ -9,10 +9,10 @@
  */
 #include <inttypes.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "bolt/bolt.h"
-#include "ctl/pick.h"
+#include "ctl/endpoint_select.h"
 #include "utl/utl.h"
 #include "os/os.h"
 
@@ -35,7 +35,7 @@ struct save {
 
 static int fail_io(struct ctl *c, const char *what)
 {
-    return ctl_fail(&c->fail, CTL_RC_INTERRUPTED, "%s: %s", what, os_last_text_go());
+    return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "%s: %s", what, os_last_error_text_go());
 }
 
 /* Only for people who watch a terminal, and only under our own names. */
@@ -49,9 +49,9 @@ static void show_progress(struct save *s, uint64_t remaining)
     struct buf line = BUF_INIT;
     s->shown_ms = now;
     buf_append_cstr(&line, "\r\033[K");
-    gotext_size(&line, s->size);
+    gocompat_size(&line, s->size);
     buf_append_cstr(&line, " of ");
-    gotext_size(&line, s->size + remaining);
+    gocompat_size(&line, s->size + remaining);
     (void)!os_write(OS_STDERR, buf_slice(&line));
     buf_deinit(&line);
 }
@@ -100,10 +100,10 @@ static int fail_fetch(struct ctl *c, bool has_begun)
 {
     struct client_error *e = &c->error;
     if (has_begun || e->is_deadline || e->code == GRPC_DEADLINE_EXCEEDED) {
-        return ctl_fail(&c->fail, CTL_RC_INTERRUPTED, "%s%s",
+        return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "%s%s",
                         has_begun ? "could not write snapshot: " : "", buf_cstr(&e->text));
     }
-    return ctl_fail(&c->fail, CTL_RC_INTERRUPTED, "rpc error: code = %s desc = %s",
+    return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "rpc error: code = %s desc = %s",
                     client_code_name(e->code), buf_cstr(&e->desc));
 }
 
@@ -117,7 +117,7 @@ static int fetch(struct save *s, struct client *client)
         .no_wait = s->has_others,
         .timeout_ms = cli_is_changed(c->cli, "command-timeout") ? ctl_timeout_ms(c) : 0};
     log_info("opened snapshot stream; downloading");
-    int err = client_ask_stream(client, &c->runner, &req, on_chunk, s, &c->error);
+    int err = client_sync_stream(client, &c->runner, &req, on_chunk, s, &c->error);
     end_progress(s);
     if (err == 0) {
         log_info("completed snapshot read; closing");
@@ -126,34 +126,35 @@ static int fetch(struct save *s, struct client *client)
     if (c->error.code != GRPC_OK) {
         s->is_final = c->error.is_deadline;
         if (c->error.code == GRPC_FAILED_PRECONDITION || c->error.code == GRPC_PERMISSION_DENIED) {
-            ctl_trouble(c, client, req.method); /* advice for a caller without the role root */
+            ctl_explain_error(c, client,
+                              req.method); /* advice for a caller without the role root */
         }
         return fail_fetch(c, s->has_begun);
     }
     s->is_final = true;
-    return ctl_fail(&c->fail, CTL_RC_INTERRUPTED, "could not write snapshot: write %s: %s", s->part,
+    return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "could not write snapshot: write %s: %s", s->part,
                     err == ERR_MALFORMED || err == ERR_TRUNCATED ? err_text(err)
-                                                                 : os_last_text_go());
+                                                                 : os_last_error_text_go());
 }
 
 /* The checksum is of what the member has read, who may not know yet what its disk has lost. */
-static int check_pages(struct save *s)
+static int verify_pages(struct save *s)
 {
-    char why[BOLT_ERROR_TEXT_BYTES] = "";
+    char error[BOLT_ERROR_TEXT_BYTES] = "";
     struct bolt_tx *tx;
-    int err = bolt_look_begin(s->c->env->disk, s->part, why, &tx);
+    int err = bolt_open_readonly(s->c->env->disk, s->part, error, &tx);
     if (err == 0) {
         err = bolt_scrub_all(tx);
-        bolt_tx_error(tx, why, sizeof(why));
-        bolt_look_end(tx);
+        bolt_tx_error(tx, error, sizeof(error));
+        bolt_close_readonly(tx);
     }
     if (err != ERR_CORRUPT) {
         return 0; /* what keeps us from looking says nothing against it */
     }
     buf_append_cstr(&s->c->advice, "  Take it from another member, and look at this one's disk.\n");
-    return ctl_fail(&s->c->fail, CTL_RC_INTERRUPTED,
+    return cli_fail(&s->c->fail, CLI_RC_INTERRUPTED,
                     "the database of %s is damaged, and this snapshot could not be restored: %s",
-                    s->endpoint, why);
+                    s->endpoint, error);
 }
 
 /* Durable, closed, renamed. */
@@ -162,11 +163,11 @@ static int finish(struct save *s)
     struct ctl *c = s->c;
     struct env_disk *disk = c->env->disk;
     if (s->size % SECTOR_BYTES != SHA_BYTES) {
-        return ctl_fail(&c->fail, CTL_RC_INTERRUPTED,
+        return cli_fail(&c->fail, CLI_RC_INTERRUPTED,
                         "sha256 checksum not found [bytes: %" PRIu64 "]", s->size);
     }
-    if (!c->is_etcd_name && check_pages(s) != 0) {
-        return CTL_RC_INTERRUPTED;
+    if (!c->is_etcd_name && verify_pages(s) != 0) {
+        return CLI_RC_INTERRUPTED;
     }
     s->is_final = true; /* whatever fails from here on */
     if (s->file->ops->sync(s->file) != 0) {
@@ -175,18 +176,18 @@ static int finish(struct save *s)
     s->file->ops->close(s->file);
     s->file = NULL;
     struct buf size = BUF_INIT;
-    gotext_size(&size, s->size);
+    gocompat_size(&size, s->size);
     log_info("fetched snapshot", LOG_STR("endpoint", s->endpoint), LOG_STR("size", buf_cstr(&size)),
              LOG_NS("took", (env_mono_ms(c->env) - s->start_ms) * 1000000),
              LOG_STR("etcd-version", s->version));
     buf_deinit(&size);
     if (disk->ops->rename(disk, s->part, s->path) != 0) {
-        const char *why = os_last_text_go();
+        const char *error = os_last_error_text_go();
         struct env_stat st;
         bool is_dir = disk->ops->stat(disk, s->path, &st) == 0 && st.is_dir;
-        return ctl_fail(&c->fail, CTL_RC_INTERRUPTED,
+        return cli_fail(&c->fail, CLI_RC_INTERRUPTED,
                         "could not rename %s to %s (rename %s %s: %s)", s->part, s->path, s->part,
-                        s->path, is_dir ? "file exists" : why);
+                        s->path, is_dir ? "file exists" : error);
     }
     if (env_sync_parent_of_copy(disk, s->path) != 0) {
         return fail_io(c, "could not fsync directory");
@@ -199,16 +200,16 @@ static int save_to(struct save *s, struct client *client)
 {
     struct ctl *c = s->c;
     struct env_disk *disk = c->env->disk;
-    int err = disk->ops->open(disk, s->part,
-                              ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_GENTLE,
-                              0600, &s->file);
+    int err = disk->ops->open(
+        disk, s->part, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND,
+        0600, &s->file);
     s->size = s->shown_ms = 0;
     s->has_begun = false;
     s->version[0] = '\0';
     if (err != 0) {
         s->is_final = true;
-        return ctl_fail(&c->fail, CTL_RC_INTERRUPTED, "could not open %s (open %s: %s)", s->part,
-                        s->part, os_last_text_go());
+        return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "could not open %s (open %s: %s)", s->part,
+                        s->part, os_last_error_text_go());
     }
     log_info("created temporary db file", LOG_STR("path", s->part));
     s->start_ms = env_mono_ms(c->env);
@@ -228,14 +229,14 @@ static int save_to(struct save *s, struct client *client)
 static int save_from_any(struct save *s)
 {
     struct ctl *c = s->c;
-    struct ctl_pick pick;
-    int rc = ctl_pick_init(&pick, c);
-    for (size_t i = 0; i < pick.count; i++) {
-        const struct ctl_picked *from = &pick.rows[i];
-        log_at_(from->fitness <= CTL_LEADER ? LOG_INFO : LOG_WARN, NULL,
+    struct ctl_endpoint_selector selector;
+    int rc = ctl_endpoint_select(&selector, c);
+    for (size_t i = 0; i < selector.count; i++) {
+        const struct ctl_candidate *from = &selector.rows[i];
+        log_at_(from->rank <= CTL_RANK_LEADER ? LOG_INFO : LOG_WARN, NULL,
                 "several endpoints were given; the snapshot is taken from one",
                 LOG_STR("endpoint", from->endpoint),
-                LOG_STR("role", ctl_fitness_text(from->fitness)));
+                LOG_STR("role", ctl_endpoint_rank_text(from->rank)));
         s->endpoint = from->endpoint;
         s->has_others = true;
         rc = save_to(s, from->client);
@@ -245,7 +246,7 @@ static int save_from_any(struct save *s)
         log_warn("the snapshot broke off; the next endpoint is asked, from the start",
                  LOG_STR("endpoint", from->endpoint), LOG_STR("error", buf_cstr(&c->fail.text)));
     }
-    ctl_pick_deinit(&pick);
+    ctl_endpoint_selector_deinit(&selector);
     return rc;
 }
 
@@ -264,8 +265,8 @@ static int save_from_one(struct save *s)
 int ctl_run_snapshot_save(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
-    int rc = ctl_need_args(c, 1, "snapshot save expects one argument <filename>");
-    rc = rc != 0 ? rc : ctl_settings(c);
+    int rc = ctl_require_args(c, 1, "snapshot save expects one argument <filename>");
+    rc = rc != 0 ? rc : ctl_load_settings(c);
     if (rc != 0) {
         return rc;
     }
@@ -278,8 +279,8 @@ int ctl_run_snapshot_save(struct cli_ctx *ctx)
         log_level_set(LOG_WARN); /* who looks on has the progress, and the result */
     }
     rc = c->endpoint_count > 1 ? save_from_any(&s) : save_from_one(&s);
-    if (rc == CTL_RC_BAD_CONNECTION || rc == CTL_RC_ERROR) {
-        return c->fail.rc = CTL_RC_INTERRUPTED;
+    if (rc == CLI_RC_BAD_CONNECTION || rc == CLI_RC_ERROR) {
+        return c->fail.rc = CLI_RC_INTERRUPTED;
     }
     if (rc == 0) {
         buf_printf(&c->out, "Snapshot saved at %s\n", s.path);
@@ -306,16 +307,16 @@ int ctl_run_snapshot_status(struct cli_ctx *ctx)
     struct utl_status st;
     deprecated(c, "status");
     if (!print_format_parse(cli_text(ctx, "write-out"), &c->printer.format)) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_FEATURE, "unsupported output format");
+        return cli_fail(&c->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
     }
-    int rc = ctl_need_args(c, 1, "snapshot status requires exactly one argument");
+    int rc = ctl_require_args(c, 1, "snapshot status requires exactly one argument");
     if (rc != 0) {
         return rc;
     }
     if (utl_status(c->env, ctl_cstr(c, ctx->args[0]), &st, &c->fail.text) != 0) {
-        return CTL_RC_ERROR;
+        return CLI_RC_ERROR;
     }
-    return ctl_printed(
+    return ctl_print_status(
         c, print_db_status(&c->printer, &(struct print_db_status){.hash = st.hash,
                                                                   .revision = st.revision,
                                                                   .total_key = st.total_pair,

@@ -35,24 +35,24 @@ void top_deinit(struct top *t)
 }
 
 /* A text that no key can use to write over the screen. */
-static void put_plain(struct buf *out, struct slice text)
+static void put_escaped(struct buf *out, struct slice text)
 {
     struct buf quoted = BUF_INIT;
-    gotext_quote(&quoted, text);
+    gocompat_quote(&quoted, text);
     buf_append(out, quoted.data + 1, quoted.len - 2);
     buf_deinit(&quoted);
 }
 
 static void put_client(struct buf *out, const Cairnpb__TopClient *c)
 {
-    put_plain(out, slice_cstr(c->address));
+    put_escaped(out, slice_cstr(c->address));
     if (c->user[0] != '\0') {
         buf_append_byte(out, ' ');
-        put_plain(out, slice_cstr(c->user));
+        put_escaped(out, slice_cstr(c->user));
     }
     if (c->certificate[0] != '\0' && strcmp(c->certificate, c->user) != 0) {
         buf_append_cstr(out, " (");
-        put_plain(out, slice_cstr(c->certificate));
+        put_escaped(out, slice_cstr(c->certificate));
         buf_append_byte(out, ')');
     }
 }
@@ -62,29 +62,29 @@ static void put_name(struct buf *out, const Cairnpb__TopRow *r)
     if (r->client != NULL) {
         put_client(out, r->client);
     } else if (r->method[0] != '\0') {
-        put_plain(out, slice_cstr(r->method));
+        put_escaped(out, slice_cstr(r->method));
     } else if (r->prefix.len > 0) {
-        put_plain(out, slice_make(r->prefix.data, r->prefix.len));
+        put_escaped(out, slice_make(r->prefix.data, r->prefix.len));
     } else {
         buf_append_cstr(out, "(digits)"); /* keys that begin with one */
     }
 }
 
-static struct top_row *row_named(struct top_rows *rows, struct buf *name)
+static struct top_row *row_find_or_add(struct top_rows *rows, struct buf *name)
 {
     for (size_t i = 0; i < rows->count; i++) {
         if (slice_equal_cstr(buf_slice(name), rows->items[i].name)) {
             return &rows->items[i];
         }
     }
-    ARRAY_ROOM(rows->items, rows->count, rows->cap, ROWS_MIN);
+    ARRAY_RESERVE(rows->items, rows->count, rows->cap, ROWS_MIN);
     rows->items[rows->count] = (struct top_row){.name = mem_strdup(buf_cstr(name))};
     return &rows->items[rows->count++];
 }
 
 /* The same row at the look before; one that has another id began to count behind that. */
-static const Cairnpb__TopRow *row_before(Cairnpb__TopRow *const *rows, size_t count,
-                                         const Cairnpb__TopRow *r)
+static const Cairnpb__TopRow *previous_row(Cairnpb__TopRow *const *rows, size_t count,
+                                           const Cairnpb__TopRow *r)
 {
     static const Cairnpb__TopRow none;
     for (size_t i = 0; i < count; i++) {
@@ -105,15 +105,15 @@ static void rows_add(struct top_rows *rows, Cairnpb__TopRow *const *before, size
 {
     struct buf name = BUF_INIT;
     for (size_t i = 0; i < now_count; i++) {
-        const Cairnpb__TopRow *r = now[i], *old = row_before(before, before_count, r);
+        const Cairnpb__TopRow *r = now[i], *old = previous_row(before, before_count, r);
         if (r->requests == old->requests && r->sent == old->sent) {
             continue;
         }
         buf_clear(&name);
         put_name(&name, r);
-        struct top_row *row = row_named(rows, &name);
+        struct top_row *row = row_find_or_add(rows, &name);
         row->client = r->client;
-        row->worked += rate(old->worked_ns, r->worked_ns, s) / 1e9;
+        row->cpu += rate(old->worked_ns, r->worked_ns, s) / 1e9;
         row->requests += rate(old->requests, r->requests, s);
         row->received += rate(old->received, r->received, s);
         row->sent += rate(old->sent, r->sent, s);
@@ -125,12 +125,12 @@ void top_add(struct top *t, const char *endpoint, const Cairnpb__TopResponse *be
              const Cairnpb__TopResponse *now)
 {
     double s = (double)(now->now_ns - before->now_ns) / 1e9;
-    bool is_same_life = now->start_id == before->start_id && now->now_ns > before->now_ns;
+    bool is_same_process = now->start_id == before->start_id && now->now_ns > before->now_ns;
     t->members = mem_realloc_array(t->members, t->member_count + 1, sizeof(*t->members));
     struct top_member *m = &t->members[t->member_count++];
     *m = (struct top_member){.endpoint = endpoint, .id = now->member_id};
-    if (is_same_life) {
-        m->worked = rate(before->worked_ns, now->worked_ns, s) / 1e9;
+    if (is_same_process) {
+        m->cpu = rate(before->worked_ns, now->worked_ns, s) / 1e9;
         rows_add(&t->methods, before->methods, before->n_methods, now->methods, now->n_methods, s);
         rows_add(&t->clients, before->clients, before->n_clients, now->clients, now->n_clients, s);
         rows_add(&t->prefixes, before->prefixes, before->n_prefixes, now->prefixes, now->n_prefixes,
@@ -145,10 +145,10 @@ void top_add(struct top *t, const char *endpoint, const Cairnpb__TopResponse *be
 
 /* ---- order ---- */
 
-static double weight(const struct top_row *r, enum top_order order)
+static double sort_key(const struct top_row *r, enum top_order order)
 {
     switch (order) {
-    case TOP_BY_CPU: return r->worked;
+    case TOP_BY_CPU: return r->cpu;
     case TOP_BY_REQUESTS: return r->requests;
     case TOP_BY_RECEIVED: return r->received;
     case TOP_BY_SENT: return r->sent;
@@ -158,15 +158,15 @@ static double weight(const struct top_row *r, enum top_order order)
 
 static int compare_rows(const void *a, const void *b, void *order)
 {
-    double x = weight(a, *(enum top_order *)order), y = weight(b, *(enum top_order *)order);
+    double x = sort_key(a, *(enum top_order *)order), y = sort_key(b, *(enum top_order *)order);
     int by_name = strcmp(((const struct top_row *)a)->name, ((const struct top_row *)b)->name);
     return x != y ? (x < y ? 1 : -1) : by_name;
 }
 
 static int compare_slow(const void *a, const void *b)
 {
-    uint64_t x = ((const struct top_slow *)a)->what->took_ns;
-    uint64_t y = ((const struct top_slow *)b)->what->took_ns;
+    uint64_t x = ((const struct top_slow *)a)->request->took_ns;
+    uint64_t y = ((const struct top_slow *)b)->request->took_ns;
     return x == y ? 0 : x < y ? 1 : -1;
 }
 
@@ -185,7 +185,7 @@ void top_sort(struct top *t, enum top_order order)
 
 /* ---- for people ---- */
 
-static void put_right(struct buf *out, struct buf *text)
+static void put_right_aligned(struct buf *out, struct buf *text)
 {
     size_t width = text_width(buf_slice(text));
     buf_printf(out, "%*s", width < NUMBER_WIDTH ? (int)(NUMBER_WIDTH - width) : 1, "");
@@ -194,13 +194,13 @@ static void put_right(struct buf *out, struct buf *text)
 }
 
 /* As many characters as there is room for. */
-static void put_cut(struct buf *out, struct slice text, size_t room)
+static void put_truncated(struct buf *out, struct slice text, size_t width_max)
 {
     size_t at = 0, width = 0, cut = 0;
-    while (at < text.len && width < room) {
+    while (at < text.len && width < width_max) {
         uint32_t rune;
         bool is_ok;
-        cut = width + 1 == room ? at : cut;
+        cut = width + 1 == width_max ? at : cut;
         at += text_rune(slice_skip(text, at), &rune, &is_ok);
         width++;
     }
@@ -212,10 +212,10 @@ static void put_cut(struct buf *out, struct slice text, size_t room)
     }
 }
 
-static void put_last(struct buf *out, struct slice text, unsigned columns, size_t used)
+static void put_last_column(struct buf *out, struct slice text, unsigned columns, size_t used)
 {
     buf_append_cstr(out, "  ");
-    put_cut(out, text, columns - used - 2);
+    put_truncated(out, text, columns - used - 2);
     buf_append_byte(out, '\n');
 }
 
@@ -223,15 +223,15 @@ static void put_count(struct buf *out, double n)
 {
     struct buf text = BUF_INIT;
     buf_printf(&text, "%.*f", n < 9.95 && n > 0 ? 1 : 0, n);
-    put_right(out, &text);
+    put_right_aligned(out, &text);
     buf_deinit(&text);
 }
 
 static void put_size(struct buf *out, double bytes)
 {
     struct buf text = BUF_INIT;
-    gotext_size(&text, (uint64_t)bytes);
-    put_right(out, &text);
+    gocompat_size(&text, (uint64_t)bytes);
+    put_right_aligned(out, &text);
     buf_deinit(&text);
 }
 
@@ -245,7 +245,7 @@ static void put_time(struct buf *out, uint64_t ns)
         n /= 1000;
     }
     buf_printf(&text, "%.*f %s", n < 9.95 && unit > 0 ? 1 : 0, n, units[unit]);
-    put_right(out, &text);
+    put_right_aligned(out, &text);
     buf_deinit(&text);
 }
 
@@ -266,13 +266,13 @@ static void print_rows(const struct top_rows *rows, const char *last, unsigned c
     for (size_t i = 0; i < rows->count && i < max; i++) {
         const struct top_row *r = &rows->items[i];
         struct buf text = BUF_INIT;
-        buf_printf(&text, "%.1f %%", r->worked * 100);
-        put_right(out, &text);
+        buf_printf(&text, "%.1f %%", r->cpu * 100);
+        put_right_aligned(out, &text);
         buf_deinit(&text);
         put_count(out, r->requests);
         put_size(out, r->received);
         put_size(out, r->sent);
-        put_last(out, slice_cstr(r->name), columns, ARRAY_LEN(names) * NUMBER_WIDTH);
+        put_last_column(out, slice_cstr(r->name), columns, ARRAY_LEN(names) * NUMBER_WIDTH);
     }
 }
 
@@ -283,11 +283,11 @@ static void print_sizes(const Cairnpb__TopResponse *r, unsigned columns, size_t 
     put_heading(out, names, ARRAY_LEN(names), "LARGEST PREFIXES");
     for (size_t i = 0; i < r->n_sizes && i < max; i++) {
         struct buf name = BUF_INIT;
-        put_plain(&name, slice_make(r->sizes[i]->prefix.data, r->sizes[i]->prefix.len));
+        put_escaped(&name, slice_make(r->sizes[i]->prefix.data, r->sizes[i]->prefix.len));
         put_count(out, (double)r->sizes[i]->keys);
         put_size(out, (double)r->sizes[i]->bytes);
-        put_last(out, name.len > 0 ? buf_slice(&name) : SLICE_LIT("(all others)"), columns,
-                 ARRAY_LEN(names) * NUMBER_WIDTH);
+        put_last_column(out, name.len > 0 ? buf_slice(&name) : SLICE_LIT("(all others)"), columns,
+                        ARRAY_LEN(names) * NUMBER_WIDTH);
         buf_deinit(&name);
     }
 }
@@ -304,7 +304,7 @@ static void print_slow(const struct top *t, unsigned columns, size_t max, struct
     static const char *const names[] = {"TOOK", "QUEUE", "LOG", "PEERS", "APPLY", "ANSWER"};
     put_heading(out, names, ARRAY_LEN(names), "SLOWEST OF 10 MINUTES");
     for (size_t i = 0; i < t->slow_count && i < max; i++) {
-        const Cairnpb__TopSlow *s = t->slow[i].what;
+        const Cairnpb__TopSlow *s = t->slow[i].request;
         uint64_t stages[TOP_STAGES];
         struct buf name = BUF_INIT;
         put_time(out, s->took_ns);
@@ -313,8 +313,8 @@ static void print_slow(const struct top *t, unsigned columns, size_t max, struct
             put_time(out, stages[k]);
         }
         buf_printf(&name, "%s ", s->method);
-        put_plain(&name, slice_make(s->key.data, s->key.len));
-        put_last(out, buf_slice(&name), columns, ARRAY_LEN(names) * NUMBER_WIDTH);
+        put_escaped(&name, slice_make(s->key.data, s->key.len));
+        put_last_column(out, buf_slice(&name), columns, ARRAY_LEN(names) * NUMBER_WIDTH);
         buf_deinit(&name);
     }
 }
@@ -326,7 +326,7 @@ void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *o
                                           : columns;
     for (size_t i = 0; i < t->member_count; i++) {
         buf_printf(out, "%s: main loop busy %.0f %%\n", t->members[i].endpoint,
-                   t->members[i].worked * 100);
+                   t->members[i].cpu * 100);
     }
     print_rows(&t->methods, "METHOD", columns, rows, out);
     print_rows(&t->clients, "CLIENT", columns, rows, out);
@@ -365,8 +365,8 @@ static void json_rows(struct buf *out, const char *name, const char *field,
         } else {
             json_field(out, field, slice_cstr(r->name));
         }
-        buf_printf(out, "\"cpu\":%.6f,\"requests\":%.3f,\"received\":%.1f,\"sent\":%.1f}",
-                   r->worked, r->requests, r->received, r->sent);
+        buf_printf(out, "\"cpu\":%.6f,\"requests\":%.3f,\"received\":%.1f,\"sent\":%.1f}", r->cpu,
+                   r->requests, r->received, r->sent);
     }
     buf_append_byte(out, ']');
 }
@@ -374,11 +374,11 @@ static void json_rows(struct buf *out, const char *name, const char *field,
 static void json_slow(struct buf *out, const struct top_slow *slow)
 {
     static const char *const names[TOP_STAGES] = {"queue", "log", "peers", "apply", "answer"};
-    const Cairnpb__TopSlow *s = slow->what;
+    const Cairnpb__TopSlow *s = slow->request;
     uint64_t stages[TOP_STAGES];
     struct buf key = BUF_INIT;
     stages_of(s, stages);
-    put_plain(&key, slice_make(s->key.data, s->key.len));
+    put_escaped(&key, slice_make(s->key.data, s->key.len));
     buf_append_byte(out, '{');
     json_field(out, "endpoint", slice_cstr(slow->endpoint));
     json_field(out, "method", slice_cstr(s->method));
@@ -400,7 +400,7 @@ static void json_sizes(struct buf *out, const Cairnpb__TopResponse *r)
     struct buf name = BUF_INIT;
     for (size_t i = 0; r != NULL && i < r->n_sizes; i++) {
         buf_clear(&name);
-        put_plain(&name, slice_make(r->sizes[i]->prefix.data, r->sizes[i]->prefix.len));
+        put_escaped(&name, slice_make(r->sizes[i]->prefix.data, r->sizes[i]->prefix.len));
         buf_append_cstr(out, i > 0 ? ",{" : "{");
         json_field(out, "prefix", buf_slice(&name));
         buf_printf(out, "\"keys\":%" PRIu64 ",\"bytes\":%" PRIu64 "}", r->sizes[i]->keys,
@@ -416,7 +416,7 @@ void top_print_json(const struct top *t, struct buf *out)
         buf_append_cstr(out, i > 0 ? ",{" : "{");
         json_field(out, "endpoint", slice_cstr(t->members[i].endpoint));
         buf_printf(out, "\"id\":\"%" PRIx64 "\",\"cpu\":%.6f}", t->members[i].id,
-                   t->members[i].worked);
+                   t->members[i].cpu);
     }
     buf_append_byte(out, ']');
     json_rows(out, "methods", "method", &t->methods);

@@ -26,7 +26,7 @@ enum top_order { TOP_BY_CPU, TOP_BY_REQUESTS, TOP_BY_RECEIVED, TOP_BY_SENT };
 /* A second. */
 struct top_row {
     char *name;
-    double worked; /* of a processor core */
+    double cpu; /* of a processor core */
     double requests;
     double received;
     double sent;
@@ -42,12 +42,12 @@ struct top_rows {
 struct top_member {
     const char *endpoint; /* the caller's */
     uint64_t id;
-    double worked;
+    double cpu;
 };
 
 /* The longest ones of all members, the slowest first. */
 struct top_slow {
-    const Cairnpb__TopSlow *what; /* lives as long as the look */
+    const Cairnpb__TopSlow *request; /* lives as long as the look */
     const char *endpoint;
 };
 

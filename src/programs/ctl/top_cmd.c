@@ -22,48 +22,48 @@ enum {
 #define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
 /* One member, and the last two looks at it. */
-struct watched {
+struct polled_member {
     const char *endpoint;
     struct client *client;
-    struct arena looks[2];
-    Cairnpb__TopResponse answers[2];
+    struct arena arenas[2];
+    Cairnpb__TopResponse samples[2];
 };
 
-struct watch_all {
+struct poller {
     struct ctl *c;
-    struct watched *members;
+    struct polled_member *members;
     size_t count;
-    unsigned turn; /* its lowest bit: which look is the newest */
+    unsigned round; /* its lowest bit: which look is the newest */
     enum top_order order;
     struct buf body;
 };
 
-static int look(struct watch_all *w, struct watched *m)
+static int take_sample(struct poller *w, struct polled_member *m)
 {
     struct ctl *c = w->c;
     struct buf reply = BUF_INIT;
-    struct arena *a = &m->looks[w->turn & 1];
-    int rc = ctl_ask(c, m->client, "/cairnpb.Top/Look", CTL_READ, buf_slice(&w->body), &reply);
+    struct arena *a = &m->arenas[w->round & 1];
+    int rc = ctl_rpc(c, m->client, "/cairnpb.Top/Look", CTL_RETRYABLE, buf_slice(&w->body), &reply);
     if (rc != 0 && c->error.code == GRPC_UNIMPLEMENTED) {
-        rc = ctl_fail(&c->fail, rc, "%s does not count this: it is an etcd, or an older Cairn",
+        rc = cli_fail(&c->fail, rc, "%s does not count this: it is an etcd, or an older Cairn",
                       m->endpoint);
     }
     arena_reset(a);
     if (rc == 0) {
         int err = wire_pb_unpack(&cairnpb__top_response__descriptor, buf_slice(&reply), a,
-                                 &m->answers[w->turn & 1].base);
+                                 &m->samples[w->round & 1].base);
         rc = err == 0 ? 0 : ctl_bad_reply(c, err);
     }
     buf_deinit(&reply);
     return rc;
 }
 
-static int look_at_all(struct watch_all *w)
+static int sample_all(struct poller *w)
 {
     int rc = 0;
-    w->turn++;
+    w->round++;
     for (size_t i = 0; rc == 0 && i < w->count; i++) {
-        rc = look(w, &w->members[i]);
+        rc = take_sample(w, &w->members[i]);
     }
     return rc;
 }
@@ -78,14 +78,14 @@ static bool order_of(struct slice name, enum top_order *out)
 }
 
 /* Rows of a table, so that all of them fit the screen. */
-static size_t rows_for(const struct watch_all *w, unsigned lines)
+static size_t rows_for(const struct poller *w, unsigned lines)
 {
     size_t rest = w->count + TABLES * TABLE_LINES + 1;
     size_t rows = lines > rest ? (lines - rest) / TABLES : 0;
     return rows > 0 ? rows : 1;
 }
 
-static void show(const struct watch_all *w, bool is_live)
+static void show(const struct poller *w, bool is_live)
 {
     struct ctl *c = w->c;
     struct top t;
@@ -93,8 +93,8 @@ static void show(const struct watch_all *w, bool is_live)
     size_t rows = (size_t)cli_number(c->cli, "rows");
     top_init(&t);
     for (size_t i = 0; i < w->count; i++) {
-        const struct watched *m = &w->members[i];
-        top_add(&t, m->endpoint, &m->answers[~w->turn & 1], &m->answers[w->turn & 1]);
+        const struct polled_member *m = &w->members[i];
+        top_add(&t, m->endpoint, &m->samples[~w->round & 1], &m->samples[w->round & 1]);
     }
     top_sort(&t, w->order);
     bool has_size = is_live && os_tty_size(OS_STDOUT, &columns, &lines);
@@ -110,16 +110,16 @@ static void show(const struct watch_all *w, bool is_live)
     top_deinit(&t);
 }
 
-static int watch(struct watch_all *w)
+static int poll_loop(struct poller *w)
 {
     struct ctl *c = w->c;
     bool is_live = c->printer.format == PRINT_SIMPLE && os_is_tty(OS_STDOUT);
     uint64_t ms = (uint64_t)cli_number(c->cli, "interval") / 1000000;
-    int rc = look_at_all(w);
+    int rc = sample_all(w);
     do {
         if (rc == 0) {
-            ctl_pause(c, ms);
-            rc = look_at_all(w);
+            ctl_sleep(c, ms);
+            rc = sample_all(w);
         }
         if (rc == 0) {
             show(w, is_live);
@@ -129,16 +129,16 @@ static int watch(struct watch_all *w)
     return rc;
 }
 
-static int connect_all(struct watch_all *w, const struct slice *endpoints, size_t count)
+static int connect_all(struct poller *w, const struct slice *endpoints, size_t count)
 {
     struct ctl *c = w->c;
     int rc = 0;
     w->members = arena_zalloc(&c->cli->arena, (count + 1) * sizeof(*w->members));
     for (; rc == 0 && w->count < count; w->count++) {
-        struct watched *m = &w->members[w->count];
+        struct polled_member *m = &w->members[w->count];
         m->endpoint = ctl_cstr(c, endpoints[w->count]);
-        arena_init(&m->looks[0], 0);
-        arena_init(&m->looks[1], 0);
+        arena_init(&m->arenas[0], 0);
+        arena_init(&m->arenas[1], 0);
         rc = ctl_connect_to(c, &endpoints[w->count], 1, &m->client);
         m->client = rc == 0 ? m->client : NULL;
     }
@@ -147,15 +147,15 @@ static int connect_all(struct watch_all *w, const struct slice *endpoints, size_
 
 static int check_flags(struct ctl *c, enum top_order *out_order)
 {
-    int rc = ctl_need_args(c, 0, "top command accepts no arguments");
+    int rc = ctl_require_args(c, 0, "top command accepts no arguments");
     if (rc == 0 && cli_number(c->cli, "interval") < INTERVAL_MS_MIN * INT64_C(1000000)) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--interval takes 100ms or more");
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--interval takes 100ms or more");
     }
     if (rc == 0 && cli_number(c->cli, "rows") < 1) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--rows takes 1 or more");
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--rows takes 1 or more");
     }
     if (!order_of(cli_text(c->cli, "sort"), out_order) && rc == 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--sort takes cpu, requests, in or out");
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--sort takes cpu, requests, in or out");
     }
     return rc;
 }
@@ -163,26 +163,26 @@ static int check_flags(struct ctl *c, enum top_order *out_order)
 int ctl_run_top(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
-    struct watch_all w = {.c = c, .body = BUF_INIT};
+    struct poller w = {.c = c, .body = BUF_INIT};
     struct slice *endpoints;
     size_t count;
     int rc = check_flags(c, &w.order);
     rc = rc != 0 ? rc : ctl_endpoints(c, &endpoints, &count);
     if (rc == 0 && c->printer.format != PRINT_SIMPLE && c->printer.format != PRINT_JSON) {
-        rc = ctl_printed(c, ERR_UNSUPPORTED);
+        rc = ctl_print_status(c, ERR_UNSUPPORTED);
     }
     if (rc != 0) {
         return rc;
     }
     wire_append_u64(&w.body, 1, LARGEST_MAX);
     rc = connect_all(&w, endpoints, count);
-    rc = rc != 0 ? rc : watch(&w);
+    rc = rc != 0 ? rc : poll_loop(&w);
     for (size_t i = 0; i < w.count; i++) {
         if (w.members[i].client != NULL) {
             client_destroy(w.members[i].client);
         }
-        arena_deinit(&w.members[i].looks[0]);
-        arena_deinit(&w.members[i].looks[1]);
+        arena_deinit(&w.members[i].arenas[0]);
+        arena_deinit(&w.members[i].arenas[1]);
     }
     buf_deinit(&w.body);
     return rc;

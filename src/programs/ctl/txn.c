@@ -5,21 +5,21 @@
 #include "cli/failure.h"
 #include "cli/print_text.h"
 
-static int fail_line(struct ctl_fail *f, const char *what, struct slice line)
+static int fail_line(struct cli_failure *f, const char *what, struct slice line)
 {
-    (void)ctl_fail(f, CTL_RC_INVALID_INPUT, "%s", what);
+    (void)cli_fail(f, CLI_RC_INVALID_INPUT, "%s", what);
     buf_append_slice(&f->text, line);
-    return CTL_RC_INVALID_INPUT;
+    return CLI_RC_INVALID_INPUT;
 }
 
-bool ctl_txn_line(struct slice *in, struct slice *out_line)
+bool ctl_txn_next_line(struct slice *in, struct slice *out_line)
 {
     const uint8_t *end = in->len == 0 ? NULL : memchr(in->data, '\n', in->len);
     if (end == NULL) {
         return false;
     }
     size_t n = (size_t)(end - in->data);
-    *out_line = gotext_trim(slice_make(in->data, n));
+    *out_line = gocompat_trim(slice_make(in->data, n));
     *in = slice_skip(*in, n + 1);
     return true;
 }
@@ -49,7 +49,7 @@ static size_t quoted_len(struct slice s)
 
 /* The text of a Go literal ("..." or `...`) in the arena; bad UTF-8 becomes U+FFFD, as when Go
  * scans it. */
-static bool literal(struct slice quoted, struct arena *a, struct slice *out)
+static bool unquote_literal(struct slice quoted, struct arena *a, struct slice *out)
 {
     struct buf clean = BUF_INIT;
     struct buf text = BUF_INIT;
@@ -59,18 +59,18 @@ static bool literal(struct slice quoted, struct arena *a, struct slice *out)
         at += text_rune(slice_skip(quoted, at), &rune, &is_ok);
         buf_append_rune(&clean, rune);
     }
-    bool is_good = gotext_unquote(buf_slice(&clean), &text) == 0;
-    if (is_good) {
+    bool is_valid = gocompat_unquote(buf_slice(&clean), &text) == 0;
+    if (is_valid) {
         *out = slice_make(
             arena_strndup(a, text.data == NULL ? "" : (const char *)text.data, text.len), text.len);
     }
     buf_deinit(&clean);
     buf_deinit(&text);
-    return is_good;
+    return is_valid;
 }
 
-int ctl_words(struct slice line, struct arena *a, struct slice *out, size_t max, size_t *out_count,
-              struct ctl_fail *fail)
+int ctl_split_words(struct slice line, struct arena *a, struct slice *out, size_t max,
+                    size_t *out_count, struct cli_failure *fail)
 {
     size_t count = 0;
     while (line.len > 0) {
@@ -82,7 +82,7 @@ int ctl_words(struct slice line, struct arena *a, struct slice *out, size_t max,
             continue;
         }
         if (count == max) {
-            return ctl_fail(fail, CTL_RC_INVALID_INPUT, "too many words");
+            return cli_fail(fail, CLI_RC_INVALID_INPUT, "too many words");
         }
         while (!is_quote && n < line.len && !is_word_blank(line.data[n])) {
             n++;
@@ -90,8 +90,8 @@ int ctl_words(struct slice line, struct arena *a, struct slice *out, size_t max,
         out[count] = slice_make(line.data, n);
         if (c == '\'') {
             out[count] = slice_make(line.data + 1, n - 2);
-        } else if (c == '"' && !literal(slice_make(line.data, n), a, &out[count])) {
-            return ctl_fail(fail, CTL_RC_INVALID_INPUT, "invalid syntax");
+        } else if (c == '"' && !unquote_literal(slice_make(line.data, n), a, &out[count])) {
+            return cli_fail(fail, CLI_RC_INVALID_INPUT, "invalid syntax");
         }
         count++;
         line = slice_skip(line, n);
@@ -111,7 +111,7 @@ static size_t blank_at(struct slice s)
         return 0;
     }
     size_t n = text_rune(s, &rune, &is_ok);
-    return is_ok && gotext_is_space(rune) ? n : 0;
+    return is_ok && gocompat_is_space(rune) ? n : 0;
 }
 
 static struct slice skip_blanks(struct slice s)
@@ -131,7 +131,7 @@ static bool take_literal(struct slice *s, struct arena *a, struct slice *out)
         return false;
     }
     size_t n = quoted_len(*s);
-    if (n == 0 || !literal(slice_make(s->data, n), a, out)) {
+    if (n == 0 || !unquote_literal(slice_make(s->data, n), a, out)) {
         return false;
     }
     *s = slice_skip(*s, n);
@@ -153,9 +153,9 @@ static bool take_word(struct slice *s, struct slice *out)
 /* A blank, or the end of the line. */
 static bool take_blank(struct slice *s)
 {
-    bool is_there = s->len == 0 || blank_at(*s) > 0;
+    bool has_blank = s->len == 0 || blank_at(*s) > 0;
     *s = skip_blanks(*s);
-    return is_there;
+    return has_blank;
 }
 
 struct compare_text {
@@ -184,18 +184,18 @@ static int scan_compare(struct slice rest, struct arena *a, struct compare_text 
     return 3;
 }
 
-static int fail_scan(struct ctl_fail *fail, struct slice line, const struct compare_text *t)
+static int fail_scan(struct cli_failure *fail, struct slice line, const struct compare_text *t)
 {
     (void)fail_line(fail, "malformed comparison: ", line);
     buf_append_cstr(&fail->text, "; got ");
     buf_append_slice(&fail->text, t->target);
     buf_append_byte(&fail->text, '(');
-    gotext_quote(&fail->text, t->key);
+    gocompat_quote(&fail->text, t->key);
     buf_append_cstr(&fail->text, ") ");
     buf_append_slice(&fail->text, t->op);
     buf_append_byte(&fail->text, ' ');
-    gotext_quote(&fail->text, t->value);
-    return CTL_RC_INVALID_INPUT;
+    gocompat_quote(&fail->text, t->value);
+    return CLI_RC_INVALID_INPUT;
 }
 
 struct target {
@@ -237,7 +237,7 @@ static bool result_of(struct slice op, int32_t *out)
 }
 
 int ctl_txn_compare(struct slice line, struct arena *a, struct wire_compare *out,
-                    struct ctl_fail *fail)
+                    struct cli_failure *fail)
 {
     const uint8_t *open = line.len == 0 ? NULL : memchr(line.data, '(', line.len);
     if (open == NULL) {
@@ -252,7 +252,7 @@ int ctl_txn_compare(struct slice line, struct arena *a, struct wire_compare *out
         (void)fail_line(fail, "malformed comparison: ", line);
         buf_printf(&fail->text, " (unknown target %.*s)", (int)t.target.len,
                    (const char *)t.target.data);
-        return CTL_RC_INVALID_INPUT;
+        return CLI_RC_INVALID_INPUT;
     }
     *out = (struct wire_compare){.target = (int32_t)target->target,
                                  .key = t.key,
@@ -311,12 +311,13 @@ static bool no_value(void *arg, struct slice *out)
     return false;
 }
 
-static struct slice keep(struct arena *a, struct slice s)
+static struct slice arena_copy(struct arena *a, struct slice s)
 {
     return s.len == 0 ? SLICE_NULL : slice_make(arena_strndup(a, s.data, s.len), s.len);
 }
 
-static int op_of(struct cli_ctx *ctx, struct arena *a, struct wire_op *out, struct ctl_fail *fail)
+static int op_of(struct cli_ctx *ctx, struct arena *a, struct wire_op *out,
+                 struct cli_failure *fail)
 {
     int rc;
     if (cli_cmd_of(ctx)->flags == ctl_put_flags) {
@@ -325,22 +326,22 @@ static int op_of(struct cli_ctx *ctx, struct arena *a, struct wire_op *out, stru
     } else if (cli_cmd_of(ctx)->flags == ctl_get_flags) {
         out->kind = WIRE_OP_RANGE;
         rc = ctl_get_req(ctx, &out->range, fail);
-        out->range.range_end = rc == 0 ? keep(a, out->range.range_end) : SLICE_NULL;
+        out->range.range_end = rc == 0 ? arena_copy(a, out->range.range_end) : SLICE_NULL;
     } else {
         out->kind = WIRE_OP_DELETE;
         rc = ctl_del_req(ctx, &out->del, fail);
-        out->del.range_end = rc == 0 ? keep(a, out->del.range_end) : SLICE_NULL;
+        out->del.range_end = rc == 0 ? arena_copy(a, out->del.range_end) : SLICE_NULL;
     }
     return rc;
 }
 
-int ctl_txn_op(struct slice line, struct arena *a, struct wire_op *out, struct ctl_fail *fail)
+int ctl_txn_op(struct slice line, struct arena *a, struct wire_op *out, struct cli_failure *fail)
 {
     size_t max = line.len / 2 + 1; /* words have a blank or a quote between them */
     max = max < CTL_WORDS_MAX ? max : CTL_WORDS_MAX;
     struct slice *words = arena_alloc(a, max * sizeof(*words));
     size_t count = 0;
-    int rc = ctl_words(line, a, words, max, &count, fail);
+    int rc = ctl_split_words(line, a, words, max, &count, fail);
     if (rc != 0) {
         return rc;
     }
@@ -353,7 +354,7 @@ int ctl_txn_op(struct slice line, struct arena *a, struct wire_op *out, struct c
     if (cli_parse(&ctx, words, count, &ignored)) {
         rc = op_of(&ctx, a, out, fail);
     } else {
-        buf_append_slice(&fail->before, buf_slice(&ctx.err));
+        buf_append_slice(&fail->preamble, buf_slice(&ctx.err));
         rc = fail_line(fail, "invalid txn request: ", line);
     }
     cli_deinit(&ctx);

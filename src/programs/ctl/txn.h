@@ -21,16 +21,16 @@ enum { CTL_WORDS_MAX = 4096 };
 
 /* Cuts a line into words as txn and interactive watch do: "..." with escapes, '...' as it is, runs
  * of other characters.  0, or rc 3 for a bad escape. */
-MUST_USE int ctl_words(struct slice line, struct arena *a, struct slice *out, size_t max,
-                       size_t *out_count, struct ctl_fail *fail);
+MUST_USE int ctl_split_words(struct slice line, struct arena *a, struct slice *out, size_t max,
+                             size_t *out_count, struct cli_failure *fail);
 
 /* line without blanks around it. */
 MUST_USE int ctl_txn_compare(struct slice line, struct arena *a, struct wire_compare *out,
-                             struct ctl_fail *fail);
+                             struct cli_failure *fail);
 MUST_USE int ctl_txn_op(struct slice line, struct arena *a, struct wire_op *out,
-                        struct ctl_fail *fail);
+                        struct cli_failure *fail);
 
 /* The next line of *in without blanks around it; false when no line with a newline is left. */
-bool ctl_txn_line(struct slice *in, struct slice *out_line);
+bool ctl_txn_next_line(struct slice *in, struct slice *out_line);
 
 #endif

@@ -8,7 +8,7 @@
 
 #include "base/array.h"
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 
 enum { COMPARE_MOD_FIELD = 6 }; /* of etcdserverpb.Compare */
 
@@ -64,47 +64,47 @@ void undo_plan_deinit(struct undo_plan *p)
 }
 
 static void step_add(struct undo_plan *p, enum undo_kind kind, const struct wire_kv *kv,
-                     int64_t seen)
+                     int64_t expected_mod_rev)
 {
-    ARRAY_ROOM(p->steps, p->count, p->cap, 64);
+    ARRAY_RESERVE(p->steps, p->count, p->cap, 64);
     p->steps[p->count++] = (struct undo_step){
         .kind = kind,
         .key = slice_make(arena_strndup(&p->arena, kv->key.data, kv->key.len), kv->key.len),
-        .created = kv->create_revision,
-        .seen = seen,
+        .create_rev = kv->create_revision,
+        .expected_mod_rev = expected_mod_rev,
         .bytes = kv->key.len + (kind == UNDO_DELETE ? 0 : kv->value.len),
     };
-    p->kinds[kind]++;
+    p->kind_counts[kind]++;
 }
 
-void undo_compare(struct undo_plan *p, const struct wire_kv *then, const struct wire_kv *now)
+void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct wire_kv *current)
 {
-    ensure(then != NULL || now != NULL);
-    ensure(then == NULL || now == NULL || slice_equal(then->key, now->key));
-    if (then == NULL && !p->has_deletions) {
+    ensure(old != NULL || current != NULL);
+    ensure(old == NULL || current == NULL || slice_equal(old->key, current->key));
+    if (old == NULL && !p->has_deletions) {
         return;
     }
-    if (then != NULL && now != NULL && slice_equal(then->value, now->value)) {
-        p->same++;
-    } else if ((then != NULL && then->lease != 0) || (now != NULL && now->lease != 0)) {
+    if (old != NULL && current != NULL && slice_equal(old->value, current->value)) {
+        p->unchanged++;
+    } else if ((old != NULL && old->lease != 0) || (current != NULL && current->lease != 0)) {
         p->leased++;
-    } else if (then == NULL) {
-        step_add(p, UNDO_DELETE, now, now->mod_revision);
+    } else if (old == NULL) {
+        step_add(p, UNDO_DELETE, current, current->mod_revision);
     } else {
-        step_add(p, now == NULL ? UNDO_ADD : UNDO_CHANGE, then,
-                 now == NULL ? 0 : now->mod_revision);
+        step_add(p, current == NULL ? UNDO_ADD : UNDO_CHANGE, old,
+                 current == NULL ? 0 : current->mod_revision);
     }
 }
 
-static int by_turn(const void *a, const void *b)
+static int compare_steps(const void *a, const void *b)
 {
     const struct undo_step *x = a, *y = b;
-    bool x_goes = x->kind == UNDO_DELETE, y_goes = y->kind == UNDO_DELETE;
-    if (x_goes != y_goes) {
-        return x_goes ? 1 : -1;
+    bool x_deletes = x->kind == UNDO_DELETE, y_deletes = y->kind == UNDO_DELETE;
+    if (x_deletes != y_deletes) {
+        return x_deletes ? 1 : -1;
     }
-    if (x->created != y->created) {
-        return (x->created < y->created) == x_goes ? 1 : -1;
+    if (x->create_rev != y->create_rev) {
+        return (x->create_rev < y->create_rev) == x_deletes ? 1 : -1;
     }
     return slice_compare(x->key, y->key);
 }
@@ -112,15 +112,15 @@ static int by_turn(const void *a, const void *b)
 void undo_plan_sort(struct undo_plan *p)
 {
     if (p->count > 0) {
-        qsort(p->steps, p->count, sizeof(*p->steps), by_turn);
+        qsort(p->steps, p->count, sizeof(*p->steps), compare_steps);
     }
 }
 
-void undo_step_show(const struct undo_step *s, struct buf *out)
+void undo_step_format(const struct undo_step *s, struct buf *out)
 {
     static const char signs[UNDO_KINDS] = {'+', '~', '-'};
     struct buf quoted = BUF_INIT;
-    gotext_quote(&quoted, s->key);
+    gocompat_quote(&quoted, s->key);
     bool is_plain = quoted.len == s->key.len + 2 && memchr(s->key.data, ' ', s->key.len) == NULL;
     buf_printf(out, "%c ", signs[s->kind]);
     buf_append_slice(out, is_plain ? s->key : buf_slice(&quoted));
@@ -133,7 +133,7 @@ void undo_step_show(const struct undo_step *s, struct buf *out)
 
 /* ---- transactions ---- */
 
-size_t undo_batch(const struct undo_step *steps, size_t count)
+size_t undo_batch_size(const struct undo_step *steps, size_t count)
 {
     size_t n = 0;
     size_t bytes = 0;
@@ -156,7 +156,7 @@ void undo_txn_encode(const struct undo_step *steps, const struct slice *values, 
                                             .target = WIRE_COMPARE_MOD,
                                             .key = key,
                                             .operand_field = COMPARE_MOD_FIELD,
-                                            .number = steps[i].seen};
+                                            .number = steps[i].expected_mod_rev};
         success[i] =
             steps[i].kind == UNDO_DELETE
                 ? (struct wire_op){.kind = WIRE_OP_DELETE, .del = {.key = key}}
@@ -172,25 +172,25 @@ void undo_txn_encode(const struct undo_step *steps, const struct slice *values, 
                                                     .failure_count = count});
 }
 
-int undo_txn_moved(struct undo_step *steps, size_t count, const struct wire_txn_resp *resp,
-                   size_t *out_left)
+int undo_partition_conflicts(struct undo_step *steps, size_t count,
+                             const struct wire_txn_resp *resp, size_t *out_remaining)
 {
-    struct undo_step moved[UNDO_TXN_OPS];
-    size_t left = 0, gone = 0;
+    struct undo_step conflicts[UNDO_TXN_OPS];
+    size_t remaining = 0, conflict_count = 0;
     ensure(count <= UNDO_TXN_OPS);
     if (resp->response_count != count) {
         return ERR_MALFORMED;
     }
     for (size_t i = 0; i < count; i++) {
         const struct wire_op_resp *r = &resp->responses[i];
-        bool is_there = r->kind == WIRE_OP_RANGE && r->range.kv_count > 0;
-        if ((is_there ? r->range.kvs[0].mod_revision : 0) == steps[i].seen) {
-            steps[left++] = steps[i];
+        bool exists = r->kind == WIRE_OP_RANGE && r->range.kv_count > 0;
+        if ((exists ? r->range.kvs[0].mod_revision : 0) == steps[i].expected_mod_rev) {
+            steps[remaining++] = steps[i];
         } else {
-            moved[gone++] = steps[i];
+            conflicts[conflict_count++] = steps[i];
         }
     }
-    memcpy(steps + left, moved, gone * sizeof(*moved));
-    *out_left = left;
-    return gone > 0 ? 0 : ERR_MALFORMED; /* something was not as it was seen */
+    memcpy(steps + remaining, conflicts, conflict_count * sizeof(*conflicts));
+    *out_remaining = remaining;
+    return conflict_count > 0 ? 0 : ERR_MALFORMED; /* something was not as it was seen */
 }

@@ -45,9 +45,9 @@ enum undo_kind { UNDO_ADD, UNDO_CHANGE, UNDO_DELETE, UNDO_KINDS };
 struct undo_step {
     enum undo_kind kind;
     struct slice key;
-    int64_t created; /* create revision: then, or of what is to go */
-    int64_t seen;    /* mod revision in the cluster; 0: it is not there */
-    size_t bytes;    /* of key and value */
+    int64_t create_rev;       /* create revision: then, or of what is to go */
+    int64_t expected_mod_rev; /* mod revision in the cluster; 0: it is not there */
+    size_t bytes;             /* of key and value */
 };
 
 struct undo_plan {
@@ -55,8 +55,8 @@ struct undo_plan {
     struct undo_step *steps;
     size_t count;
     size_t cap;
-    size_t kinds[UNDO_KINDS]; /* steps of each kind */
-    size_t same;
+    size_t kind_counts[UNDO_KINDS]; /* steps of each kind */
+    size_t unchanged;
     size_t leased; /* left out */
     struct arena arena;
 };
@@ -64,22 +64,22 @@ struct undo_plan {
 void undo_plan_init(struct undo_plan *p, bool has_deletions);
 void undo_plan_deinit(struct undo_plan *p);
 /* One key, as it was and as it is; NULL: it is not there. */
-void undo_compare(struct undo_plan *p, const struct wire_kv *then, const struct wire_kv *now);
+void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct wire_kv *current);
 /* When all keys were compared. */
 void undo_plan_sort(struct undo_plan *p);
 /* "+ /registry/pods/prod/web  1204 bytes" */
-void undo_step_show(const struct undo_step *s, struct buf *out);
+void undo_step_format(const struct undo_step *s, struct buf *out);
 
 /* ---- transactions ---- */
 
 /* How many of the first steps go into one; at least 1 of 1. */
-size_t undo_batch(const struct undo_step *steps, size_t count);
+size_t undo_batch_size(const struct undo_step *steps, size_t count);
 /* values: of the steps that have one, which are borrowed. */
 void undo_txn_encode(const struct undo_step *steps, const struct slice *values, size_t count,
                      struct buf *out);
 /* Of a transaction that was refused: moves the steps whose keys have changed behind the others;
  * returns how many others there are.  ERR_MALFORMED: no answer to it. */
-MUST_USE int undo_txn_moved(struct undo_step *steps, size_t count, const struct wire_txn_resp *resp,
-                            size_t *out_left);
+MUST_USE int undo_partition_conflicts(struct undo_step *steps, size_t count,
+                                      const struct wire_txn_resp *resp, size_t *out_remaining);
 
 #endif

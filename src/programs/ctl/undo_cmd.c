@@ -13,8 +13,8 @@
 #include <inttypes.h>
 
 #include "ctl/backup.h"
-#include "ctl/pages.h"
-#include "ctl/old_state.h"
+#include "ctl/range_pager.h"
+#include "ctl/recovery_point.h"
 #include "ctl/undo.h"
 
 enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10 };
@@ -45,9 +45,9 @@ const struct cli_flag ctl_rollback_flags[] = {
 
 struct undo {
     struct ctl *c;
-    struct ctl_run run;
-    struct old_state then;
-    struct ctl_pages now;
+    struct ctl_runtime run;
+    struct ctl_recovery_point old;
+    struct ctl_range_pager current;
     const struct wire_kv *next; /* of now */
     struct slice range;         /* what all keys that are wanted begin with */
     struct slice prefix;        /* those that begin with this, */
@@ -55,7 +55,7 @@ struct undo {
     struct slice key;           /* and this one; empty: says nothing */
     struct undo_plan plan;
     size_t done;
-    size_t moved; /* not done: somebody has changed them meanwhile */
+    size_t conflicts; /* not done: somebody has changed them meanwhile */
 };
 
 /* ---- comparing ---- */
@@ -69,14 +69,14 @@ static bool is_wanted(const struct undo *u, struct slice key)
 }
 
 /* Living keys up to this one, which were not there then; end: all that are left. */
-static int pass_new(struct undo *u, struct slice key, bool is_end)
+static int compare_new_keys(struct undo *u, struct slice key, bool is_end)
 {
     int rc = 0;
     while (rc == 0 && u->next != NULL && (is_end || slice_compare(u->next->key, key) < 0)) {
         if (is_wanted(u, u->next->key)) {
             undo_compare(&u->plan, NULL, u->next);
         }
-        rc = ctl_pages_next(&u->now, &u->next);
+        rc = ctl_range_pager_next(&u->current, &u->next);
     }
     return rc;
 }
@@ -84,31 +84,31 @@ static int pass_new(struct undo *u, struct slice key, bool is_end)
 static int on_old_key(void *arg, struct slice key)
 {
     struct undo *u = arg;
-    struct mvcc_past_record r;
+    struct mvcc_offline_record r;
     if (!is_wanted(u, key)) {
         return 0;
     }
-    int rc = pass_new(u, key, false);
+    int rc = compare_new_keys(u, key, false);
     if (rc != 0) {
         return rc;
     }
-    int err = mvcc_past_get(u->then.past, key, u->then.revision, &r);
+    int err = mvcc_offline_get(u->old.reader, key, u->old.revision, &r);
     if (err != 0) {
-        return ctl_fail(&u->c->fail, CTL_RC_ERROR, "cannot read what the backup gave: %s",
+        return cli_fail(&u->c->fail, CLI_RC_ERROR, "cannot read what the backup gave: %s",
                         err_text(err));
     }
-    bool is_there = u->next != NULL && slice_equal(u->next->key, key);
-    undo_compare(&u->plan, &r.kv, is_there ? u->next : NULL);
-    mvcc_past_release(&r);
-    return is_there ? ctl_pages_next(&u->now, &u->next) : 0;
+    bool exists = u->next != NULL && slice_equal(u->next->key, key);
+    undo_compare(&u->plan, &r.kv, exists ? u->next : NULL);
+    mvcc_offline_release(&r);
+    return exists ? ctl_range_pager_next(&u->current, &u->next) : 0;
 }
 
 static int compare(struct undo *u)
 {
-    ctl_pages_init(&u->now, &u->run, u->range, PAGE_KEYS);
-    int rc = ctl_pages_next(&u->now, &u->next);
-    rc = rc != 0 ? rc : mvcc_past_walk(u->then.past, u->range, u->then.revision, on_old_key, u);
-    rc = rc != 0 ? rc : pass_new(u, SLICE_NULL, true);
+    ctl_range_pager_init(&u->current, &u->run, u->range, PAGE_KEYS);
+    int rc = ctl_range_pager_next(&u->current, &u->next);
+    rc = rc != 0 ? rc : mvcc_offline_scan(u->old.reader, u->range, u->old.revision, on_old_key, u);
+    rc = rc != 0 ? rc : compare_new_keys(u, SLICE_NULL, true);
     undo_plan_sort(&u->plan);
     return rc;
 }
@@ -119,19 +119,19 @@ static void show(struct undo *u)
     const struct undo_plan *p = &u->plan;
     buf_printf(&c->out,
                "revision %" PRId64 " of the backup beside revision %" PRId64 " of the cluster\n",
-               u->then.revision, u->now.revision);
+               u->old.revision, u->current.revision);
     for (size_t i = 0; i < p->count; i++) {
-        undo_step_show(&p->steps[i], &c->out);
+        undo_step_format(&p->steps[i], &c->out);
         if (c->out.len > OUT_BYTES) {
             ctl_flush(c);
         }
     }
-    buf_printf(&c->out, "%zu to add, %zu to change back, ", p->kinds[UNDO_ADD],
-               p->kinds[UNDO_CHANGE]);
+    buf_printf(&c->out, "%zu to add, %zu to change back, ", p->kind_counts[UNDO_ADD],
+               p->kind_counts[UNDO_CHANGE]);
     if (p->has_deletions) {
-        buf_printf(&c->out, "%zu to delete, ", p->kinds[UNDO_DELETE]);
+        buf_printf(&c->out, "%zu to delete, ", p->kind_counts[UNDO_DELETE]);
     }
-    buf_printf(&c->out, "%zu the same\n", p->same);
+    buf_printf(&c->out, "%zu the same\n", p->unchanged);
     if (p->leased > 0) {
         buf_printf(&c->out, "%zu with leases are left as they are\n", p->leased);
     }
@@ -140,17 +140,17 @@ static void show(struct undo *u)
 /* ---- applying ---- */
 
 /* What the transaction of these steps answers; arena has what resp points at. */
-static int txn_ask(struct undo *u, const struct undo_step *steps, size_t count, struct arena *arena,
-                   struct buf *raw, struct wire_txn_resp *resp)
+static int txn_send(struct undo *u, const struct undo_step *steps, size_t count,
+                    struct arena *arena, struct buf *raw, struct wire_txn_resp *resp)
 {
-    struct mvcc_past_record records[UNDO_TXN_OPS];
+    struct mvcc_offline_record records[UNDO_TXN_OPS];
     struct slice values[UNDO_TXN_OPS] = {{NULL, 0}};
     struct buf body = BUF_INIT;
     bool is_held[UNDO_TXN_OPS] = {false};
     int err = 0;
     for (size_t i = 0; err == 0 && i < count; i++) {
         if (steps[i].kind != UNDO_DELETE) {
-            err = mvcc_past_get(u->then.past, steps[i].key, u->then.revision, &records[i]);
+            err = mvcc_offline_get(u->old.reader, steps[i].key, u->old.revision, &records[i]);
             is_held[i] = err == 0;
             values[i] = err == 0 ? records[i].kv.value : SLICE_NULL;
         }
@@ -160,13 +160,13 @@ static int txn_ask(struct undo *u, const struct undo_step *steps, size_t count, 
     }
     for (size_t i = 0; i < count; i++) {
         if (is_held[i]) {
-            mvcc_past_release(&records[i]);
+            mvcc_offline_release(&records[i]);
         }
     }
     int rc = err != 0
-                 ? ctl_fail(&u->c->fail, CTL_RC_ERROR, "cannot read what the backup gave: %s",
+                 ? cli_fail(&u->c->fail, CLI_RC_ERROR, "cannot read what the backup gave: %s",
                             err_text(err))
-                 : ctl_ask(u->c, u->run.client, "/etcdserverpb.KV/Txn", 0, buf_slice(&body), raw);
+                 : ctl_rpc(u->c, u->run.client, "/etcdserverpb.KV/Txn", 0, buf_slice(&body), raw);
     buf_deinit(&body);
     err = rc != 0 ? 0 : wire_txn_resp_decode(buf_slice(raw), arena, resp);
     return err != 0 ? ctl_bad_reply(u->c, err) : rc;
@@ -181,21 +181,21 @@ static int batch_apply(struct undo *u, struct undo_step *steps, size_t count)
     arena_init(&arena, 0);
     while (rc == 0 && count > 0) {
         struct wire_txn_resp resp;
-        size_t left = 0;
+        size_t remaining = 0;
         arena_reset(&arena);
-        rc = txn_ask(u, steps, count, &arena, &raw, &resp);
+        rc = txn_send(u, steps, count, &arena, &raw, &resp);
         if (rc == 0 && resp.succeeded) {
             u->done += count;
         } else if (rc == 0) {
-            int err = undo_txn_moved(steps, count, &resp, &left);
+            int err = undo_partition_conflicts(steps, count, &resp, &remaining);
             rc = err != 0 ? ctl_bad_reply(u->c, err) : 0;
-            for (size_t i = left; rc == 0 && i < count; i++) {
+            for (size_t i = remaining; rc == 0 && i < count; i++) {
                 buf_append_cstr(&u->c->out, "changed meanwhile, left as it is: ");
-                undo_step_show(&steps[i], &u->c->out);
-                u->moved++;
+                undo_step_format(&steps[i], &u->c->out);
+                u->conflicts++;
             }
         }
-        count = left;
+        count = remaining;
     }
     arena_deinit(&arena);
     buf_deinit(&raw);
@@ -208,17 +208,17 @@ static int apply(struct undo *u)
     int rc = 0;
     ctl_flush(u->c);
     for (size_t at = 0; rc == 0 && at < p->count;) {
-        size_t n = undo_batch(p->steps + at, p->count - at);
+        size_t n = undo_batch_size(p->steps + at, p->count - at);
         rc = batch_apply(u, p->steps + at, n);
         at += n;
     }
     buf_printf(&u->c->out, "%zu done\n", u->done);
-    if (rc == 0 && u->moved > 0) {
+    if (rc == 0 && u->conflicts > 0) {
         rc =
-            ctl_fail(&u->c->fail, CTL_RC_ERROR,
+            cli_fail(&u->c->fail, CLI_RC_ERROR,
                      "%zu keys were changed by somebody else meanwhile, and left as they are: look "
                      "at them, and give the command again if they are to go back too",
-                     u->moved);
+                     u->conflicts);
     }
     return rc;
 }
@@ -232,14 +232,14 @@ static int cluster_check(struct undo *u)
     struct buf reply = BUF_INIT;
     struct slice first = u->range.len > 0 ? u->range : slice_make("", 1);
     wire_range_req_encode(&body, &(struct wire_range_req){.key = first, .count_only = true});
-    int rc =
-        ctl_ask(u->c, u->run.client, "/etcdserverpb.KV/Range", CTL_READ, buf_slice(&body), &reply);
+    int rc = ctl_rpc(u->c, u->run.client, "/etcdserverpb.KV/Range", CTL_RETRYABLE, buf_slice(&body),
+                     &reply);
     buf_deinit(&body);
     buf_deinit(&reply);
     return rc;
 }
 
-static int undo_with(struct undo *u)
+static int compare_and_apply(struct undo *u)
 {
     struct ctl *c = u->c;
     int rc = compare(u);
@@ -251,7 +251,7 @@ static int undo_with(struct undo *u)
             buf_append_cstr(&c->out, "nothing was changed: the same with --apply does it\n");
         }
     }
-    ctl_pages_deinit(&u->now);
+    ctl_range_pager_deinit(&u->current);
     return rc;
 }
 
@@ -261,30 +261,30 @@ static int undo_run(struct undo *u)
     struct backup_cmd b = {.env = c->env, .ctx = c->cli, .out = &c->out, .why = &c->fail.text};
     struct client *client;
     if (c->cli->arg_count > 1) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "one argument is taken: the URL of the backup");
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "one argument is taken: the URL of the backup");
     }
     int rc = ctl_backup_prepare(c, 0);
     rc = rc != 0 ? rc : ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }
-    ctl_run_init(&u->run, c, client);
+    ctl_runtime_init(&u->run, c, client);
     rc = cluster_check(u);
     if (rc == 0) {
         int err = backup_cmd_open(&b, 0);
         const char *dir = cli_cstr(c->cli, cli_text(c->cli, "dir"));
-        err = err != 0 ? err : old_state_open(&u->then, &b, dir, u->key);
+        err = err != 0 ? err : ctl_recovery_point_open(&u->old, &b, dir, u->key);
         rc = backup_cmd_close(&b, err);
-        rc = rc != 0 ? rc : undo_with(u);
-        old_state_deinit(&u->then);
+        rc = rc != 0 ? rc : compare_and_apply(u);
+        ctl_recovery_point_deinit(&u->old);
     }
-    ctl_run_deinit(&u->run);
+    ctl_runtime_deinit(&u->run);
     client_destroy(client);
     undo_plan_deinit(&u->plan);
     return rc;
 }
 
-static struct slice common(struct slice a, struct slice b)
+static struct slice common_prefix(struct slice a, struct slice b)
 {
     size_t n = 0;
     while (n < a.len && n < b.len && a.data[n] == b.data[n]) {
@@ -302,15 +302,15 @@ int ctl_run_backup_undelete(struct cli_ctx *ctx)
                      .key = cli_text(ctx, "before-delete")};
     bool has_both = u.prefix.len > 0 && u.match.len > 0;
     if ((u.key.len > 0) == (cli_text(ctx, "to").len > 0)) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "say as of when: either --to a time or revision, or --before-delete a key");
     }
     if (has_both || (u.key.len == 0 && u.prefix.len == 0 && u.match.len == 0)) {
-        return ctl_fail(&c->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "say which keys: either --prefix or --match; --match '*' is all of them");
     }
     u.range = u.match.len > 0 ? undo_match_prefix(u.match) : u.prefix.len > 0 ? u.prefix : u.key;
-    u.range = u.key.len > 0 ? common(u.range, u.key) : u.range;
+    u.range = u.key.len > 0 ? common_prefix(u.range, u.key) : u.range;
     undo_plan_init(&u.plan, false);
     return undo_run(&u);
 }

@@ -12,7 +12,7 @@
  */
 #include <inttypes.h>
 
-#include "ctl/state.h"
+#include "ctl/member_query.h"
 
 enum { UPGRADE_WAIT_MS = 60000, UPGRADE_POLL_MS = 250 };
 
@@ -46,10 +46,10 @@ static struct semver minor_of(struct slice text)
 }
 
 /* State{1: version, 2: highest, 3: cluster version} */
-int ctl_level_read(struct ctl *c, struct slice msg, struct ctl_level *out)
+int ctl_versions_decode(struct ctl *c, struct slice msg, struct ctl_versions *out)
 {
     struct wire_scan s;
-    *out = (struct ctl_level){0};
+    *out = (struct ctl_versions){0};
     for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
         if (s.type == WIRE_LEN && s.field == 1) {
             out->version = minor_of(s.bytes);
@@ -63,24 +63,24 @@ int ctl_level_read(struct ctl *c, struct slice msg, struct ctl_level *out)
     return is_bad ? ctl_bad_reply(c, ERR_MALFORMED) : 0;
 }
 
-static int read_state(struct ctl *c, struct slice msg, struct upgrade_member *m)
+static int read_versions(struct ctl *c, struct slice msg, struct upgrade_member *m)
 {
-    struct ctl_level level;
-    int rc = ctl_level_read(c, msg, &level);
+    struct ctl_versions versions;
+    int rc = ctl_versions_decode(c, msg, &versions);
     if (rc == 0) {
-        m->version = level.version;
-        m->cluster = level.cluster;
+        m->version = versions.version;
+        m->cluster = versions.cluster;
         m->is_cairn = true;
     }
     return rc;
 }
 
 /* An etcd member says what it is in its status. */
-static int ask_etcd(struct ctl *c, struct client *client, struct upgrade_member *m)
+static int query_etcd(struct ctl *c, struct client *client, struct upgrade_member *m)
 {
     Etcdserverpb__StatusRequest req = ETCDSERVERPB__STATUS_REQUEST__INIT;
     Etcdserverpb__StatusResponse resp;
-    int rc = ctl_ask_pb(c, client, "/etcdserverpb.Maintenance/Status", CTL_READ, &req.base,
+    int rc = ctl_rpc_pb(c, client, "/etcdserverpb.Maintenance/Status", CTL_RETRYABLE, &req.base,
                         &etcdserverpb__status_response__descriptor, &resp.base, NULL);
     if (rc == 0) {
         m->is_cairn = false;
@@ -90,7 +90,7 @@ static int ask_etcd(struct ctl *c, struct client *client, struct upgrade_member 
 }
 
 /* to NULL: only asked, else raised to that version. */
-static int ask_member(struct ctl *c, struct upgrade_member *m, const char *to)
+static int call_member(struct ctl *c, struct upgrade_member *m, const char *to)
 {
     struct buf body = BUF_INIT, reply = BUF_INIT;
     struct client *client;
@@ -101,12 +101,12 @@ static int ask_member(struct ctl *c, struct upgrade_member *m, const char *to)
     if (to != NULL) {
         wire_append_bytes(&body, 1, slice_cstr(to));
     }
-    rc = ctl_ask(c, client, to == NULL ? CTL_METHOD_LEVEL : METHOD_RAISE, CTL_READ,
+    rc = ctl_rpc(c, client, to == NULL ? CTL_METHOD_UPGRADE_STATUS : METHOD_RAISE, CTL_RETRYABLE,
                  buf_slice(&body), &reply);
     if (rc != 0 && to == NULL && c->error.code == GRPC_UNIMPLEMENTED) {
-        rc = ask_etcd(c, client, m);
+        rc = query_etcd(c, client, m);
     } else if (rc == 0) {
-        rc = read_state(c, buf_slice(&reply), m);
+        rc = read_versions(c, buf_slice(&reply), m);
     }
     client_destroy(client);
     buf_deinit(&body);
@@ -114,14 +114,14 @@ static int ask_member(struct ctl *c, struct upgrade_member *m, const char *to)
     return rc;
 }
 
-static int ask_all(struct upgrade *u)
+static int query_all(struct upgrade *u)
 {
     struct ctl *c = u->c;
     int rc = 0;
     u->has_cairn = false;
     for (size_t i = 0; rc == 0 && i < u->count; i++) {
         struct upgrade_member *m = &u->members[i];
-        rc = ask_member(c, m, NULL);
+        rc = call_member(c, m, NULL);
         if (rc != 0) {
             struct buf what = BUF_INIT;
             buf_printf(&what, "cannot be asked: %s", buf_cstr(&c->fail.text));
@@ -139,7 +139,7 @@ static int find_members(struct upgrade *u)
 {
     struct ctl *c = u->c;
     Etcdserverpb__MemberListResponse list;
-    int rc = ctl_members(c, &list);
+    int rc = ctl_fetch_started_members(c, &list);
     if (rc != 0) {
         return rc;
     }
@@ -180,11 +180,11 @@ static int raise_members(struct upgrade *u, struct semver next)
     for (size_t i = 0; rc == 0 && i < u->count; i++) {
         struct upgrade_member *m = &u->members[i];
         /* No member is below 3.5: there the act is to leave 3.4. */
-        bool is_there = semver_compare(m->version, next) >= 0 && next.minor != LEVEL_3_5;
-        if (!m->is_cairn || is_there) {
+        bool is_raised = semver_compare(m->version, next) >= 0 && next.minor != COMPAT_3_5;
+        if (!m->is_cairn || is_raised) {
             continue;
         }
-        rc = ask_member(c, m, buf_cstr(&to));
+        rc = call_member(c, m, buf_cstr(&to));
         if (rc == 0) {
             buf_printf(&c->out, "Member %16" PRIx64 " raised to %s\n", m->member->id,
                        buf_cstr(&to));
@@ -200,7 +200,7 @@ static int wait_for_cluster(struct upgrade *u, struct semver next)
 {
     struct ctl *c = u->c;
     for (int waited = 0; waited < UPGRADE_WAIT_MS; waited += UPGRADE_POLL_MS) {
-        int rc = ask_all(u);
+        int rc = query_all(u);
         if (rc != 0) {
             return rc;
         }
@@ -210,9 +210,9 @@ static int wait_for_cluster(struct upgrade *u, struct semver next)
             ctl_flush(c);
             return 0;
         }
-        ctl_pause(c, UPGRADE_POLL_MS);
+        ctl_sleep(c, UPGRADE_POLL_MS);
     }
-    return ctl_fail(&c->fail, CTL_RC_ERROR,
+    return cli_fail(&c->fail, CLI_RC_ERROR,
                     "the cluster version is still %u.%u after a minute: look for \"failed to get "
                     "version\" in the leader's log, then run this again",
                     u->cluster.major, u->cluster.minor);
@@ -224,9 +224,9 @@ static int finish(struct upgrade *u, struct semver target)
 {
     struct ctl *c = u->c;
     int rc = find_members(u);
-    rc = rc != 0 ? rc : ask_all(u);
+    rc = rc != 0 ? rc : query_all(u);
     if (rc == 0 && !u->has_cairn) {
-        return ctl_fail(&c->fail, CTL_RC_ERROR,
+        return cli_fail(&c->fail, CLI_RC_ERROR,
                         "no member runs Cairn: an etcd cluster rises by itself when all of its "
                         "programs are replaced");
     }
@@ -252,10 +252,10 @@ int ctl_run_upgrade_finish(struct cli_ctx *ctx)
     struct upgrade u = {.c = c};
     struct slice to = cli_text(ctx, "to");
     struct semver target = minor_of(to);
-    enum level level;
-    int rc = ctl_need_args(c, 0, "upgrade finish command accepts no arguments");
-    if (rc == 0 && level_from_version(target, &level) != 0) {
-        rc = ctl_fail(&c->fail, CTL_RC_BAD_ARGS, "--to takes 3.6 or 3.7, not \"%s\"",
+    enum compat_version level;
+    int rc = ctl_require_args(c, 0, "upgrade finish command accepts no arguments");
+    if (rc == 0 && compat_from_semver(target, &level) != 0) {
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--to takes 3.6 or 3.7, not \"%s\"",
                       ctl_cstr(c, to));
     }
     return rc != 0 ? rc : finish(&u, target);

@@ -12,7 +12,7 @@ int ctl_run_version(struct cli_ctx *ctx)
     buf_printf(&c->out, "%s version: %s\nAPI version: %s\n", ctx->app->name,
                c->is_etcd_name ? VERSION_ETCD : VERSION_CAIRN, VERSION_API);
     if (!c->is_etcd_name) {
-        cmd_commit_line(&c->out);
+        cli_commit_line(&c->out);
     }
     return 0;
 }

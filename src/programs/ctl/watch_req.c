@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/watch_req.h"
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "cli/internal.h"
 #include "ctl/kv_req.h"
 #include "cli/failure.h"
@@ -21,30 +21,30 @@ const struct cli_flag ctl_watch_flags[] = {
 static const struct cli_cmd line_cmd = {.use = "watch", .flags = ctl_watch_flags};
 static const struct cli_app line_app = {.name = "watch", .root = &line_cmd};
 
-int ctl_watch_env_check(const struct ctl_watch_env *env, struct ctl_fail *fail)
+int ctl_watch_env_check(const struct ctl_watch_env *env, struct cli_failure *fail)
 {
     if (env->key.len > 0 || env->range_end.len == 0) {
         return 0;
     }
-    (void)ctl_fail(fail, CTL_RC_BAD_ARGS,
+    (void)cli_fail(fail, CLI_RC_BAD_ARGS,
                    "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=");
-    gotext_quote(&fail->text, env->range_end);
-    return CTL_RC_BAD_ARGS;
+    gocompat_quote(&fail->text, env->range_end);
+    return CLI_RC_BAD_ARGS;
 }
 
 /* Key and range out of the arguments before `--` and the variables. */
 static int range_of(struct cli_ctx *ctx, const struct slice *args, size_t count,
-                    struct ctl_watch_req *out, struct ctl_fail *fail)
+                    struct ctl_watch_req *out, struct cli_failure *fail)
 {
     bool is_prefix = cli_bool(ctx, "prefix");
     if (count == 0) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS, BAD_NUMBER);
+        return cli_fail(fail, CLI_RC_BAD_ARGS, BAD_NUMBER);
     }
     out->key = args[0];
     out->range_end = SLICE_NULL;
     if (count == 2) { /* with more only the key counts, as in the reference */
         if (is_prefix) {
-            return ctl_fail(fail, CTL_RC_BAD_ARGS,
+            return cli_fail(fail, CLI_RC_BAD_ARGS,
                             "`range_end` and `--prefix` are mutually exclusive");
         }
         out->range_end = args[1];
@@ -58,25 +58,25 @@ static int range_of(struct cli_ctx *ctx, const struct slice *args, size_t count,
 }
 
 /* What stands behind `--`; the number of arguments before it in *out_count. */
-static int split(const struct cli_ctx *ctx, const struct ctl_watch_env *env, size_t *out_count,
-                 struct ctl_watch_req *out, struct ctl_fail *fail)
+static int split_exec(const struct cli_ctx *ctx, const struct ctl_watch_env *env, size_t *out_count,
+                      struct ctl_watch_req *out, struct cli_failure *fail)
 {
-    bool has_exec = ctx->dash_at != SIZE_MAX;
-    *out_count = has_exec ? ctx->dash_at : ctx->arg_count;
+    bool has_exec = ctx->args_before_dash != SIZE_MAX;
+    *out_count = has_exec ? ctx->args_before_dash : ctx->arg_count;
     out->exec = ctx->args + *out_count;
     out->exec_count = ctx->arg_count - *out_count;
     if (has_exec && out->exec_count == 0) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS, BAD_NUMBER " (found separator --, but no commands)");
+        return cli_fail(fail, CLI_RC_BAD_ARGS, BAD_NUMBER " (found separator --, but no commands)");
     }
     if (*out_count > 0 && env->key.len > 0) {
-        return ctl_fail(fail, CTL_RC_BAD_ARGS, BAD_NUMBER " (found conflicting environment key)");
+        return cli_fail(fail, CLI_RC_BAD_ARGS, BAD_NUMBER " (found conflicting environment key)");
     }
     return 0;
 }
 
 /* The arguments of a watch: those given, or the variables'. */
-static int request(struct cli_ctx *ctx, const struct ctl_watch_env *env, size_t count,
-                   struct ctl_watch_req *out, struct ctl_fail *fail)
+static int build_request(struct cli_ctx *ctx, const struct ctl_watch_env *env, size_t count,
+                         struct ctl_watch_req *out, struct cli_failure *fail)
 {
     const struct slice given[] = {env->key, env->range_end};
     out->revision = cli_number(ctx, "rev");
@@ -87,16 +87,16 @@ static int request(struct cli_ctx *ctx, const struct ctl_watch_env *env, size_t 
 }
 
 int ctl_watch_req(struct cli_ctx *ctx, const struct ctl_watch_env *env, struct ctl_watch_req *out,
-                  struct ctl_fail *fail)
+                  struct cli_failure *fail)
 {
     size_t count;
-    int rc = split(ctx, env, &count, out, fail);
-    return rc != 0 ? rc : request(ctx, env, count, out, fail);
+    int rc = split_exec(ctx, env, &count, out, fail);
+    return rc != 0 ? rc : build_request(ctx, env, count, out, fail);
 }
 
 /* ---- lines of -i ---- */
 
-static enum ctl_watch_line skip(struct ctl_fail *fail, const char *before, struct slice line,
+static enum ctl_watch_line skip(struct cli_failure *fail, const char *before, struct slice line,
                                 const char *after)
 {
     buf_clear(&fail->text);
@@ -107,7 +107,7 @@ static enum ctl_watch_line skip(struct ctl_fail *fail, const char *before, struc
 }
 
 /* Moves the request's slices, which live in ctx, into the arena. */
-static struct slice keep(struct arena *a, struct slice s)
+static struct slice arena_copy(struct arena *a, struct slice s)
 {
     return s.data == NULL ? s : slice_make(arena_strndup(a, s.data, s.len), s.len);
 }
@@ -115,29 +115,29 @@ static struct slice keep(struct arena *a, struct slice s)
 static enum ctl_watch_line watch_line(struct cli_ctx *ctx, struct slice line,
                                       const struct ctl_watch_env *env, const struct slice *words,
                                       size_t count, struct ctl_watch_req *out,
-                                      struct ctl_fail *fail)
+                                      struct cli_failure *fail)
 {
     struct buf reason = BUF_INIT;
     size_t args = 0;
     int rc = 0;
     if (cli_values_parse(ctx, words, count, &reason) != 0) {
-        rc = ctl_fail(fail, CTL_RC_BAD_ARGS, "%s", buf_cstr(&reason));
+        rc = cli_fail(fail, CLI_RC_BAD_ARGS, "%s", buf_cstr(&reason));
     } else if (cli_bool(ctx, "help")) {
-        rc = ctl_fail(fail, CTL_RC_BAD_ARGS, "pflag: help requested");
+        rc = cli_fail(fail, CLI_RC_BAD_ARGS, "pflag: help requested");
     }
     buf_deinit(&reason);
-    rc = rc != 0 ? rc : split(ctx, env, &args, out, fail);
+    rc = rc != 0 ? rc : split_exec(ctx, env, &args, out, fail);
     if (rc == 0 && args == 0 && out->exec_count == 0 && env->key.len == 0) {
-        rc = ctl_fail(fail, CTL_RC_BAD_ARGS, BAD_NUMBER);
+        rc = cli_fail(fail, CLI_RC_BAD_ARGS, BAD_NUMBER);
     }
     if (rc != 0) {
         return CTL_WATCH_LINE_FATAL;
     }
-    if (request(ctx, env, args, out, fail) != 0) {
-        struct buf why = BUF_INIT;
-        buf_printf(&why, " (%s)", buf_cstr(&fail->text));
-        (void)skip(fail, "Invalid command ", line, buf_cstr(&why));
-        buf_deinit(&why);
+    if (build_request(ctx, env, args, out, fail) != 0) {
+        struct buf suffix = BUF_INIT;
+        buf_printf(&suffix, " (%s)", buf_cstr(&fail->text));
+        (void)skip(fail, "Invalid command ", line, buf_cstr(&suffix));
+        buf_deinit(&suffix);
         return CTL_WATCH_LINE_SKIP;
     }
     return CTL_WATCH_LINE_WATCH;
@@ -145,7 +145,7 @@ static enum ctl_watch_line watch_line(struct cli_ctx *ctx, struct slice line,
 
 static enum ctl_watch_line parse_watch(struct slice line, const struct ctl_watch_env *env,
                                        const struct slice *words, size_t count, struct arena *a,
-                                       struct ctl_watch_req *out, struct ctl_fail *fail)
+                                       struct ctl_watch_req *out, struct cli_failure *fail)
 {
     struct cli_ctx ctx;
     cli_init(&ctx, &line_app);
@@ -156,11 +156,11 @@ static enum ctl_watch_line parse_watch(struct slice line, const struct ctl_watch
     if (kind == CTL_WATCH_LINE_WATCH) {
         struct slice *exec = arena_alloc(a, (out->exec_count + 1) * sizeof(*exec));
         for (size_t i = 0; i < out->exec_count; i++) {
-            exec[i] = keep(a, out->exec[i]);
+            exec[i] = arena_copy(a, out->exec[i]);
         }
         out->exec = exec;
-        out->key = keep(a, out->key);
-        out->range_end = keep(a, out->range_end);
+        out->key = arena_copy(a, out->key);
+        out->range_end = arena_copy(a, out->range_end);
     }
     cli_deinit(&ctx);
     return kind;
@@ -168,13 +168,13 @@ static enum ctl_watch_line parse_watch(struct slice line, const struct ctl_watch
 
 enum ctl_watch_line ctl_watch_line(struct slice line, const struct ctl_watch_env *env,
                                    struct arena *a, struct ctl_watch_req *out,
-                                   struct ctl_fail *fail)
+                                   struct cli_failure *fail)
 {
     size_t max = line.len / 2 + 1; /* words have a blank or a quote between them */
     max = max < CTL_WORDS_MAX ? max : CTL_WORDS_MAX;
     struct slice *words = arena_alloc(a, max * sizeof(*words));
     size_t count = 0;
-    if (ctl_words(line, a, words, max, &count, fail) != 0) {
+    if (ctl_split_words(line, a, words, max, &count, fail) != 0) {
         return CTL_WATCH_LINE_FATAL;
     }
     if (count == 0) {

@@ -32,10 +32,10 @@ struct ctl_watch_req {
 };
 
 /* ETCDCTL_WATCH_RANGE_END alone is an error of both modes. */
-MUST_USE int ctl_watch_env_check(const struct ctl_watch_env *env, struct ctl_fail *fail);
+MUST_USE int ctl_watch_env_check(const struct ctl_watch_env *env, struct cli_failure *fail);
 /* The command line. */
 MUST_USE int ctl_watch_req(struct cli_ctx *ctx, const struct ctl_watch_env *env,
-                           struct ctl_watch_req *out, struct ctl_fail *fail);
+                           struct ctl_watch_req *out, struct cli_failure *fail);
 
 enum ctl_watch_line {
     CTL_WATCH_LINE_WATCH,
@@ -47,6 +47,6 @@ enum ctl_watch_line {
 /* One line of -i, without its newline. */
 enum ctl_watch_line ctl_watch_line(struct slice line, const struct ctl_watch_env *env,
                                    struct arena *a, struct ctl_watch_req *out,
-                                   struct ctl_fail *fail);
+                                   struct cli_failure *fail);
 
 #endif

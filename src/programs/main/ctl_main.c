@@ -4,7 +4,7 @@
  */
 #include "base/log.h"
 #include "ctl/ctl.h"
-#include "cli/persona.h"
+#include "cli/compat_mode.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 
@@ -20,7 +20,7 @@ static void loop_stop(void *arg)
     os_loop_stop(arg);
 }
 
-static const struct cli_word words[] = {
+static const struct cli_suggestion command_hints[] = {
     {"ls", "@ get \"\" --prefix --keys-only"},
     {"list", "@ get \"\" --prefix --keys-only"},
     {"keys", "@ get \"\" --prefix --keys-only"},
@@ -46,13 +46,13 @@ static int run(struct ctl *c, struct cli_ctx *cli)
 {
     int rc = cli_cmd_of(cli)->run(cli);
     if (rc != 0) {
-        buf_append_slice(&c->err, buf_slice(&c->fail.before));
+        buf_append_slice(&c->err, buf_slice(&c->fail.preamble));
         const char *text = buf_cstr(&c->fail.text);
         /* One that names a command or a flag says enough. */
-        bool is_advised =
+        bool has_hint =
             c->advice.len > 0 || strchr(text, '`') != NULL || strstr(text, "--") != NULL;
-        if (rc == CTL_RC_BAD_ARGS && !c->is_etcd_name && !is_advised) {
-            cli_advise(cli, &c->advice); /* nothing else says what to do next */
+        if (rc == CLI_RC_BAD_ARGS && !c->is_etcd_name && !has_hint) {
+            cli_usage_hint(cli, &c->advice); /* nothing else says what to do next */
         }
         if (!c->is_quiet) {
             buf_append_cstr(&c->err, "Error: ");
@@ -64,17 +64,18 @@ static int run(struct ctl *c, struct cli_ctx *cli)
     return rc;
 }
 
-static int main_with(struct env *env, int argc, char **argv)
+static int run_cli(struct env *env, int argc, char **argv)
 {
-    bool is_etcd = persona_is_etcd(argc, argv);
+    bool is_etcd = compat_mode_is_etcd(argc, argv);
     const struct cli_app app = {
         .name = is_etcd ? "etcdctl" : "cairnctl",
         .root = &ctl_root,
         .is_etcd = is_etcd,
-        .words = is_etcd ? NULL : words,
+        .suggestions = is_etcd ? NULL : command_hints,
         .groups = ctl_groups,
-        .help_tail = "Use \"@ options\" for a list of global command-line options (applies to all "
-                     "commands).",
+        .help_footer =
+            "Use \"@ options\" for a list of global command-line options (applies to all "
+            "commands).",
         .env_prefix = "ETCDCTL",
         .is_root_flags_hidden = true,
     };
@@ -92,7 +93,7 @@ static int main_with(struct env *env, int argc, char **argv)
     }
     cli_init(&cli, &app);
     client_error_init(&c.error);
-    ctl_fail_init(&c.fail);
+    cli_failure_init(&c.fail);
     c.printer.out = &c.out;
     c.printer.err = &c.err;
     cli.user = &c;
@@ -104,7 +105,7 @@ static int main_with(struct env *env, int argc, char **argv)
     }
     ctl_flush(&c);
     ctl_tls_close(&c);
-    ctl_fail_deinit(&c.fail);
+    cli_failure_deinit(&c.fail);
     client_error_deinit(&c.error);
     buf_deinit(&c.advice);
     buf_deinit(&c.out);
@@ -116,19 +117,19 @@ static int main_with(struct env *env, int argc, char **argv)
 
 int main(int argc, char **argv)
 {
-    struct os_options opts = {.no_lanes = true};
+    struct os_options opts = {.no_workers = true};
     struct env *env;
     struct os_log_sink *sink;
     if (os_env_create(&opts, &env) != 0) {
         (void)!os_write(OS_STDERR, SLICE_LIT("Error: cannot start the event loop\n"));
-        return CTL_RC_ERROR;
+        return CLI_RC_ERROR;
     }
     os_log_sink_create(
-        persona_is_etcd(argc, argv) ? OS_LOG_JSON : os_log_format_for_people(OS_LOG_JSON), &sink);
+        compat_mode_is_etcd(argc, argv) ? OS_LOG_JSON : os_log_terminal_format(OS_LOG_JSON), &sink);
     if (os_log_sink_add(sink, "stderr") == 0) {
         os_log_sink_install(sink, LOG_INFO);
     }
-    int rc = main_with(env, argc, argv);
+    int rc = run_cli(env, argc, argv);
     os_log_sink_destroy(sink);
     os_loop_run_for(env, 0); /* connections are given back by the loop */
     os_env_destroy(env);

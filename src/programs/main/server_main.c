@@ -14,11 +14,11 @@
 #include "base/log.h"
 #include "base/version.h"
 #include "cli/commit.h"
-#include "cli/persona.h"
+#include "cli/compat_mode.h"
 #include "proxy/cmd.h"
-#include "main/server_advice.h"
-#include "main/server_check.h"
-#include "config/values.h"
+#include "main/server_error_hints.h"
+#include "main/backup_verify_main.h"
+#include "config/sources.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 #include "config/config.h"
@@ -26,7 +26,7 @@
 #include "config/redact.h"
 #include "server/run.h"
 
-enum { RC_GO_ON = SERVER_RUN_GO_ON, RC_ERROR = 1, RC_USAGE = 2, RC_PANIC = 2 };
+enum { RC_CONTINUE = SERVER_RUN_CONTINUE, RC_ERROR = 1, RC_USAGE = 2, RC_PANIC = 2 };
 
 struct program {
     struct env *env;
@@ -40,7 +40,7 @@ struct program {
     bool is_etcd; /* by its name */
 };
 
-static void say(enum os_stream s, struct buf *b)
+static void write_and_clear(enum os_stream s, struct buf *b)
 {
     (void)!os_write(s, buf_slice(b));
     buf_clear(b);
@@ -50,19 +50,19 @@ static void say(enum os_stream s, struct buf *b)
 
 static int usage_error(struct buf *error, bool is_etcd)
 {
-    struct buf next = BUF_INIT;
+    struct buf hint = BUF_INIT;
     if (!is_etcd) {
-        server_advise(buf_cstr(error), &next);
+        server_error_hint(buf_cstr(error), &hint);
     }
     buf_append_byte(error, '\n');
     if (is_etcd) {
         flags_usage(error, is_etcd);
     } else {
-        buf_printf(error, next.len > 0 ? "  %s\n" : "%s", buf_cstr(&next));
+        buf_printf(error, hint.len > 0 ? "  %s\n" : "%s", buf_cstr(&hint));
         buf_append_cstr(error, "  All flags: cairn --help\n");
     }
-    say(OS_STDERR, error);
-    buf_deinit(&next);
+    write_and_clear(OS_STDERR, error);
+    buf_deinit(&hint);
     return RC_USAGE;
 }
 
@@ -72,10 +72,10 @@ static int show_help(bool is_etcd)
     struct buf out = BUF_INIT;
     flags_usage(&out, is_etcd);
     if (is_etcd) {
-        say(OS_STDERR, &out);
+        write_and_clear(OS_STDERR, &out);
     }
     flags_help(&out);
-    say(OS_STDOUT, &out);
+    write_and_clear(OS_STDOUT, &out);
     buf_deinit(&out);
     return 0;
 }
@@ -87,9 +87,9 @@ static int show_version(bool is_etcd)
                           "\nGo Version: " VERSION_GO "\nGo OS/Arch: linux/" VERSION_ARCH "\n");
     if (!is_etcd) {
         buf_append_cstr(&out, "Cairn Version: " VERSION_CAIRN "\n");
-        cmd_commit_line(&out);
+        cli_commit_line(&out);
     }
-    say(OS_STDOUT, &out);
+    write_and_clear(OS_STDOUT, &out);
     buf_deinit(&out);
     return 0;
 }
@@ -108,17 +108,17 @@ static int parse_command(struct program *p, int argc, char **argv)
         return show_help(p->is_etcd);
     }
     if (err == ERR_UNSUPPORTED) {
-        return RC_GO_ON; /* told by way of the log, from p->error */
+        return RC_CONTINUE; /* told by way of the log, from p->error */
     }
     if (err != 0) {
         return usage_error(&p->error, p->is_etcd);
     }
-    return flag_bool(&p->flags, FLAG_ID_VERSION) ? show_version(p->is_etcd) : RC_GO_ON;
+    return flag_bool(&p->flags, FLAG_ID_VERSION) ? show_version(p->is_etcd) : RC_CONTINUE;
 }
 
 /* ---- log ---- */
 
-static void renew_sink(struct program *p, enum os_log_format format)
+static void recreate_sink(struct program *p, enum os_log_format format)
 {
     if (p->sink != NULL) {
         os_log_sink_destroy(p->sink);
@@ -128,21 +128,22 @@ static void renew_sink(struct program *p, enum os_log_format format)
 
 /* People at a terminal get lines for people, unless they say what they want; everybody else gets
  * what he knows from etcd. */
-static enum os_log_format format_of(const struct program *p)
+static enum os_log_format choose_log_format(const struct program *p)
 {
     const struct flags *f = &p->flags;
     if (strcmp(flag_text(f, FLAG_ID_LOG_FORMAT), "console") == 0) {
         return OS_LOG_CONSOLE;
     }
-    bool is_asked = flag_is_given(f, FLAG_ID_LOG_FORMAT) || flag_is_given(f, FLAG_ID_LOG_OUTPUTS);
-    return p->is_etcd || is_asked ? OS_LOG_JSON : os_log_format_for_people(OS_LOG_JSON);
+    bool is_explicit =
+        flag_is_given(f, FLAG_ID_LOG_FORMAT) || flag_is_given(f, FLAG_ID_LOG_OUTPUTS);
+    return p->is_etcd || is_explicit ? OS_LOG_JSON : os_log_terminal_format(OS_LOG_JSON);
 }
 
 /* To stderr, whatever the flags say. */
 static void open_plain_log(struct program *p)
 {
-    enum os_log_format format = format_of(p);
-    renew_sink(p, format == OS_LOG_CONSOLE ? OS_LOG_JSON : format);
+    enum os_log_format format = choose_log_format(p);
+    recreate_sink(p, format == OS_LOG_CONSOLE ? OS_LOG_JSON : format);
     (void)!os_log_sink_add(p->sink, "default");
     os_log_sink_install(p->sink, LOG_INFO);
 }
@@ -163,13 +164,13 @@ static int add_outputs(struct program *p)
         err = os_log_sink_add(p->sink, one);
         if (err != 0) {
             buf_printf(&p->error, "open sink \"%s\": open %s: %s", one, one,
-                       err == ERR_LIMIT ? "too many outputs" : os_last_text_go());
+                       err == ERR_LIMIT ? "too many outputs" : os_last_error_text_go());
         }
         mem_free(one);
         is_last = end == NULL;
         o += len + 1;
     }
-    return err == 0 ? RC_GO_ON : RC_ERROR;
+    return err == 0 ? RC_CONTINUE : RC_ERROR;
 }
 
 static int open_log(struct program *p)
@@ -179,15 +180,15 @@ static int open_log(struct program *p)
     int err = config_check_log(f, &level, &p->error);
     if (err == ERR_UNSUPPORTED) {
         buf_append_byte(&p->error, '\n');
-        say(OS_STDERR, &p->error);
+        write_and_clear(OS_STDERR, &p->error);
         return RC_PANIC;
     }
     if (err != 0) {
         return RC_ERROR;
     }
-    renew_sink(p, format_of(p));
+    recreate_sink(p, choose_log_format(p));
     int rc = add_outputs(p);
-    if (rc != RC_GO_ON) {
+    if (rc != RC_CONTINUE) {
         open_plain_log(p);
         return rc;
     }
@@ -197,7 +198,7 @@ static int open_log(struct program *p)
 
 /* ---- values ---- */
 
-static void raise_timeout(const struct flags *f, enum flag_id id)
+static void log_raised_timeout(const struct flags *f, enum flag_id id)
 {
     enum { FLOOR_MS = 5000 };
     if (flag_int(f, id) < (int64_t)FLOOR_MS * 1000000) {
@@ -209,33 +210,33 @@ static void raise_timeout(const struct flags *f, enum flag_id id)
 }
 
 /* Flags, environment or file, and the checks of step 1. */
-static int take_values(struct program *p, bool *out_is_missing_urls)
+static int load_settings(struct program *p, bool *out_is_missing_urls)
 {
-    const char *file = server_config_file(&p->flags);
+    const char *file = config_file_path(&p->flags);
     int rc;
     if (file != NULL) {
         p->config_file = mem_strdup(file);
-        server_warn_discarded_flags(&p->flags);
-        rc = server_take_file(&p->flags, p->env->disk, p->config_file, &p->error);
-        if (rc == RC_GO_ON) {
-            rc = server_take_extension_variables(&p->flags, &p->error);
+        config_warn_discarded_flags(&p->flags);
+        rc = config_load_file(&p->flags, p->env->disk, p->config_file, &p->error);
+        if (rc == RC_CONTINUE) {
+            rc = config_load_extension_variables(&p->flags, &p->error);
         }
     } else {
-        rc = server_take_environment(&p->flags, &p->error);
-        if (rc == RC_GO_ON) {
-            raise_timeout(&p->flags, FLAG_ID_RAFT_READ_TIMEOUT);
-            raise_timeout(&p->flags, FLAG_ID_RAFT_WRITE_TIMEOUT);
+        rc = config_load_environment(&p->flags, &p->error);
+        if (rc == RC_CONTINUE) {
+            log_raised_timeout(&p->flags, FLAG_ID_RAFT_READ_TIMEOUT);
+            log_raised_timeout(&p->flags, FLAG_ID_RAFT_WRITE_TIMEOUT);
         }
     }
-    if (rc == RC_GO_ON) {
+    if (rc == RC_CONTINUE) {
         rc = open_log(p);
     }
-    if (rc == RC_GO_ON) {
+    if (rc == RC_CONTINUE) {
         int err = config_check(&p->flags, &p->error);
         *out_is_missing_urls = err == ERR_NOT_FOUND;
-        rc = err == 0 ? RC_GO_ON : RC_ERROR;
+        rc = err == 0 ? RC_CONTINUE : RC_ERROR;
     }
-    if (p->config_file != NULL && rc != RC_GO_ON) {
+    if (p->config_file != NULL && rc != RC_CONTINUE) {
         open_plain_log(p); /* etcd forgets what a bad file says of the log */
     } else if (p->config_file != NULL) {
         log_info("loaded server configuration, other configuration command line flags and "
@@ -243,42 +244,42 @@ static int take_values(struct program *p, bool *out_is_missing_urls)
                  LOG_STR("path", p->config_file));
         config_log_unknown_keys(&p->flags);
     }
-    if (rc == RC_GO_ON) {
+    if (rc == RC_CONTINUE) {
         config_warn_deprecated(&p->flags);
     }
     return rc;
 }
 
 /* The first line, and why a start ends here. */
-static int report_values(struct program *p, int rc, int argc, char **argv, bool is_missing_urls)
+static int report_settings(struct program *p, int rc, int argc, char **argv, bool is_missing_urls)
 {
-    if (rc != RC_GO_ON && p->error.len == 0) {
+    if (rc != RC_CONTINUE && p->error.len == 0) {
         return rc; /* a panic or fatal line has said it */
     }
-    struct strs args = {0};
+    struct strv args = {0};
     redact_arguments(argv, (size_t)argc, &args);
     log_info("Running: ", LOG_STRS("args", args.items, args.count));
-    strs_deinit(&args);
-    if (rc == RC_GO_ON && p->error.len == 0) {
+    strv_deinit(&args);
+    if (rc == RC_CONTINUE && p->error.len == 0) {
         return rc;
     }
-    struct buf next = BUF_INIT, raw = p->error;
+    struct buf hint = BUF_INIT, raw = p->error;
     p->error = BUF_INIT;
     redact_urls(buf_cstr(&raw), &p->error);
     buf_deinit(&raw);
     if (!p->is_etcd) {
-        server_advise(buf_cstr(&p->error), &next);
+        server_error_hint(buf_cstr(&p->error), &hint);
     }
-    if (next.len > 0) {
+    if (hint.len > 0) {
         log_warn("failed to verify flags", LOG_STR("error", buf_cstr(&p->error)),
-                 LOG_STR("next", buf_cstr(&next)));
+                 LOG_STR("next", buf_cstr(&hint)));
     } else {
         log_warn("failed to verify flags", LOG_STR("error", buf_cstr(&p->error)));
     }
     if (is_missing_urls && p->is_etcd) {
         log_warn("advertise client URLs are not set", LOG_STR("error", buf_cstr(&p->error)));
     }
-    buf_deinit(&next);
+    buf_deinit(&hint);
     return RC_ERROR;
 }
 
@@ -299,16 +300,16 @@ static void on_signal(void *arg, int signo)
 /* Of all that a file says the quota alone can change while the member runs. */
 static void reload_quota(struct program *p)
 {
-    struct flags again;
+    struct flags reloaded;
     struct buf error = BUF_INIT;
-    flags_init(&again);
-    if (server_take_file(&again, p->env->disk, p->config_file, &error) == RC_GO_ON) {
-        server_quota_reload(p->run.server, flag_int(&again, FLAG_ID_QUOTA_BACKEND_BYTES));
+    flags_init(&reloaded);
+    if (config_load_file(&reloaded, p->env->disk, p->config_file, &error) == RC_CONTINUE) {
+        server_quota_reload(p->run.server, flag_int(&reloaded, FLAG_ID_QUOTA_BACKEND_BYTES));
     } else {
         log_warn("the configuration file cannot be read again: the quota stays",
                  LOG_STR("path", p->config_file), LOG_STR("error", buf_cstr(&error)));
     }
-    flags_deinit(&again);
+    flags_deinit(&reloaded);
     buf_deinit(&error);
 }
 
@@ -331,10 +332,10 @@ static void on_hangup(void *arg, int signo)
     }
 }
 
-static void tell_console(const struct config *c)
+static void log_console_url(const struct config *c)
 {
-    const struct assembly_config *m = &c->server.member;
-    if (m->console != WEB_CONSOLE_OFF && m->has_json_gateway &&
+    const struct node_config *m = &c->server.member;
+    if (m->console != HTTPAPI_CONSOLE_OFF && m->has_json_gateway &&
         c->advertise_client_urls.count > 0) {
         struct buf url = BUF_INIT;
         buf_printf(&url, "%s/console", c->advertise_client_urls.items[0]);
@@ -354,12 +355,12 @@ static void on_serving(void *run)
     if (os_signal_watch(p->env, SIGHUP, on_hangup, p) != 0) {
         log_warn("SIGHUP cannot be watched: TLS files are reloaded by time only");
     }
-    tell_console(&p->run.config);
+    log_console_url(&p->run.config);
 }
 
 /* ---- the program ---- */
 
-static void renew_env(struct program *p)
+static void recreate_env(struct program *p)
 {
     struct os_options oo = {.no_sync = flag_bool(&p->flags, FLAG_ID_UNSAFE_NO_FSYNC)};
     if (p->env != NULL) {
@@ -374,28 +375,28 @@ static int run(struct program *p, int argc, char **argv)
 {
     bool is_missing_urls = false;
     int rc = parse_command(p, argc, argv);
-    if (rc != RC_GO_ON) {
+    if (rc != RC_CONTINUE) {
         return rc;
     }
     open_plain_log(p);
-    renew_env(p);
+    recreate_env(p);
     if (p->env != NULL && p->error.len == 0) {
-        rc = take_values(p, &is_missing_urls);
+        rc = load_settings(p, &is_missing_urls);
     }
-    rc = report_values(p, rc, argc, argv, is_missing_urls);
-    if (rc == RC_GO_ON && p->env != NULL) {
-        renew_env(p); /* again: a file or a variable may say --unsafe-no-fsync */
+    rc = report_settings(p, rc, argc, argv, is_missing_urls);
+    if (rc == RC_CONTINUE && p->env != NULL) {
+        recreate_env(p); /* again: a file or a variable may say --unsafe-no-fsync */
     }
     if (p->env == NULL) {
-        log_at_(LOG_FATAL, NULL, "discovery failed", LOG_STR("error", os_last_text_go()));
+        log_at_(LOG_FATAL, NULL, "discovery failed", LOG_STR("error", os_last_error_text_go()));
         return RC_ERROR;
     }
-    if (rc == RC_GO_ON && failpoint_open(p->env, &p->failpoints, &p->error) != 0) {
+    if (rc == RC_CONTINUE && failpoint_open(p->env, &p->failpoints, &p->error) != 0) {
         log_at_(LOG_FATAL, NULL, "failpoints cannot be used",
                 LOG_STR("error", buf_cstr(&p->error)));
         return RC_ERROR;
     }
-    if (rc != RC_GO_ON) {
+    if (rc != RC_CONTINUE) {
         return rc;
     }
     server_run_init(&p->run, p->env, &p->flags);
@@ -408,27 +409,27 @@ static int run(struct program *p, int argc, char **argv)
 
 static void heap_init(void)
 {
-    enum { KEPT_BYTES = 32 << 20, APART_BYTES = 6 << 20 };
+    enum { TRIM_THRESHOLD_BYTES = 32 << 20, MMAP_THRESHOLD_BYTES = 6 << 20 };
     /* One heap for all threads: what the lanes allocate the main loop frees, and an arena a thread
      * keeps that for itself (measured: 8 of 43 MB under load). */
     (void)mallopt(M_ARENA_MAX, 1);
     /* Everybody waits while it grows, 4 ms for a large page of a virtual machine.  So it does not give back
      * what it will need again in a moment, and what is large lies elsewhere. */
-    (void)mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
-    (void)mallopt(M_MMAP_THRESHOLD, APART_BYTES);
+    (void)mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
+    (void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
 }
 
 int main(int argc, char **argv)
 {
     struct program p = {.error = BUF_INIT};
     heap_init();
-    if (proxy_is_asked(argc, argv)) {
+    if (proxy_is_command(argc, argv)) {
         return proxy_main(argc, argv);
     }
-    if (server_check_is_asked(argc, argv)) {
-        return server_check_main(argc, argv);
+    if (backup_verify_is_requested(argc, argv)) {
+        return backup_verify_main(argc, argv);
     }
-    p.is_etcd = persona_is_etcd(argc, argv);
+    p.is_etcd = compat_mode_is_etcd(argc, argv);
     flags_init(&p.flags);
     int rc = run(&p, argc, argv);
     failpoint_close(p.failpoints);

@@ -9,7 +9,7 @@
 #include "os/os.h"
 #include "config/flags.h"
 
-static int say(struct buf *text)
+static int write_and_free(struct buf *text)
 {
     int err = os_write(OS_STDOUT, buf_slice(text));
     buf_deinit(text);
@@ -17,7 +17,7 @@ static int say(struct buf *text)
 }
 
 /* Words only, and files behind them: a flag's value stands in the next word. */
-static int completion(void)
+static int print_completion(void)
 {
     struct buf out = BUF_INIT;
     buf_append_cstr(&out, "complete -o default -W \"gateway grpc-proxy");
@@ -28,18 +28,18 @@ static int completion(void)
         }
     }
     buf_append_cstr(&out, "\" cairn\n");
-    return say(&out);
+    return write_and_free(&out);
 }
 
 int main(int argc, char **argv)
 {
     if (argc > 1 && strcmp(argv[1], "bash") == 0) {
-        return completion();
+        return print_completion();
     }
     const struct cli_app app = {.name = "cairn", .root = &proxy_root};
     struct buf page = BUF_INIT, commands = BUF_INIT;
     cli_man_commands(&app, &commands);
     flags_man(buf_slice(&commands), &page);
     buf_deinit(&commands);
-    return say(&page);
+    return write_and_free(&page);
 }

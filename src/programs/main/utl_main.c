@@ -4,14 +4,14 @@
  */
 #include "base/log.h"
 #include "cli/failure.h"
-#include "cli/persona.h"
+#include "cli/compat_mode.h"
 #include "utl/cmds.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 
 enum { FRACTION_AT = 19, FRACTION_END = 26 }; /* 2026-01-02T03:04:05.678901Z */
 
-struct log_to {
+struct log_target {
     struct env *env;
     enum os_log_format format;
 };
@@ -19,11 +19,12 @@ struct log_to {
 /* etcdutl's console lines: the time without its fraction. */
 static void on_line(void *arg, const struct log_line *line)
 {
-    const struct log_to *to = arg;
-    struct env_clock *clock = to->env->clock;
+    const struct log_target *target = arg;
+    struct env_clock *clock = target->env->clock;
     struct buf text = BUF_INIT;
-    os_log_format_line(&text, to->format, line, clock->ops->wall_ns(clock));
-    if (to->format == OS_LOG_CONSOLE && text.len > FRACTION_END && text.data[FRACTION_AT] == '.') {
+    os_log_format_line(&text, target->format, line, clock->ops->wall_ns(clock));
+    if (target->format == OS_LOG_CONSOLE && text.len > FRACTION_END &&
+        text.data[FRACTION_AT] == '.') {
         memmove(text.data + FRACTION_AT, text.data + FRACTION_END, text.len - FRACTION_END);
         text.len -= FRACTION_END - FRACTION_AT;
     }
@@ -45,21 +46,21 @@ static void write_all(struct utl *u, int rc)
     (void)!os_write(OS_STDOUT, buf_slice(&u->cli->out));
 }
 
-static const struct cli_word words[] = {
+static const struct cli_suggestion command_hints[] = {
     {"restore", "@ snapshot restore FILE --data-dir=NEW"},
     {"status", "@ snapshot status FILE"},
     {"save", "cairnctl snapshot save FILE"},
     {NULL, NULL},
 };
 
-static int main_with(struct env *env, int argc, char **argv)
+static int run_cli(struct env *env, int argc, char **argv)
 {
-    bool is_etcd = persona_is_etcd(argc, argv);
+    bool is_etcd = compat_mode_is_etcd(argc, argv);
     const struct cli_app app = {
         .name = is_etcd ? "etcdutl" : "cairnutl",
         .root = &utl_root,
         .is_etcd = is_etcd,
-        .words = is_etcd ? NULL : words,
+        .suggestions = is_etcd ? NULL : command_hints,
         .is_help_usage_only = is_etcd,
         .is_error_repeated = is_etcd,
     };
@@ -72,13 +73,13 @@ static int main_with(struct env *env, int argc, char **argv)
         args[i] = slice_cstr(argv[i + 1]);
     }
     cli_init(&cli, &app);
-    ctl_fail_init(&u.fail);
+    cli_failure_init(&u.fail);
     cli.user = &u;
     if (cli_parse(&cli, args, count, &rc)) {
         rc = cli_cmd_of(&cli)->run(&cli);
     }
     write_all(&u, rc);
-    ctl_fail_deinit(&u.fail);
+    cli_failure_deinit(&u.fail);
     buf_deinit(&u.out);
     cli_deinit(&cli);
     mem_free(args);
@@ -87,18 +88,18 @@ static int main_with(struct env *env, int argc, char **argv)
 
 int main(int argc, char **argv)
 {
-    struct os_options opts = {.no_lanes = true};
+    struct os_options opts = {.no_workers = true};
     struct env *env;
     if (os_env_create(&opts, &env) != 0) {
         (void)!os_write(OS_STDERR, SLICE_LIT("Error: cannot start the event loop\n"));
-        return CTL_RC_ERROR;
+        return CLI_RC_ERROR;
     }
-    struct log_to to = {.env = env, .format = OS_LOG_CONSOLE};
-    if (!persona_is_etcd(argc, argv)) {
-        to.format = os_log_format_for_people(OS_LOG_CONSOLE);
+    struct log_target target = {.env = env, .format = OS_LOG_CONSOLE};
+    if (!compat_mode_is_etcd(argc, argv)) {
+        target.format = os_log_terminal_format(OS_LOG_CONSOLE);
     }
-    log_sink_set(on_line, &to);
-    int rc = main_with(env, argc, argv);
+    log_sink_set(on_line, &target);
+    int rc = run_cli(env, argc, argv);
     log_sink_set(NULL, NULL);
     os_env_destroy(env);
     return rc;

@@ -12,7 +12,7 @@ struct retired {
     struct client *client;
 };
 
-static int dial(const struct proxy_cluster *c, const struct strs *endpoints, struct client **out)
+static int dial(const struct proxy_cluster *c, const struct strv *endpoints, struct client **out)
 {
     struct slice *list = mem_alloc_array(endpoints->count + 1, sizeof(*list));
     for (size_t i = 0; i < endpoints->count; i++) {
@@ -45,57 +45,57 @@ static void retired_free(struct retired *r)
     mem_free(r);
 }
 
-static void client_replace(struct proxy_cluster *c, struct client *fresh)
+static void client_replace(struct proxy_cluster *c, struct client *new_client)
 {
     struct retired *r = mem_zalloc(sizeof(*r));
     r->client = c->client;
     list_push_back(&c->retired, &r->node);
-    c->client = fresh;
+    c->client = new_client;
 }
 
-static void take_member(struct strs *urls, struct slice member)
+static void collect_client_urls(struct strv *urls, struct slice member)
 {
     struct wire_scan s;
     for (wire_scan_init(&s, member); wire_scan_next(&s);) {
         if (s.field == FIELD_CLIENT_URLS && s.type == WIRE_LEN && urls->count < CLUSTER_URLS_MAX) {
-            strs_add(urls, s.bytes);
+            strv_add(urls, s.bytes);
         }
     }
 }
 
-static void take_urls(struct proxy_cluster *c, struct strs *urls)
+static void set_endpoints(struct proxy_cluster *c, struct strv *urls)
 {
-    struct client *fresh;
-    strs_sort(urls);
-    if (urls->count == 0 || strs_equal(urls, &c->endpoints)) {
+    struct client *new_client;
+    strv_sort(urls);
+    if (urls->count == 0 || strv_equal(urls, &c->endpoints)) {
         return;
     }
-    int err = dial(c, urls, &fresh);
+    int err = dial(c, urls, &new_client);
     if (err != 0) {
         log_warn("the endpoints of the cluster cannot be used; the ones known stay",
                  LOG_STRS("endpoints", urls->items, urls->count), LOG_ERR(err));
         return;
     }
     log_info("endpoints have changed", LOG_STRS("endpoints", urls->items, urls->count));
-    client_replace(c, fresh);
-    strs_deinit(&c->endpoints);
-    strs_copy(&c->endpoints, urls);
+    client_replace(c, new_client);
+    strv_deinit(&c->endpoints);
+    strv_copy(&c->endpoints, urls);
 }
 
 static void on_members(void *arg, struct slice msg)
 {
     struct proxy_cluster *c = arg;
-    struct strs urls = {0};
+    struct strv urls = {0};
     struct wire_scan s;
     for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
         if (s.field == FIELD_MEMBERS && s.type == WIRE_LEN) {
-            take_member(&urls, s.bytes);
+            collect_client_urls(&urls, s.bytes);
         }
     }
     if (s.err == 0) {
-        take_urls(c, &urls);
+        set_endpoints(c, &urls);
     }
-    strs_deinit(&urls);
+    strv_deinit(&urls);
 }
 
 static void on_synced(void *arg, const struct client_status *status)
@@ -138,11 +138,11 @@ int cluster_open(struct proxy_cluster *c, const struct client_conf *conf, uint64
     c->sync.fire = on_sync;
     list_init(&c->retired);
     for (size_t i = 0; i < conf->endpoint_count; i++) {
-        strs_add(&c->endpoints, conf->endpoints[i]);
+        strv_add(&c->endpoints, conf->endpoints[i]);
     }
     int err = cluster_dial(c, &c->client);
     if (err != 0) {
-        strs_deinit(&c->endpoints);
+        strv_deinit(&c->endpoints);
     } else if (sync_interval_ms > 0) {
         sync_later(c);
     }
@@ -156,5 +156,5 @@ void cluster_close(struct proxy_cluster *c)
         retired_free(LIST_ENTRY(n, struct retired, node));
     }
     client_destroy(c->client);
-    strs_deinit(&c->endpoints);
+    strv_deinit(&c->endpoints);
 }

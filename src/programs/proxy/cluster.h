@@ -13,7 +13,7 @@
 #define PROXY_CLUSTER_H
 
 #include "client/client.h"
-#include "base/strs.h"
+#include "base/strv.h"
 
 enum { CLUSTER_URLS_MAX = 256, CLUSTER_SYNC_TIMEOUT_MS = 5000 };
 
@@ -22,7 +22,7 @@ struct proxy_cluster {
     struct client *client; /* for new calls */
     struct slice prefix;   /* --namespace; empty: none */
     struct client_conf conf;
-    struct strs endpoints;
+    struct strv endpoints;
     uint64_t sync_interval_ms; /* 0: never */
     struct env_timer sync;
     struct list retired;

@@ -31,7 +31,7 @@ struct proxy_program {
 extern const struct cli_cmd proxy_root;
 
 /* The first argument alone says so. */
-bool proxy_is_asked(int argc, char **argv);
+bool proxy_is_command(int argc, char **argv);
 int proxy_main(int argc, char **argv);
 
 /* ---- for the commands: return exit statuses ---- */
@@ -42,9 +42,9 @@ int proxy_grpc_run(struct cli_ctx *cli);
 /* SIGTERM and SIGINT call stop(arg), once; then runs the loop until os_loop_stop. */
 void proxy_loop(struct proxy_program *p, void (*stop)(void *arg), void *arg);
 /* A text flag, NUL-terminated. */
-const char *proxy_text(const struct proxy_program *p, const char *flag);
+const char *proxy_flag_text(const struct proxy_program *p, const char *flag);
 /* How many clients may be connected, each with so many descriptors, without using them all up. */
-uint64_t proxy_connections_max(unsigned descriptors_each);
+uint64_t proxy_connections_max(unsigned fds_per_client);
 /* "listen tcp ADDR: bind: address already in use" on stderr; PROXY_RC_ERROR. */
 int proxy_listen_failed(struct proxy_program *p, const char *addr);
 

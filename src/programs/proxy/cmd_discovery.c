@@ -13,14 +13,14 @@ enum { DIAL_MS = 5000 };
 
 /* ---- looking up ---- */
 
-static void add(void *arg, bool is_secure, const struct os_srv *srv)
+static void on_srv_record(void *arg, bool is_secure, const struct os_srv *srv)
 {
-    struct proxy_found *f = arg;
+    struct proxy_discovered *f = arg;
     struct buf url = BUF_INIT;
     buf_append_cstr(&url, is_secure ? "https://" : "http://");
     size_t host_at = url.len;
     buf_printf(&url, "%s:%u", srv->target, srv->port);
-    strs_add(&f->urls, buf_slice(&url));
+    strv_add(&f->urls, buf_slice(&url));
     proxy_targets_add(&f->targets, slice_skip(buf_slice(&url), host_at), srv->priority,
                       srv->weight);
     buf_deinit(&url);
@@ -51,7 +51,7 @@ static void on_down(void *arg, int err)
 }
 
 /* Connects once; why it did not work is appended to error. */
-static bool speaks_tls(struct proxy_program *p, const char *addr, const struct net_tls_factory *tls,
+static bool verify_tls(struct proxy_program *p, const char *addr, const struct net_tls_factory *tls,
                        struct buf *error)
 {
     static const struct net_http_client_events events = {.on_up = on_up, .on_down = on_down};
@@ -77,28 +77,29 @@ static bool speaks_tls(struct proxy_program *p, const char *addr, const struct n
 }
 
 /* Keeps those of found that may be used; what is wrong with the others goes to error. */
-static void try_all(struct proxy_program *p, const struct proxy_found *found,
-                    const struct net_tls_factory *tls, struct proxy_found *good, struct buf *error)
+static void filter_verified(struct proxy_program *p, const struct proxy_discovered *found,
+                            const struct net_tls_factory *tls, struct proxy_discovered *verified,
+                            struct buf *error)
 {
     for (size_t i = 0; i < found->urls.count; i++) {
         const struct proxy_target *t = &found->targets.items[i];
         const char *url = found->urls.items[i];
-        struct buf why = BUF_INIT;
+        struct buf reason = BUF_INIT;
         if (strncmp(url, "https:", 6) != 0) {
-            buf_append_cstr(&why, "is insecure");
-        } else if (speaks_tls(p, t->addr, tls, &why)) {
-            strs_add(&good->urls, slice_cstr(url));
-            proxy_targets_add(&good->targets, slice_cstr(t->addr), t->priority, t->weight);
+            buf_append_cstr(&reason, "is insecure");
+        } else if (verify_tls(p, t->addr, tls, &reason)) {
+            strv_add(&verified->urls, slice_cstr(url));
+            proxy_targets_add(&verified->targets, slice_cstr(t->addr), t->priority, t->weight);
         }
-        if (why.len > 0) {
-            buf_printf(error, "%s\"%s\" %s", error->len > 0 ? "," : "", url, buf_cstr(&why));
+        if (reason.len > 0) {
+            buf_printf(error, "%s\"%s\" %s", error->len > 0 ? "," : "", url, buf_cstr(&reason));
         }
-        buf_deinit(&why);
+        buf_deinit(&reason);
     }
 }
 
 static void log_found(enum log_level level, const char *msg, const char *domain,
-                      const struct proxy_found *f, struct buf *error)
+                      const struct proxy_discovered *f, struct buf *error)
 {
     if (error == NULL) {
         log_at_(level, NULL, msg, LOG_STR("srv-server", domain),
@@ -111,41 +112,42 @@ static void log_found(enum log_level level, const char *msg, const char *domain,
 }
 
 static void validate(struct proxy_program *p, const char *domain, const char *ca,
-                     struct proxy_found *f)
+                     struct proxy_discovered *f)
 {
     struct tls_config conf = {.side = TLS_CLIENT, .ca_file = ca, .server_name = domain};
     struct tls_context *context = NULL;
     struct net_tls_profile source;
-    struct proxy_found good = {0};
+    struct proxy_discovered verified = {0};
     struct buf error = BUF_INIT;
     log_found(LOG_INFO, "validating discovered SRV endpoints", domain, f, NULL);
     if (tls_context_create(p->env, &conf, &context, &error) == 0) {
         net_tls_profile_init(&source, context);
-        try_all(p, f, &source.factory, &good, &error);
+        filter_verified(p, f, &source.factory, &verified, &error);
     }
     if (error.len > 0) {
-        log_found(LOG_WARN, "failed to validate discovered endpoints", domain, &good, &error);
+        log_found(LOG_WARN, "failed to validate discovered endpoints", domain, &verified, &error);
     } else {
-        log_found(LOG_INFO, "using validated discovered SRV endpoints", domain, &good, NULL);
+        log_found(LOG_INFO, "using validated discovered SRV endpoints", domain, &verified, NULL);
     }
     os_loop_run_for(p->env, 0); /* the connections are given back by the loop */
     tls_context_unref(context);
     buf_deinit(&error);
-    proxy_found_deinit(f);
-    *f = good;
+    proxy_discovered_deinit(f);
+    *f = verified;
 }
 
 /* ---- the face ---- */
 
-int proxy_discover(struct proxy_program *p, const char *ca, struct proxy_found *out)
+int proxy_discover(struct proxy_program *p, const char *ca, struct proxy_discovered *out)
 {
-    const char *domain = proxy_text(p, "discovery-srv");
+    const char *domain = proxy_flag_text(p, "discovery-srv");
     struct buf error = BUF_INIT;
     if (domain[0] == 0) {
         return 0;
     }
     int rc = 0;
-    if (!os_lookup_clients(domain, proxy_text(p, "discovery-srv-name"), add, out, &error)) {
+    if (!os_lookup_clients(domain, proxy_flag_text(p, "discovery-srv-name"), on_srv_record, out,
+                           &error)) {
         rc = PROXY_RC_ERROR;
         buf_printf(&p->cli->err, "dns lookup errors: %s\n", buf_cstr(&error));
     } else {
@@ -158,8 +160,8 @@ int proxy_discover(struct proxy_program *p, const char *ca, struct proxy_found *
     return rc;
 }
 
-void proxy_found_deinit(struct proxy_found *f)
+void proxy_discovered_deinit(struct proxy_discovered *f)
 {
-    strs_deinit(&f->urls);
+    strv_deinit(&f->urls);
     proxy_targets_deinit(&f->targets);
 }

@@ -11,17 +11,17 @@
 #define PROXY_CMD_DISCOVERY_H
 
 #include "proxy/cmd.h"
-#include "base/strs.h"
+#include "base/strv.h"
 #include "proxy/targets.h"
 
 /* The same members twice: as URLs, and as host:port with what their records say. */
-struct proxy_found {
-    struct strs urls;
+struct proxy_discovered {
+    struct strv urls;
     struct proxy_targets targets;
 };
 
 /* Nothing is found without --discovery-srv.  ca: file, "" for the system's. */
-MUST_USE int proxy_discover(struct proxy_program *p, const char *ca, struct proxy_found *out);
-void proxy_found_deinit(struct proxy_found *f);
+MUST_USE int proxy_discover(struct proxy_program *p, const char *ca, struct proxy_discovered *out);
+void proxy_discovered_deinit(struct proxy_discovered *f);
 
 #endif

@@ -2,46 +2,46 @@
  *
  * proxy/cmd_gateway: `gateway start`.  Its errors go to stdout, as etcd's do.
  */
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "proxy/cmd_discovery.h"
 #include "base/url.h"
 #include "os/os.h"
-#include "proxy/forward.h"
+#include "proxy/tcpproxy.h"
 #include "server/server.h"
 
 /* host:port without scheme and path; false: it is none. */
 static bool address_of(struct slice endpoint, struct buf *out)
 {
-    struct buf url = BUF_INIT, uniform = BUF_INIT;
+    struct buf url = BUF_INIT, normalized = BUF_INIT;
     struct slice scheme, host;
-    if (gotext_url_host(endpoint, &scheme, &host) && host.len > 0) {
+    if (gocompat_url_host(endpoint, &scheme, &host) && host.len > 0) {
         endpoint = host;
     }
     buf_append_cstr(&url, "http://");
     buf_append_slice(&url, endpoint);
-    bool is_good = url_check(buf_slice(&url), &uniform, NULL) == 0;
+    bool is_valid = url_check(buf_slice(&url), &normalized, NULL) == 0;
     buf_append_slice(out, endpoint);
     buf_deinit(&url);
-    buf_deinit(&uniform);
-    return is_good;
+    buf_deinit(&normalized);
+    return is_valid;
 }
 
-static int take_endpoints(struct cli_ctx *cli, struct proxy_targets *out)
+static int parse_endpoints(struct cli_ctx *cli, struct proxy_targets *out)
 {
     const struct cli_value *v = cli_value(cli, "endpoints");
     for (size_t i = 0; i < v->list_count; i++) {
         struct buf addr = BUF_INIT;
-        bool is_good = address_of(v->list[i], &addr);
-        if (is_good) {
+        bool is_valid = address_of(v->list[i], &addr);
+        if (is_valid) {
             proxy_targets_add(out, buf_slice(&addr), 0, 0);
         } else {
             buf_append_cstr(&cli->out, "error parsing endpoint ");
-            gotext_quote(&cli->out, buf_slice(&addr));
+            gocompat_quote(&cli->out, buf_slice(&addr));
         }
         buf_deinit(&addr);
-        if (!is_good) {
+        if (!is_valid) {
             return PROXY_RC_ERROR;
         }
     }
@@ -49,13 +49,13 @@ static int take_endpoints(struct cli_ctx *cli, struct proxy_targets *out)
 }
 
 /* The address behind host:port; a host must be there. */
-static int resolve(struct cli_ctx *cli, const char *what, const char *addr, struct buf *out)
+static int resolve(struct cli_ctx *cli, const char *role, const char *addr, struct buf *out)
 {
     int host_len = (int)(strrchr(addr, ':') - addr);
     if (host_len > 0 && os_resolve(addr, out) == 0) {
         return 0;
     }
-    buf_printf(&cli->out, "failed to resolve %s host: %.*s\n", what, host_len, addr);
+    buf_printf(&cli->out, "failed to resolve %s host: %.*s\n", role, host_len, addr);
     return PROXY_RC_ERROR;
 }
 
@@ -91,13 +91,13 @@ static void on_stopped(void *arg)
 
 struct gateway {
     struct proxy_program *program;
-    struct forward *forward;
+    struct tcpproxy *proxy;
 };
 
 static void stop(void *arg)
 {
     struct gateway *g = arg;
-    forward_stop(g->forward, on_stopped, g->program->env);
+    tcpproxy_stop(g->proxy, on_stopped, g->program->env);
 }
 
 static void log_ready(const struct proxy_targets *t)
@@ -114,30 +114,30 @@ static int serve(struct proxy_program *p, const char *listen, const struct proxy
 {
     struct gateway g = {.program = p};
     int64_t delay_ms = cli_number(p->cli, "retry-delay") / 1000000;
-    struct forward_options o = {.env = p->env,
-                                .listen_addr = listen,
-                                .targets = targets,
-                                .retry_delay_ms = delay_ms > 0 ? (uint64_t)delay_ms : 1,
-                                .connections_max = (uint32_t)proxy_connections_max(2)};
-    if (forward_create(&o, &g.forward) != 0) {
+    struct tcpproxy_options o = {.env = p->env,
+                                 .listen_addr = listen,
+                                 .targets = targets,
+                                 .retry_delay_ms = delay_ms > 0 ? (uint64_t)delay_ms : 1,
+                                 .connections_max = (uint32_t)proxy_connections_max(2)};
+    if (tcpproxy_create(&o, &g.proxy) != 0) {
         return proxy_listen_failed(p, listen);
     }
     server_notify_init();
     log_ready(targets);
     proxy_loop(p, stop, &g);
-    forward_destroy(g.forward);
+    tcpproxy_destroy(g.proxy);
     return 0;
 }
 
 int proxy_gateway_run(struct cli_ctx *cli)
 {
     struct proxy_program *p = cli->user;
-    struct proxy_found found = {0};
-    const char *listen = proxy_text(p, "listen-addr");
+    struct proxy_discovered found = {0};
+    const char *listen = proxy_flag_text(p, "listen-addr");
     log_info("Running: ", LOG_STRS("args", p->argv, (size_t)p->argc));
-    int rc = proxy_discover(p, proxy_text(p, "trusted-ca-file"), &found);
+    int rc = proxy_discover(p, proxy_flag_text(p, "trusted-ca-file"), &found);
     if (rc == 0 && found.targets.count == 0) {
-        rc = take_endpoints(cli, &found.targets);
+        rc = parse_endpoints(cli, &found.targets);
     }
     if (rc == 0 && strrchr(listen, ':') == NULL) {
         buf_printf(&cli->out, "failed to validate listen address: %s\n", listen);
@@ -145,6 +145,6 @@ int proxy_gateway_run(struct cli_ctx *cli)
     }
     rc = rc != 0 ? rc : check_loop(cli, listen, &found.targets);
     rc = rc != 0 ? rc : serve(p, listen, &found.targets);
-    proxy_found_deinit(&found);
+    proxy_discovered_deinit(&found);
     return rc;
 }

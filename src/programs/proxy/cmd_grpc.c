@@ -21,8 +21,8 @@ struct grpc_proxy {
 
 static const struct {
     const char *flag;
-    const char *instead;
-} refused[] = {
+    const char *hint;
+} unsupported_flags[] = {
     {"experimental-serializable-ordering", "ask for linearizable reads, the default"},
     {"experimental-leasing-prefix", "leave it out: reads go to the cluster"},
     {"experimental-enable-grpc-logging",
@@ -31,13 +31,13 @@ static const struct {
 };
 
 /* What is not there is said, not forgotten. */
-static int check_refused(struct proxy_program *p)
+static int check_unsupported(struct proxy_program *p)
 {
-    for (size_t i = 0; i < ARRAY_LEN(refused); i++) {
-        const struct cli_value *v = cli_value(p->cli, refused[i].flag);
-        if (v->is_bool || v->text.len > 0) {
-            buf_printf(&p->cli->err, "--%s is not in this release: %s\n", refused[i].flag,
-                       refused[i].instead);
+    for (size_t i = 0; i < ARRAY_LEN(unsupported_flags); i++) {
+        const struct cli_value *v = cli_value(p->cli, unsupported_flags[i].flag);
+        if (v->bool_value || v->text.len > 0) {
+            buf_printf(&p->cli->err, "--%s is not in this release: %s\n", unsupported_flags[i].flag,
+                       unsupported_flags[i].hint);
             return PROXY_RC_ERROR;
         }
     }
@@ -46,14 +46,14 @@ static int check_refused(struct proxy_program *p)
 
 static int check_resolver(struct proxy_program *p)
 {
-    const char *prefix = proxy_text(p, "resolver-prefix");
+    const char *prefix = proxy_flag_text(p, "resolver-prefix");
     int64_t ttl = cli_number(p->cli, "resolver-ttl");
     struct buf *err = &p->cli->err;
     if (prefix[0] != 0 && ttl < 1) {
         buf_printf(err, "invalid resolver-ttl %lld\n", (long long)ttl);
     } else if (prefix[0] == 0 && ttl > 0) {
         buf_append_cstr(err, "invalid resolver-prefix \"\"\n");
-    } else if (prefix[0] != 0 && proxy_text(p, "advertise-client-url")[0] == 0) {
+    } else if (prefix[0] != 0 && proxy_flag_text(p, "advertise-client-url")[0] == 0) {
         buf_append_cstr(err, "invalid advertise-client-url \"\"\n");
     } else {
         return 0;
@@ -88,15 +88,15 @@ static struct grpc_server_options server_options(const struct proxy_program *p)
 /* host:port of an URL of pages; NULL: it is none. */
 static const char *metrics_address(struct proxy_program *p, const char *url)
 {
-    struct buf uniform = BUF_INIT, addr = BUF_INIT;
+    struct buf normalized = BUF_INIT, addr = BUF_INIT;
     const char *out = NULL;
-    if (strstr(url, "://") != NULL && url_check(slice_cstr(url), &uniform, NULL) == 0) {
-        url_net_address(buf_cstr(&uniform), &addr);
+    if (strstr(url, "://") != NULL && url_check(slice_cstr(url), &normalized, NULL) == 0) {
+        url_net_address(buf_cstr(&normalized), &addr);
         out = arena_strndup(&p->cli->arena, addr.data, addr.len);
     } else {
         buf_printf(&p->cli->err, "cannot parse \"%s\"\n", url);
     }
-    buf_deinit(&uniform);
+    buf_deinit(&normalized);
     buf_deinit(&addr);
     return out;
 }
@@ -143,7 +143,7 @@ static int serve(struct grpc_proxy *g, const struct proxy_options *o)
     log_info("listening for gRPC proxy client requests", LOG_STR("address", o->listen_addr));
     if (o->metrics_addr != NULL) {
         log_info("gRPC proxy listening for metrics",
-                 LOG_STR("address", proxy_text(p, "metrics-addr")));
+                 LOG_STR("address", proxy_flag_text(p, "metrics-addr")));
     }
     log_info("started gRPC proxy", LOG_STR("address", o->listen_addr));
     server_notify_init();
@@ -158,14 +158,14 @@ static int serve(struct grpc_proxy *g, const struct proxy_options *o)
 static int start(struct grpc_proxy *g, const struct slice *endpoints, size_t count)
 {
     struct proxy_program *p = g->program;
-    const char *metrics_url = proxy_text(p, "metrics-addr");
+    const char *metrics_url = proxy_flag_text(p, "metrics-addr");
     char host[OS_HOST_NAME_MAX];
     os_hostname(host, sizeof(host));
     struct proxy_options o = {
         .env = p->env,
-        .listen_addr = proxy_text(p, "listen-addr"),
-        .tls = proxy_tls_of(&g->tls.clients),
-        .pages_tls = proxy_tls_of(&g->tls.pages),
+        .listen_addr = proxy_flag_text(p, "listen-addr"),
+        .tls = proxy_tls_factory(&g->tls.clients),
+        .metrics_tls = proxy_tls_factory(&g->tls.metrics),
         .grpc = server_options(p),
         .connections_max = proxy_connections_max(1),
         .cluster = {.env = p->env,
@@ -176,13 +176,13 @@ static int start(struct grpc_proxy *g, const struct slice *endpoints, size_t cou
                     .ping_without_stream = cli_bool(p->cli, "permit-without-stream"),
                     .send_bytes_max = size_of(p, "max-send-bytes"),
                     .recv_bytes_max = size_of(p, "max-recv-bytes"),
-                    .tls = proxy_tls_of(&g->tls.cluster)},
+                    .tls = proxy_tls_factory(&g->tls.cluster)},
         .sync_interval_ms = duration_ms(p, "endpoints-auto-sync-interval"),
         .prefix = cli_text(p->cli, "namespace"),
         .host = host,
-        .advertise = proxy_text(p, "advertise-client-url"),
-        .self_tls = proxy_tls_of(&g->tls.self),
-        .resolver_prefix = proxy_text(p, "resolver-prefix"),
+        .advertise = proxy_flag_text(p, "advertise-client-url"),
+        .self_tls = proxy_tls_factory(&g->tls.self),
+        .resolver_prefix = proxy_flag_text(p, "resolver-prefix"),
         .resolver_ttl_s = cli_number(p->cli, "resolver-ttl"),
     };
     if (metrics_url[0] != 0) {
@@ -196,11 +196,11 @@ static int start(struct grpc_proxy *g, const struct slice *endpoints, size_t cou
 }
 
 /* Found by --discovery-srv, else as given. */
-static int take_endpoints(struct proxy_program *p, const struct slice **out, size_t *out_count)
+static int select_endpoints(struct proxy_program *p, const struct slice **out, size_t *out_count)
 {
     const struct cli_value *given = cli_value(p->cli, "endpoints");
-    struct proxy_found found = {0};
-    int rc = proxy_discover(p, proxy_text(p, "cacert"), &found);
+    struct proxy_discovered found = {0};
+    int rc = proxy_discover(p, proxy_flag_text(p, "cacert"), &found);
     struct slice *urls = arena_alloc(&p->cli->arena, (found.urls.count + 1) * sizeof(*urls));
     for (size_t i = 0; i < found.urls.count; i++) {
         const char *url = found.urls.items[i];
@@ -209,7 +209,7 @@ static int take_endpoints(struct proxy_program *p, const struct slice **out, siz
     bool is_found = found.urls.count > 0;
     *out = is_found ? urls : given->list;
     *out_count = is_found ? found.urls.count : given->list_count;
-    proxy_found_deinit(&found);
+    proxy_discovered_deinit(&found);
     return rc;
 }
 
@@ -224,9 +224,9 @@ int proxy_grpc_run(struct cli_ctx *cli)
     }
     int rc = check_resolver(p);
     rc = rc != 0 ? rc : proxy_tls_check(p);
-    rc = rc != 0 ? rc : check_refused(p);
+    rc = rc != 0 ? rc : check_unsupported(p);
     rc = rc != 0 ? rc : proxy_tls_open_clients(&g.tls, p);
-    rc = rc != 0 ? rc : take_endpoints(p, &endpoints, &count);
+    rc = rc != 0 ? rc : select_endpoints(p, &endpoints, &count);
     bool is_secure = count > 0 && slice_has_prefix(endpoints[0], SLICE_LIT("https://"));
     rc = rc != 0 ? rc : proxy_tls_open_cluster(&g.tls, p, is_secure);
     rc = rc != 0 ? rc : start(&g, endpoints, count);

@@ -3,12 +3,12 @@
 
 #include "base/limits.h"
 #include "base/log.h"
-#include "cli/persona.h"
+#include "cli/compat_mode.h"
 #include "proxy/cmd.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 
-bool proxy_is_asked(int argc, char **argv)
+bool proxy_is_command(int argc, char **argv)
 {
     return argc > 1 && (strcmp(argv[1], "gateway") == 0 || strcmp(argv[1], "grpc-proxy") == 0);
 }
@@ -38,16 +38,16 @@ void proxy_loop(struct proxy_program *p, void (*stop)(void *arg), void *arg)
 }
 
 /* A member must not count as dead because there are no descriptors left. */
-uint64_t proxy_connections_max(unsigned descriptors_each)
+uint64_t proxy_connections_max(unsigned fds_per_client)
 {
-    enum { OTHERS = 64 };
+    enum { RESERVED_FDS = 64 };
     uint64_t fds = os_fd_limit_get();
-    uint64_t max = (fds > 2 * OTHERS ? fds - OTHERS : OTHERS) / descriptors_each;
-    uint64_t most = LIMIT_CONNECTIONS / descriptors_each;
-    return max < most ? max : most;
+    uint64_t max = (fds > 2 * RESERVED_FDS ? fds - RESERVED_FDS : RESERVED_FDS) / fds_per_client;
+    uint64_t limit = LIMIT_CONNECTIONS / fds_per_client;
+    return max < limit ? max : limit;
 }
 
-const char *proxy_text(const struct proxy_program *p, const char *flag)
+const char *proxy_flag_text(const struct proxy_program *p, const char *flag)
 {
     struct slice s = cli_text(p->cli, flag);
     return arena_strndup(&p->cli->arena, s.len == 0 ? "" : (const char *)s.data, s.len);
@@ -55,7 +55,7 @@ const char *proxy_text(const struct proxy_program *p, const char *flag)
 
 int proxy_listen_failed(struct proxy_program *p, const char *addr)
 {
-    buf_printf(&p->cli->err, "listen tcp %s: bind: %s\n", addr, os_last_text_go());
+    buf_printf(&p->cli->err, "listen tcp %s: bind: %s\n", addr, os_last_error_text_go());
     return PROXY_RC_ERROR;
 }
 
@@ -112,7 +112,7 @@ int proxy_main(int argc, char **argv)
         os_log_sink_install(p.sink, LOG_INFO);
     }
     (void)os_fd_limit_raise();
-    int rc = run(&p, persona_is_etcd(argc, argv) ? "etcd" : "cairn");
+    int rc = run(&p, compat_mode_is_etcd(argc, argv) ? "etcd" : "cairn");
     os_env_destroy(p.env);
     os_log_sink_destroy(p.sink);
     if (p.signo != 0 && os_pid() != 1) {

@@ -12,7 +12,7 @@ static const char *const context_names[SERVER_TLS_CONTEXTS] = {"clients", "self"
 
 /* ---- checks ---- */
 
-static int say_error(struct proxy_program *p, struct buf *error)
+static int fail_with_error(struct proxy_program *p, struct buf *error)
 {
     buf_append_slice(&p->cli->err, buf_slice(error));
     buf_append_byte(&p->cli->err, '\n');
@@ -39,8 +39,8 @@ static int check_version(struct proxy_program *p, const char *flag)
     enum tls_version v;
     struct buf error = BUF_INIT;
     buf_printf(&error, "%s is invalid: ", flag);
-    if (tls_version_parse(proxy_text(p, flag), &v, &error) != 0) {
-        return say_error(p, &error);
+    if (tls_version_parse(proxy_flag_text(p, flag), &v, &error) != 0) {
+        return fail_with_error(p, &error);
     }
     buf_deinit(&error);
     return 0;
@@ -52,26 +52,27 @@ int proxy_tls_check(struct proxy_program *p)
     const char *suites = suites_of(p);
     if (cli_bool(p->cli, "auto-tls") && cli_number(p->cli, "self-signed-cert-validity") == 0) {
         buf_append_cstr(&error, "selfSignedCertValidity is invalid,it should be greater than 0");
-        return say_error(p, &error);
+        return fail_with_error(p, &error);
     }
     int rc = check_version(p, "tls-min-version");
     rc = rc != 0 ? rc : check_version(p, "tls-max-version");
     if (rc != 0) {
         return rc;
     }
-    if (tls_versions_check(proxy_text(p, "tls-min-version"), proxy_text(p, "tls-max-version"),
-                           suites[0] != 0, &error) != 0 ||
+    if (tls_versions_check(proxy_flag_text(p, "tls-min-version"),
+                           proxy_flag_text(p, "tls-max-version"), suites[0] != 0, &error) != 0 ||
         tls_ciphers_check(suites, &error) != 0 || tls_ciphers_check_h2(suites, &error) != 0) {
-        return say_error(p, &error);
+        return fail_with_error(p, &error);
     }
     return 0;
 }
 
 /* ---- towards clients ---- */
 
-static int make_own(struct proxy_tls *t, struct proxy_program *p, struct tls_config *conf)
+static int make_self_signed(struct proxy_tls *t, struct proxy_program *p, struct tls_config *conf)
 {
-    const char *addr = proxy_text(p, "listen-addr"), *data_dir = proxy_text(p, "data-dir");
+    const char *addr = proxy_flag_text(p, "listen-addr"),
+               *data_dir = proxy_flag_text(p, "data-dir");
     struct buf error = BUF_INIT, dir = BUF_INIT;
     char *root = os_getcwd();
     buf_printf(&dir, "%s%s%s/fixtures/proxy", data_dir[0] == '/' ? "" : root,
@@ -81,30 +82,30 @@ static int make_own(struct proxy_tls *t, struct proxy_program *p, struct tls_con
                                      .host_count = 1,
                                      .years =
                                          (unsigned)cli_number(p->cli, "self-signed-cert-validity")};
-    int err = tls_selfcert(p->env, &o, &t->own_cert, &t->own_key, &error);
-    conf->cert_file = t->own_cert;
-    conf->key_file = t->own_key;
+    int err = tls_selfcert(p->env, &o, &t->auto_cert, &t->auto_key, &error);
+    conf->cert_file = t->auto_cert;
+    conf->key_file = t->auto_key;
     conf->ca_file = "";
     mem_free(root);
     buf_deinit(&dir);
     if (err != 0) {
-        return say_error(p, &error);
+        return fail_with_error(p, &error);
     }
     buf_deinit(&error);
     return 0;
 }
 
-static bool is_pair(const struct tls_config *conf, struct buf *error)
+static bool has_cert_and_key(const struct tls_config *conf, struct buf *error)
 {
-    bool is_good = conf->cert_file[0] != 0 && conf->key_file[0] != 0;
-    if (!is_good) {
+    bool is_valid = conf->cert_file[0] != 0 && conf->key_file[0] != 0;
+    if (!is_valid) {
         buf_printf(error, "KeyFile and CertFile must both be present[key: %s, cert: %s]",
                    conf->key_file, conf->cert_file);
     }
-    return is_good;
+    return is_valid;
 }
 
-static void source_open(struct net_tls_profile *s, struct tls_context *context, const char *alpn)
+static void profile_init(struct net_tls_profile *s, struct tls_context *context, const char *alpn)
 {
     net_tls_profile_init(s, context);
     s->alpn = alpn;
@@ -119,7 +120,7 @@ static int open_self(struct proxy_tls *t, const struct tls_config *listen, struc
                               .skips_verify = true};
     int err = tls_context_create(t->files.env, &conf, &t->files.contexts[CONTEXT_SELF], error);
     if (err == 0) {
-        source_open(&t->self, t->files.contexts[CONTEXT_SELF], "h2");
+        profile_init(&t->self, t->files.contexts[CONTEXT_SELF], "h2");
     }
     return err;
 }
@@ -135,54 +136,55 @@ int proxy_tls_open_clients(struct proxy_tls *t, struct proxy_program *p)
 {
     struct buf error = BUF_INIT;
     struct tls_config conf = {.side = TLS_SERVER,
-                              .cert_file = proxy_text(p, "cert-file"),
-                              .key_file = proxy_text(p, "key-file"),
-                              .ca_file = proxy_text(p, "trusted-ca-file"),
-                              .crl_file = proxy_text(p, "client-crl-file"),
+                              .cert_file = proxy_flag_text(p, "cert-file"),
+                              .key_file = proxy_flag_text(p, "key-file"),
+                              .ca_file = proxy_flag_text(p, "trusted-ca-file"),
+                              .crl_file = proxy_flag_text(p, "client-crl-file"),
                               .ciphers = suites_of(p)};
     t->files.env = p->env;
     t->files.names = context_names;
-    int err = tls_version_parse(proxy_text(p, "tls-min-version"), &conf.min_version, NULL);
-    err = err != 0 ? err
-                   : tls_version_parse(proxy_text(p, "tls-max-version"), &conf.max_version, NULL);
+    int err = tls_version_parse(proxy_flag_text(p, "tls-min-version"), &conf.min_version, NULL);
+    err = err != 0
+              ? err
+              : tls_version_parse(proxy_flag_text(p, "tls-max-version"), &conf.max_version, NULL);
     ensure(err == 0); /* they were checked */
     if (conf.cert_file[0] == 0 && conf.key_file[0] == 0) {
         if (!cli_bool(p->cli, "auto-tls")) {
             return 0;
         }
-        int rc = make_own(t, p, &conf);
+        int rc = make_self_signed(t, p, &conf);
         if (rc != 0) {
             return rc;
         }
     }
-    if (!is_pair(&conf, &error) ||
+    if (!has_cert_and_key(&conf, &error) ||
         tls_context_create(p->env, &conf, &t->files.contexts[CONTEXT_CLIENTS], &error) != 0 ||
         open_self(t, &conf, &error) != 0) {
         return listen_failed(&error);
     }
-    source_open(&t->clients, t->files.contexts[CONTEXT_CLIENTS], "h2");
-    source_open(&t->pages, t->files.contexts[CONTEXT_CLIENTS], "http/1.1");
+    profile_init(&t->clients, t->files.contexts[CONTEXT_CLIENTS], "h2");
+    profile_init(&t->metrics, t->files.contexts[CONTEXT_CLIENTS], "http/1.1");
     return 0;
 }
 
 /* ---- towards the cluster ---- */
 
-int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool has_wish)
+int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool is_https)
 {
     struct tls_context **context = &t->files.contexts[CONTEXT_CLUSTER];
     struct buf error = BUF_INIT, name = BUF_INIT;
     struct tls_config conf = {.side = TLS_CLIENT,
-                              .cert_file = proxy_text(p, "cert"),
-                              .key_file = proxy_text(p, "key"),
-                              .ca_file = proxy_text(p, "cacert"),
+                              .cert_file = proxy_flag_text(p, "cert"),
+                              .key_file = proxy_flag_text(p, "key"),
+                              .ca_file = proxy_flag_text(p, "cacert"),
                               .skips_verify = cli_bool(p->cli, "insecure-skip-tls-verify")};
     bool has_cert = conf.cert_file[0] != 0 || conf.key_file[0] != 0;
-    if (!has_wish && !has_cert && conf.ca_file[0] == 0 && !conf.skips_verify) {
+    if (!is_https && !has_cert && conf.ca_file[0] == 0 && !conf.skips_verify) {
         return 0;
     }
-    if ((has_cert && !is_pair(&conf, &error)) ||
+    if ((has_cert && !has_cert_and_key(&conf, &error)) ||
         tls_context_create(p->env, &conf, context, &error) != 0) {
-        return say_error(p, &error);
+        return fail_with_error(p, &error);
     }
     /* With a name every client of the proxy would be that user. */
     tls_context_common_name(*context, &name);
@@ -190,15 +192,15 @@ int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool ha
         buf_printf(&error, "cert has non empty Common Name (%s): %s", buf_cstr(&name),
                    conf.cert_file);
         buf_deinit(&name);
-        return say_error(p, &error);
+        return fail_with_error(p, &error);
     }
-    source_open(&t->cluster, *context, "h2");
+    profile_init(&t->cluster, *context, "h2");
     return 0;
 }
 
 /* ---- life ---- */
 
-const struct net_tls_factory *proxy_tls_of(const struct net_tls_profile *s)
+const struct net_tls_factory *proxy_tls_factory(const struct net_tls_profile *s)
 {
     return s->context == NULL ? NULL : &s->factory;
 }
@@ -206,6 +208,6 @@ const struct net_tls_factory *proxy_tls_of(const struct net_tls_profile *s)
 void proxy_tls_close(struct proxy_tls *t)
 {
     server_tls_close(&t->files);
-    mem_free(t->own_cert);
-    mem_free(t->own_key);
+    mem_free(t->auto_cert);
+    mem_free(t->auto_key);
 }

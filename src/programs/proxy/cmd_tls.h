@@ -16,18 +16,18 @@
 struct proxy_tls {
     struct server_tls files; /* contexts: clients, ourselves, cluster */
     struct server_tls_watch watch;
-    struct net_tls_profile clients, pages, self, cluster;
-    char *own_cert, *own_key; /* --auto-tls */
+    struct net_tls_profile clients, metrics, self, cluster;
+    char *auto_cert, *auto_key; /* --auto-tls */
 };
 
 /* Before anything else: versions, suites, validity. */
 MUST_USE int proxy_tls_check(struct proxy_program *p);
 MUST_USE int proxy_tls_open_clients(struct proxy_tls *t, struct proxy_program *p);
-/* has_wish: the first endpoint says https. */
-MUST_USE int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool has_wish);
+/* is_https: the first endpoint says https. */
+MUST_USE int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool is_https);
 void proxy_tls_close(struct proxy_tls *t);
 
 /* NULL: plain text. */
-const struct net_tls_factory *proxy_tls_of(const struct net_tls_profile *s);
+const struct net_tls_factory *proxy_tls_factory(const struct net_tls_profile *s);
 
 #endif

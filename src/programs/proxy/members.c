@@ -7,7 +7,7 @@
 
 /* ---- registering ---- */
 
-static void again_later(struct proxy_members *m)
+static void retry_later(struct proxy_members *m)
 {
     struct env_exec *exec = m->cluster->env->exec;
     exec->ops->timer_start(exec, &m->retry, MEMBERS_RETRY_MS);
@@ -18,31 +18,31 @@ static void on_lost(void *arg)
     struct proxy_members *m = arg;
     log_warn("the lease of this proxy's registration is lost; a new one follows",
              LOG_STR("address", m->advertise));
-    again_later(m);
+    retry_later(m);
 }
 
 /* One call without an answer of interest but its status; next(m) when it went well. */
-static void ask(struct proxy_members *m, const char *method, struct slice body,
-                void (*on_message)(void *arg, struct slice msg),
-                void (*on_done)(void *arg, const struct client_status *status))
+static void start_call(struct proxy_members *m, const char *method, struct slice body,
+                       void (*on_message)(void *arg, struct slice msg),
+                       void (*on_done)(void *arg, const struct client_status *status))
 {
     struct client_call_options o = {.method = method,
                                     .body = body,
-                                    .timeout_ms = MEMBERS_ASK_MS,
+                                    .timeout_ms = MEMBERS_TIMEOUT_MS,
                                     .on_message = on_message,
                                     .on_done = on_done,
                                     .arg = m};
     if (client_call_start(m->client, &o) == NULL) {
-        again_later(m);
+        retry_later(m);
     }
 }
 
-static bool is_good(struct proxy_members *m, const struct client_status *status)
+static bool check_status(struct proxy_members *m, const struct client_status *status)
 {
     if (status->code != GRPC_OK) {
         log_warn("this proxy cannot be registered; trying again", LOG_STR("address", m->advertise),
                  LOG_SLICE("error", status->text));
-        again_later(m);
+        retry_later(m);
     }
     return status->code == GRPC_OK;
 }
@@ -56,7 +56,7 @@ static void ignore(void *arg, struct slice msg)
 static void on_put(void *arg, const struct client_status *status)
 {
     struct proxy_members *m = arg;
-    if (!is_good(m, status)) {
+    if (!check_status(m, status)) {
         return;
     }
     log_info("registered new grpc-proxy endpoint", LOG_STR("address", m->advertise));
@@ -64,7 +64,7 @@ static void on_put(void *arg, const struct client_status *status)
         &(struct client_session_options){.client = m->client,
                                          .env = m->cluster->env,
                                          .lease = m->lease,
-                                         .first_wait_ms = (uint64_t)m->ttl_s * 1000,
+                                         .first_timeout_ms = (uint64_t)m->ttl_s * 1000,
                                          .on_lost = on_lost,
                                          .arg = m});
 }
@@ -95,7 +95,7 @@ static void on_granted(void *arg, const struct client_status *status)
 {
     struct proxy_members *m = arg;
     struct buf key = BUF_INIT, value = BUF_INIT, body = BUF_INIT;
-    if (!is_good(m, status)) {
+    if (!check_status(m, status)) {
         return;
     }
     key_prefix(m, &key);
@@ -104,7 +104,7 @@ static void on_granted(void *arg, const struct client_status *status)
     struct wire_put_req put = {
         .key = buf_slice(&key), .value = buf_slice(&value), .lease = m->lease};
     wire_put_req_encode(&body, &put);
-    ask(m, "/etcdserverpb.KV/Put", buf_slice(&body), ignore, on_put);
+    start_call(m, "/etcdserverpb.KV/Put", buf_slice(&body), ignore, on_put);
     buf_deinit(&key);
     buf_deinit(&value);
     buf_deinit(&body);
@@ -138,11 +138,11 @@ static void on_retry(struct env_timer *t)
     client_drop(m);
     if (cluster_dial(m->cluster, &m->client) != 0) {
         m->client = NULL;
-        again_later(m);
+        retry_later(m);
         return;
     }
     wire_append_u64(&body, 1, (uint64_t)m->ttl_s);
-    ask(m, "/etcdserverpb.Lease/LeaseGrant", buf_slice(&body), on_lease, on_granted);
+    start_call(m, "/etcdserverpb.Lease/LeaseGrant", buf_slice(&body), on_lease, on_granted);
     buf_deinit(&body);
 }
 
@@ -157,7 +157,7 @@ static void member_encode(struct buf *out, struct slice name, struct slice addre
 }
 
 /* The name inside Metadata, which is JSON in a string. */
-static void name_take(struct slice metadata, struct buf *out)
+static void parse_name(struct slice metadata, struct buf *out)
 {
     struct json_reader r;
     struct buf key = BUF_INIT;
@@ -171,7 +171,7 @@ static void name_take(struct slice metadata, struct buf *out)
 }
 
 /* One record of a proxy; what is none is not shown. */
-static void record_take(struct slice value, struct buf *out)
+static void append_member(struct slice value, struct buf *out)
 {
     struct json_reader r;
     struct buf key = BUF_INIT, address = BUF_INIT, metadata = BUF_INIT, name = BUF_INIT;
@@ -184,7 +184,7 @@ static void record_take(struct slice value, struct buf *out)
         }
     }
     if (json_end(&r) == 0 && address.len > 0) {
-        name_take(buf_slice(&metadata), &name);
+        parse_name(buf_slice(&metadata), &name);
         member_encode(out, buf_slice(&name), buf_slice(&address));
     }
     buf_deinit(&key);
@@ -196,8 +196,8 @@ static void record_take(struct slice value, struct buf *out)
 /* A MemberList under way. */
 struct listing {
     struct grpc_call *call; /* NULL: gone */
-    struct client_call *up;
-    struct buf answer;
+    struct client_call *upstream_call;
+    struct buf response;
 };
 
 static struct listing **slot_of(struct grpc_call *call)
@@ -212,7 +212,7 @@ static void on_records(void *arg, struct slice msg)
     for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
         struct wire_kv kv;
         if (s.field == 2 && s.type == WIRE_LEN && wire_kv_decode(s.bytes, &kv) == 0) {
-            record_take(kv.value, &l->answer);
+            append_member(kv.value, &l->response);
         }
     }
 }
@@ -223,14 +223,14 @@ static void on_listed(void *arg, const struct client_status *status)
     if (l->call != NULL) {
         *slot_of(l->call) = NULL;
         if (status->code == GRPC_OK) {
-            grpc_call_finish_unary(l->call, buf_slice(&l->answer));
+            grpc_call_finish_unary(l->call, buf_slice(&l->response));
         } else {
             char *text = mem_strndup(status->text.data, status->text.len);
             grpc_call_fail_code(l->call, status->code, text);
             mem_free(text);
         }
     }
-    buf_deinit(&l->answer);
+    buf_deinit(&l->response);
     mem_free(l);
 }
 
@@ -245,15 +245,15 @@ static void list_registered(struct proxy_members *m, struct grpc_call *call)
     struct wire_range_req range = {.key = buf_slice(&key),
                                    .range_end = wire_prefix_end(buf_slice(&key), end)};
     wire_range_req_encode(&body, &range);
-    l->up = client_call_start(m->cluster->client,
-                              &(struct client_call_options){.method = "/etcdserverpb.KV/Range",
-                                                            .body = buf_slice(&body),
-                                                            .is_read = true,
-                                                            .timeout_ms = MEMBERS_ASK_MS,
-                                                            .on_message = on_records,
-                                                            .on_done = on_listed,
-                                                            .arg = l});
-    ensure(l->up != NULL); /* a request of a few bytes: as any other allocation */
+    l->upstream_call = client_call_start(
+        m->cluster->client, &(struct client_call_options){.method = "/etcdserverpb.KV/Range",
+                                                          .body = buf_slice(&body),
+                                                          .is_read = true,
+                                                          .timeout_ms = MEMBERS_TIMEOUT_MS,
+                                                          .on_message = on_records,
+                                                          .on_done = on_listed,
+                                                          .arg = l});
+    ensure(l->upstream_call != NULL); /* a request of a few bytes: as any other allocation */
     mem_free(end);
     buf_deinit(&key);
     buf_deinit(&body);
@@ -262,15 +262,15 @@ static void list_registered(struct proxy_members *m, struct grpc_call *call)
 static void on_list(struct grpc_call *call, struct slice msg)
 {
     struct proxy_members *m = grpc_call_service(call);
-    struct buf answer = BUF_INIT;
+    struct buf response = BUF_INIT;
     (void)msg;
     if (m->prefix[0] != 0) {
         list_registered(m, call);
         return;
     }
-    member_encode(&answer, slice_cstr(m->host), slice_cstr(m->advertise));
-    grpc_call_finish_unary(call, buf_slice(&answer));
-    buf_deinit(&answer);
+    member_encode(&response, slice_cstr(m->host), slice_cstr(m->advertise));
+    grpc_call_finish_unary(call, buf_slice(&response));
+    buf_deinit(&response);
 }
 
 static void on_list_cancel(struct grpc_call *call, int err)
@@ -279,7 +279,7 @@ static void on_list_cancel(struct grpc_call *call, int err)
     (void)err;
     if (l != NULL) {
         l->call = NULL;
-        client_call_cancel(l->up);
+        client_call_cancel(l->upstream_call);
     }
 }
 

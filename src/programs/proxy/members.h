@@ -17,7 +17,7 @@
 #include "grpc/server.h"
 #include "proxy/cluster.h"
 
-enum { MEMBERS_RETRY_MS = 1000, MEMBERS_ASK_MS = 5000 };
+enum { MEMBERS_RETRY_MS = 1000, MEMBERS_TIMEOUT_MS = 5000 };
 
 struct proxy_members {
     struct proxy_cluster *cluster;

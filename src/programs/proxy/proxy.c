@@ -2,36 +2,36 @@
 #include "proxy/proxy.h"
 
 #include "proxy/members.h"
-#include "proxy/pages.h"
+#include "proxy/http_handlers.h"
 #include "proxy/relay.h"
 #include "proxy/watch.h"
 #include "net/server.h"
 
 struct proxy {
-    struct proxy_options o;
+    struct proxy_options opts;
     struct grpc_server *grpc;
     struct net_server *net;
     struct proxy_cluster cluster;
     struct relays relays;
     struct proxy_watches watches;
     struct proxy_members members;
-    struct proxy_pages pages;
+    struct proxy_http http;
 };
 
-static int listen_at(struct proxy *p, const char *addr, bool is_pages_only)
+static int listen_at(struct proxy *p, const char *addr, bool is_http_only)
 {
     struct net_listener *listener;
-    const struct net_tls_factory *tls = is_pages_only ? p->o.pages_tls : p->o.tls;
-    bool is_secure = is_pages_only ? p->o.is_metrics_secure : tls != NULL;
+    const struct net_tls_factory *tls = is_http_only ? p->opts.metrics_tls : p->opts.tls;
+    bool is_secure = is_http_only ? p->opts.is_metrics_secure : tls != NULL;
     if (is_secure && tls == NULL) {
         return ERR_UNSUPPORTED;
     }
     struct net_listen_options lo = {
-        .accept = is_pages_only ? NET_ACCEPT_HTTP : NET_ACCEPT_HTTP | NET_ACCEPT_GRPC,
+        .accept = is_http_only ? NET_ACCEPT_HTTP : NET_ACCEPT_HTTP | NET_ACCEPT_GRPC,
         .has_plain = !is_secure,
         .tls = is_secure ? tls : NULL,
-        .handlers = p->pages.handlers,
-        .handler_count = PAGES_HANDLERS,
+        .handlers = p->http.handlers,
+        .handler_count = PROXY_HTTP_HANDLERS,
     };
     return net_server_listen(p->net, addr, &lo, &listener);
 }
@@ -39,38 +39,38 @@ static int listen_at(struct proxy *p, const char *addr, bool is_pages_only)
 /* Through our own port, as a client would. */
 static int dial_self(struct proxy *p)
 {
-    struct slice addr = slice_cstr(p->o.advertise);
+    struct slice addr = slice_cstr(p->opts.advertise);
     struct client_conf conf = {
-        .env = p->o.env, .endpoints = &addr, .endpoint_count = 1, .tls = p->o.self_tls};
-    return addr.len == 0 ? 0 : client_create(&conf, &p->pages.self);
+        .env = p->opts.env, .endpoints = &addr, .endpoint_count = 1, .tls = p->opts.self_tls};
+    return addr.len == 0 ? 0 : client_create(&conf, &p->http.self);
 }
 
 static void parts_init(struct proxy *p)
 {
-    p->cluster.env = p->o.env;
+    p->cluster.env = p->opts.env;
     relays_init(&p->relays, &p->cluster, p->grpc);
     proxy_watches_init(&p->watches, &p->cluster, p->grpc);
     p->members = (struct proxy_members){.cluster = &p->cluster,
-                                        .host = p->o.host,
-                                        .advertise = p->o.advertise,
-                                        .prefix = p->o.resolver_prefix,
-                                        .ttl_s = p->o.resolver_ttl_s};
-    p->pages.cluster = &p->cluster;
-    p->pages.grpc = p->grpc;
-    p->pages.watches = &p->watches;
-    pages_init(&p->pages);
+                                        .host = p->opts.host,
+                                        .advertise = p->opts.advertise,
+                                        .prefix = p->opts.resolver_prefix,
+                                        .ttl_s = p->opts.resolver_ttl_s};
+    p->http.cluster = &p->cluster;
+    p->http.grpc = p->grpc;
+    p->http.watches = &p->watches;
+    proxy_http_init(&p->http);
 }
 
 int proxy_create(const struct proxy_options *o, struct proxy **out, const char **out_addr)
 {
     struct proxy *p = mem_zalloc(sizeof(*p));
-    p->o = *o;
-    p->o.grpc.recv_bytes_max = PROXY_RECV_BYTES;
-    p->grpc = grpc_server_create(o->env, &p->o.grpc);
+    p->opts = *o;
+    p->opts.grpc.recv_bytes_max = PROXY_RECV_BYTES;
+    p->grpc = grpc_server_create(o->env, &p->opts.grpc);
     struct net_server_options ro = {
         .env = o->env,
         .grpc = p->grpc,
-        .share = {.connections_max = o->connections_max,
+        .quota = {.connections_max = o->connections_max,
                   .streams_max = o->grpc.max_concurrent_streams,
                   .request_bytes_max = PROXY_RECV_BYTES},
     };
@@ -109,10 +109,10 @@ void proxy_stop(struct proxy *p, void (*on_stopped)(void *arg), void *arg)
 void proxy_destroy(struct proxy *p)
 {
     net_server_destroy(p->net);
-    net_page_cache_deinit(&p->pages.own_metrics);
+    net_page_cache_deinit(&p->http.own_metrics);
     relays_deinit(&p->relays);
-    if (p->pages.self != NULL) {
-        client_destroy(p->pages.self);
+    if (p->http.self != NULL) {
+        client_destroy(p->http.self);
     }
     if (p->cluster.client != NULL) {
         cluster_close(&p->cluster);

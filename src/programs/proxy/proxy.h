@@ -27,15 +27,15 @@ struct proxy_options {
     const char *listen_addr;
     const char *metrics_addr; /* host:port for pages alone; NULL: none */
     bool is_metrics_secure;
-    const struct net_tls_factory *tls;       /* of the listener; NULL: plain text */
-    const struct net_tls_factory *pages_tls; /* the same for pages alone */
-    struct grpc_server_options grpc;         /* keepalive, streams */
-    uint64_t connections_max;                /* 0: LIMIT_CONNECTIONS */
-    struct client_conf cluster;              /* the members */
-    uint64_t sync_interval_ms;               /* of their endpoints; 0: never */
-    struct slice prefix;                     /* --namespace */
-    const char *host;                        /* name of this machine */
-    const char *advertise;                   /* "": no check of ourselves */
+    const struct net_tls_factory *tls;         /* of the listener; NULL: plain text */
+    const struct net_tls_factory *metrics_tls; /* the same for pages alone */
+    struct grpc_server_options grpc;           /* keepalive, streams */
+    uint64_t connections_max;                  /* 0: LIMIT_CONNECTIONS */
+    struct client_conf cluster;                /* the members */
+    uint64_t sync_interval_ms;                 /* of their endpoints; 0: never */
+    struct slice prefix;                       /* --namespace */
+    const char *host;                          /* name of this machine */
+    const char *advertise;                     /* "": no check of ourselves */
     const struct net_tls_factory *self_tls;
     const char *resolver_prefix; /* "": not registered */
     int64_t resolver_ttl_s;

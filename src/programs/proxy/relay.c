@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proxy/relay.h"
 
-#include "proxy/keys.h"
+#include "proxy/namespace.h"
 
 struct relay_method {
     struct grpc_method grpc;
     const char *path;
     bool is_read;
-    const struct keys_rule *request;
-    const struct keys_rule *answer;
+    const struct namespace_rule *request;
+    const struct namespace_rule *response;
 };
 
 struct relay {
     struct list_node node;
     struct relays *all;
     const struct relay_method *method;
-    struct grpc_call *call; /* NULL: over */
-    struct client_call *up; /* NULL: not begun, or over */
+    struct grpc_call *call;            /* NULL: over */
+    struct client_call *upstream_call; /* NULL: not begun, or over */
     struct grpc_metadata metadata[RELAY_METADATA_MAX];
     size_t metadata_count;
-    bool is_request_held; /* the client is not read */
-    bool is_answer_held;  /* the member is not read */
+    bool is_client_paused;   /* the client is not read */
+    bool is_upstream_paused; /* the member is not read */
 };
 
 static struct relay **slot_of(struct grpc_call *call)
@@ -40,7 +40,7 @@ static void relay_free(struct relay *r)
 }
 
 /* The client's call is over: answered, or gone. */
-static void call_over(struct relay *r)
+static void detach_call(struct relay *r)
 {
     *slot_of(r->call) = NULL;
     r->call = NULL;
@@ -48,32 +48,33 @@ static void call_over(struct relay *r)
 
 /* ---- from the member ---- */
 
-static void on_answer(void *arg, struct slice msg)
+static void on_response(void *arg, struct slice msg)
 {
     struct relay *r = arg;
-    struct buf cut = BUF_INIT;
+    struct buf stripped = BUF_INIT;
     if (r->call == NULL) {
         return;
     }
-    if (r->method->answer != NULL && r->all->cluster->prefix.len > 0) {
-        if (keys_cut(r->all->cluster->prefix, r->method->answer, msg, &cut) != 0) {
-            buf_deinit(&cut);
+    if (r->method->response != NULL && r->all->cluster->prefix.len > 0) {
+        if (namespace_strip_prefix(r->all->cluster->prefix, r->method->response, msg, &stripped) !=
+            0) {
+            buf_deinit(&stripped);
             return; /* no answer of this API; the status follows */
         }
-        msg = buf_slice(&cut);
+        msg = buf_slice(&stripped);
     }
     if (is_unary(r)) {
         struct grpc_call *call = r->call;
-        call_over(r); /* a member says OK behind it, or nothing that counts */
+        detach_call(r); /* a member says OK behind it, or nothing that counts */
         grpc_call_finish_unary(call, msg);
     } else {
         grpc_call_send(r->call, msg);
         if (!grpc_call_can_send(r->call)) {
-            r->is_answer_held = true;
-            client_call_pause(r->up);
+            r->is_upstream_paused = true;
+            client_call_pause(r->upstream_call);
         }
     }
-    buf_deinit(&cut);
+    buf_deinit(&stripped);
 }
 
 static void on_status(void *arg, const struct client_status *status)
@@ -82,7 +83,7 @@ static void on_status(void *arg, const struct client_status *status)
     struct grpc_call *call = r->call;
     if (call != NULL) {
         bool is_empty = is_unary(r) && status->code == GRPC_OK;
-        call_over(r);
+        detach_call(r);
         if (is_empty) {
             grpc_call_fail_code(call, GRPC_INTERNAL, "the member gave no answer");
         } else if (status->code == GRPC_OK) {
@@ -96,11 +97,11 @@ static void on_status(void *arg, const struct client_status *status)
     relay_free(r);
 }
 
-static void on_room(void *arg)
+static void on_upstream_writable(void *arg)
 {
     struct relay *r = arg;
-    if (r->is_request_held && r->call != NULL) {
-        r->is_request_held = false;
+    if (r->is_client_paused && r->call != NULL) {
+        r->is_client_paused = false;
         grpc_call_unpause(r->call);
     }
 }
@@ -108,7 +109,7 @@ static void on_room(void *arg)
 /* ---- from the client ---- */
 
 /* What belongs to the connection, or is said anew for ours. */
-static bool is_own_header(struct slice name)
+static bool is_hop_header(struct slice name)
 {
     static const char *const own[] = {"content-type", "user-agent", "te"};
     for (size_t i = 0; i < ARRAY_LEN(own); i++) {
@@ -119,11 +120,11 @@ static bool is_own_header(struct slice name)
     return slice_has_prefix(name, SLICE_LIT("grpc-"));
 }
 
-static int take_metadata(struct relay *r)
+static int copy_metadata(struct relay *r)
 {
     struct grpc_metadata m;
     for (size_t at = 0; grpc_call_metadata_each(r->call, &at, &m.name, &m.value);) {
-        if (is_own_header(m.name)) {
+        if (is_hop_header(m.name)) {
             continue;
         }
         if (r->metadata_count == RELAY_METADATA_MAX) {
@@ -141,7 +142,7 @@ static uint64_t time_left_ms(const struct relay *r)
     return at == 0 ? 0 : at > now ? at - now : 1;
 }
 
-static int begin(struct relay *r, struct slice body)
+static int start_upstream(struct relay *r, struct slice body)
 {
     enum grpc_kind kind = grpc_call_method(r->call)->kind;
     struct client_call_options o = {
@@ -149,57 +150,58 @@ static int begin(struct relay *r, struct slice body)
         .body = body,
         .is_read = r->method->is_read,
         .is_stream = kind != GRPC_KIND_UNARY,
-        .is_open = kind == GRPC_KIND_BIDI,
+        .is_client_stream = kind == GRPC_KIND_BIDI,
         .timeout_ms = time_left_ms(r),
         .metadata = r->metadata,
         .metadata_count = r->metadata_count,
-        .on_message = on_answer,
-        .on_writable = kind == GRPC_KIND_BIDI ? on_room : NULL,
+        .on_message = on_response,
+        .on_writable = kind == GRPC_KIND_BIDI ? on_upstream_writable : NULL,
         .on_done = on_status,
         .arg = r,
     };
-    r->up = client_call_start(r->all->cluster->client, &o);
-    if (r->up != NULL && o.is_open) {
-        r->is_request_held = true; /* until the first message is on its way */
+    r->upstream_call = client_call_start(r->all->cluster->client, &o);
+    if (r->upstream_call != NULL && o.is_client_stream) {
+        r->is_client_paused = true; /* until the first message is on its way */
         grpc_call_pause(r->call);
     }
-    return r->up == NULL ? ERR_NOMEM : 0;
+    return r->upstream_call == NULL ? ERR_NOMEM : 0;
 }
 
-static void pass_on(struct relay *r, struct slice msg)
+static void send_upstream(struct relay *r, struct slice msg)
 {
     /* False: the member's call has just ended, its status is on the way. */
-    if (client_call_send(r->up, msg) && client_call_queued(r->up) > RELAY_QUEUE_BYTES) {
-        r->is_request_held = true;
+    if (client_call_send(r->upstream_call, msg) &&
+        client_call_queued(r->upstream_call) > RELAY_QUEUE_BYTES) {
+        r->is_client_paused = true;
         grpc_call_pause(r->call);
     }
 }
 
-void relay_malformed(struct grpc_call *call)
+void relay_fail_malformed(struct grpc_call *call)
 {
     grpc_call_fail_code(
         call, GRPC_INTERNAL,
         "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data");
 }
 
-static void refuse(struct relay *r, int err)
+static void reject(struct relay *r, int err)
 {
     struct grpc_call *call = r->call;
-    struct client_call *up = r->up;
-    call_over(r);
+    struct client_call *upstream_call = r->upstream_call;
+    detach_call(r);
     if (err == ERR_LIMIT || err == ERR_NOMEM) {
         grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED, err_text(err));
     } else {
-        relay_malformed(call);
+        relay_fail_malformed(call);
     }
-    if (up != NULL) {
-        client_call_cancel(up); /* on_status frees r */
+    if (upstream_call != NULL) {
+        client_call_cancel(upstream_call); /* on_status frees r */
     } else {
         relay_free(r);
     }
 }
 
-static struct relay *relay_make(struct grpc_call *call)
+static struct relay *relay_create(struct grpc_call *call)
 {
     struct relay *r = mem_zalloc(sizeof(*r));
     struct grpc_method *m = (struct grpc_method *)(uintptr_t)grpc_call_method(call);
@@ -214,25 +216,25 @@ static struct relay *relay_make(struct grpc_call *call)
 static void on_request(struct grpc_call *call, struct slice msg)
 {
     struct relay *r = *slot_of(call);
-    struct buf keyed = BUF_INIT;
+    struct buf prefixed = BUF_INIT;
     int err = 0;
     if (r == NULL) {
-        r = relay_make(call);
-        err = take_metadata(r);
+        r = relay_create(call);
+        err = copy_metadata(r);
     }
     if (err == 0 && r->method->request != NULL && r->all->cluster->prefix.len > 0) {
-        err = keys_add(r->all->cluster->prefix, r->method->request, msg, &keyed);
-        msg = buf_slice(&keyed);
+        err = namespace_add_prefix(r->all->cluster->prefix, r->method->request, msg, &prefixed);
+        msg = buf_slice(&prefixed);
     }
-    if (err == 0 && r->up != NULL) {
-        pass_on(r, msg);
+    if (err == 0 && r->upstream_call != NULL) {
+        send_upstream(r, msg);
     } else if (err == 0) {
-        err = begin(r, msg);
+        err = start_upstream(r, msg);
     }
     if (err != 0) {
-        refuse(r, err);
+        reject(r, err);
     }
-    buf_deinit(&keyed);
+    buf_deinit(&prefixed);
 }
 
 static void on_half_close(struct grpc_call *call)
@@ -244,16 +246,16 @@ static void on_half_close(struct grpc_call *call)
     if (r == NULL) {
         grpc_call_finish(call); /* nothing was asked */
     } else {
-        client_call_half_close(r->up);
+        client_call_half_close(r->upstream_call);
     }
 }
 
 static void on_writable(struct grpc_call *call)
 {
     struct relay *r = *slot_of(call);
-    if (r != NULL && r->is_answer_held) {
-        r->is_answer_held = false;
-        client_call_unpause(r->up);
+    if (r != NULL && r->is_upstream_paused) {
+        r->is_upstream_paused = false;
+        client_call_resume(r->upstream_call);
     }
 }
 
@@ -262,8 +264,8 @@ static void on_cancel(struct grpc_call *call, int err)
     struct relay *r = *slot_of(call);
     (void)err;
     if (r != NULL) {
-        call_over(r);
-        client_call_cancel(r->up); /* on_status frees r */
+        detach_call(r);
+        client_call_cancel(r->upstream_call); /* on_status frees r */
     }
 }
 
@@ -279,7 +281,7 @@ static const struct relay_method methods[] = {
      .path = "/" service_name "/" method_name,                                                     \
      .is_read = read,                                                                              \
      .request = request_keys,                                                                      \
-     .answer = answer_keys},
+     .response = answer_keys},
 #include "proxy/methods.def"
 #undef METHOD
 };
@@ -298,6 +300,6 @@ void relays_deinit(struct relays *r)
     LIST_FOREACH (&r->list, n) { /* answered; the members' last word is not waited for */
         struct relay *one = LIST_ENTRY(n, struct relay, node);
         ensure(one->call == NULL);
-        client_call_cancel(one->up);
+        client_call_cancel(one->upstream_call);
     }
 }

@@ -4,7 +4,7 @@
  *
  * Problem     A call of any kind must look as if the client had made it at a member itself, while
  *             either side may be slow or go.
- * Design      Message by message, without decoding (but for --namespace, see keys.h):
+ * Design      Message by message, without decoding (but for --namespace, see namespace.h):
  *
  *                 client --request, metadata, deadline, cancel--> client_call --> member
  *                        <--------- answer, status --------------
@@ -35,6 +35,6 @@ void relays_init(struct relays *r, struct proxy_cluster *cluster, struct grpc_se
 /* The server has no calls any more. */
 void relays_deinit(struct relays *r);
 /* What is no request at all: INTERNAL. */
-void relay_malformed(struct grpc_call *call);
+void relay_fail_malformed(struct grpc_call *call);
 
 #endif

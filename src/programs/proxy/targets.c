@@ -21,36 +21,36 @@ void proxy_targets_deinit(struct proxy_targets *t)
 }
 
 /* The targets that may be taken now. */
-struct choice {
+struct candidates {
     uint16_t priority;
     uint32_t weight; /* of all together */
-    size_t weightless;
+    size_t zero_weight_count;
 };
 
-static bool is_eligible(const struct choice *c, const struct proxy_target *t)
+static bool is_eligible(const struct candidates *c, const struct proxy_target *t)
 {
-    return !t->is_out && t->priority == c->priority;
+    return !t->is_inactive && t->priority == c->priority;
 }
 
-static bool choice_make(const struct proxy_targets *t, struct choice *out)
+static bool candidates_find(const struct proxy_targets *t, struct candidates *out)
 {
     uint32_t best = UINT32_MAX;
     for (size_t i = 0; i < t->count; i++) {
-        if (!t->items[i].is_out && t->items[i].priority < best) {
+        if (!t->items[i].is_inactive && t->items[i].priority < best) {
             best = t->items[i].priority;
         }
     }
-    *out = (struct choice){.priority = (uint16_t)best};
+    *out = (struct candidates){.priority = (uint16_t)best};
     for (size_t i = 0; best != UINT32_MAX && i < t->count; i++) {
         if (is_eligible(out, &t->items[i])) {
             out->weight += t->items[i].weight;
-            out->weightless += t->items[i].weight == 0;
+            out->zero_weight_count += t->items[i].weight == 0;
         }
     }
     return best != UINT32_MAX;
 }
 
-static uint32_t draw_below(struct env_rand *rand, uint32_t n)
+static uint32_t random_below(struct env_rand *rand, uint32_t n)
 {
     uint64_t drawn;
     rand->ops->fill(rand, &drawn, sizeof(drawn));
@@ -58,7 +58,7 @@ static uint32_t draw_below(struct env_rand *rand, uint32_t n)
 }
 
 /* The next in turn; with weights around, only those without one. */
-static struct proxy_target *take_turn(struct proxy_targets *t, const struct choice *c)
+static struct proxy_target *pick_round_robin(struct proxy_targets *t, const struct candidates *c)
 {
     for (;;) {
         struct proxy_target *target = &t->items[t->next++ % t->count];
@@ -70,14 +70,14 @@ static struct proxy_target *take_turn(struct proxy_targets *t, const struct choi
 
 struct proxy_target *proxy_targets_pick(struct proxy_targets *t, struct env_rand *rand)
 {
-    struct choice c;
-    if (!choice_make(t, &c)) {
+    struct candidates c;
+    if (!candidates_find(t, &c)) {
         return NULL;
     }
-    if (c.weight == 0 || (c.weightless > 0 && draw_below(rand, ZERO_WEIGHT_ONE_IN) == 0)) {
-        return take_turn(t, &c);
+    if (c.weight == 0 || (c.zero_weight_count > 0 && random_below(rand, ZERO_WEIGHT_ONE_IN) == 0)) {
+        return pick_round_robin(t, &c);
     }
-    uint32_t left = draw_below(rand, c.weight);
+    uint32_t left = random_below(rand, c.weight);
     struct proxy_target *target = t->items;
     while (!is_eligible(&c, target) || left >= target->weight) {
         left -= is_eligible(&c, target) ? target->weight : 0;

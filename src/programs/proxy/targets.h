@@ -17,7 +17,7 @@ struct proxy_target {
     char *addr; /* "host:port" */
     uint16_t priority;
     uint16_t weight;
-    bool is_out; /* a connect has failed */
+    bool is_inactive; /* a connect has failed */
 };
 
 struct proxy_targets {

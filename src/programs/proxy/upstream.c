@@ -3,9 +3,9 @@
 
 #include "base/backoff.h"
 #include "base/hash.h"
-#include "proxy/keys.h"
+#include "proxy/namespace.h"
 
-enum feed_state { FEED_FRESH, FEED_ASKED, FEED_ACTIVE };
+enum feed_state { FEED_UNSENT, FEED_CREATING, FEED_ACTIVE };
 
 /* A watch of the cluster. */
 struct upstream_feed {
@@ -13,8 +13,8 @@ struct upstream_feed {
     struct list_node state_node; /* of the upstream's list for its state */
     struct upstream_topic *topic;
     enum feed_state state;
-    int64_t id;   /* ACTIVE */
-    int64_t next; /* 0: from now on */
+    int64_t id;       /* ACTIVE */
+    int64_t next_rev; /* 0: from now on */
     bool is_in_fragment;
     bool is_synced; /* it has told all there was: what comes is news */
     struct list watches;
@@ -51,7 +51,7 @@ static struct upstream_topic *topic_get(struct upstream *h, const struct wire_wa
 {
     struct buf params = BUF_INIT;
     params_encode(q, &params);
-    uint64_t hash = fnv1a64_more(h->seed, params.data, params.len);
+    uint64_t hash = fnv1a64_update(h->seed, params.data, params.len);
     struct upstream_topic *first = map_get(&h->topics, hash);
     for (struct upstream_topic *t = first; t != NULL; t = t->chain) {
         if (slice_equal(buf_slice(&t->params), buf_slice(&params))) {
@@ -88,9 +88,9 @@ static void topic_release(struct upstream *h, struct upstream_topic *t)
 
 static void stream_open(struct upstream *h);
 
-static void feed_set(struct upstream *h, struct upstream_feed *f, enum feed_state state)
+static void feed_set_state(struct upstream *h, struct upstream_feed *f, enum feed_state state)
 {
-    struct list *lists[] = {&h->fresh, &h->asked, &h->active};
+    struct list *lists[] = {&h->unsent, &h->creating, &h->active};
     if (list_node_is_linked(&f->state_node)) {
         list_remove(&f->state_node);
     }
@@ -111,41 +111,42 @@ static void feed_free(struct upstream *h, struct upstream_feed *f)
 static void create_encode(const struct upstream_feed *f, struct buf *out)
 {
     buf_append_slice(out, buf_slice(&f->topic->params));
-    wire_append_u64(out, 3, (uint64_t)f->next);
+    wire_append_u64(out, 3, (uint64_t)f->next_rev);
     wire_close_message(out, 0, 1);
 }
 
 /* The stream is on a connection: what waits for that. */
-static void ask_fresh(struct upstream *h)
+static void send_creates(struct upstream *h)
 {
-    while (h->is_open && !list_is_empty(&h->fresh)) {
+    while (h->is_open && !list_is_empty(&h->unsent)) {
         struct upstream_feed *f =
-            LIST_ENTRY(list_first(&h->fresh), struct upstream_feed, state_node);
+            LIST_ENTRY(list_first(&h->unsent), struct upstream_feed, state_node);
         struct buf body = BUF_INIT;
         create_encode(f, &body);
-        feed_set(h, f, FEED_ASKED);
-        (void)!client_call_send(h->up, buf_slice(&body)); /* lost with the stream: asked again */
+        feed_set_state(h, f, FEED_CREATING);
+        (void)!client_call_send(h->call, buf_slice(&body)); /* lost with the stream: asked again */
         buf_deinit(&body);
     }
 }
 
-static struct upstream_feed *feed_make(struct upstream *h, struct upstream_topic *t, int64_t next)
+static struct upstream_feed *feed_create(struct upstream *h, struct upstream_topic *t,
+                                         int64_t next_rev)
 {
     struct upstream_feed *f = mem_zalloc(sizeof(*f));
-    *f = (struct upstream_feed){.topic = t, .next = next};
+    *f = (struct upstream_feed){.topic = t, .next_rev = next_rev};
     list_node_init(&f->state_node);
     list_init(&f->watches);
     list_push_back(&t->feeds, &f->node);
     t->users++;
     h->feed_count++;
-    feed_set(h, f, FEED_FRESH);
+    feed_set_state(h, f, FEED_UNSENT);
     return f;
 }
 
 /* Nobody is left on it. */
 static void feed_drop(struct upstream *h, struct upstream_feed *f)
 {
-    if (f->state == FEED_ASKED) {
+    if (f->state == FEED_CREATING) {
         return; /* on_created ends it: answers come in the order of requests */
     }
     if (f->state == FEED_ACTIVE) {
@@ -153,7 +154,7 @@ static void feed_drop(struct upstream *h, struct upstream_feed *f)
         wire_append_u64(&body, 1, (uint64_t)f->id);
         wire_close_message(&body, 0, 2);
         (void)map_remove(&h->by_id, (uint64_t)f->id);
-        (void)!client_call_send(h->up, buf_slice(&body));
+        (void)!client_call_send(h->call, buf_slice(&body));
         buf_deinit(&body);
     }
     feed_free(h, f);
@@ -176,31 +177,31 @@ static void detach(struct upstream_watch *w)
 void upstream_watch_init(struct upstream *h, struct upstream_watch *w,
                          const struct wire_watch_req *q)
 {
-    *w = (struct upstream_watch){.topic = topic_get(h, q), .next = q->start_rev};
+    *w = (struct upstream_watch){.topic = topic_get(h, q), .next_rev = q->start_rev};
     list_node_init(&w->node);
     w->topic->users++;
 }
 
-static bool is_open_to(const struct upstream_feed *f, int64_t next)
+static bool can_join(const struct upstream_feed *f, int64_t next_rev)
 {
-    return f->state == FEED_ACTIVE && f->is_synced && !f->is_in_fragment && f->next <= next;
+    return f->state == FEED_ACTIVE && f->is_synced && !f->is_in_fragment && f->next_rev <= next_rev;
 }
 
 /* One that has told nothing that comes at or behind next, and is not busy with the past. */
-static struct upstream_feed *feed_find(const struct upstream_topic *t, int64_t next,
-                                       const struct upstream_feed *but)
+static struct upstream_feed *feed_find(const struct upstream_topic *t, int64_t next_rev,
+                                       const struct upstream_feed *except)
 {
     LIST_FOREACH (&t->feeds, n) {
         struct upstream_feed *f = LIST_ENTRY(n, struct upstream_feed, node);
-        if (f != but && is_open_to(f, next)) {
+        if (f != except && can_join(f, next_rev)) {
             return f;
         }
     }
     return NULL;
 }
 
-static void tell_created(struct upstream *h, struct upstream_watch *w,
-                         const struct wire_header *header)
+static void notify_created(struct upstream *h, struct upstream_watch *w,
+                           const struct wire_header *header)
 {
     struct wire_watch_resp r = {.has_header = true, .header = *header, .created = true};
     if (!w->is_created) {
@@ -211,18 +212,18 @@ static void tell_created(struct upstream *h, struct upstream_watch *w,
 
 void upstream_join(struct upstream *h, struct upstream_watch *w)
 {
-    struct upstream_feed *f = w->next > 0 ? feed_find(w->topic, w->next, NULL) : NULL;
+    struct upstream_feed *f = w->next_rev > 0 ? feed_find(w->topic, w->next_rev, NULL) : NULL;
     ensure(w->feed == NULL);
     if (f != NULL) {
         attach(f, w);
-        tell_created(h, w, &h->header);
+        notify_created(h, w, &h->header);
         return;
     }
-    attach(feed_make(h, w->topic, w->next), w);
-    if (h->up == NULL && !h->pause.is_active) {
+    attach(feed_create(h, w->topic, w->next_rev), w);
+    if (h->call == NULL && !h->reconnect.is_active) {
         stream_open(h);
     } else {
-        ask_fresh(h);
+        send_creates(h);
     }
 }
 
@@ -257,9 +258,9 @@ static void feed_end(struct upstream *h, struct upstream_feed *f, struct wire_wa
 }
 
 /* To a feed of the same that is not ahead: the cluster has one watch less. */
-static void merge_maybe(struct upstream *h, struct upstream_feed *f)
+static void try_merge(struct upstream *h, struct upstream_feed *f)
 {
-    struct upstream_feed *to = f->is_in_fragment ? NULL : feed_find(f->topic, f->next, f);
+    struct upstream_feed *to = f->is_in_fragment ? NULL : feed_find(f->topic, f->next_rev, f);
     if (to == NULL) {
         return;
     }
@@ -275,36 +276,37 @@ static void merge_maybe(struct upstream *h, struct upstream_feed *f)
 
 static void on_created(struct upstream *h, struct wire_watch_resp *r)
 {
-    if (list_is_empty(&h->asked)) {
+    if (list_is_empty(&h->creating)) {
         return; /* nobody asked */
     }
-    struct upstream_feed *f = LIST_ENTRY(list_first(&h->asked), struct upstream_feed, state_node);
+    struct upstream_feed *f =
+        LIST_ENTRY(list_first(&h->creating), struct upstream_feed, state_node);
     if (r->canceled) {
         feed_end(h, f, r);
         return;
     }
     f->id = r->watch_id;
-    f->next = f->next == 0 ? r->header.revision + 1 : f->next;
-    f->is_synced = f->next > r->header.revision;
-    feed_set(h, f, FEED_ACTIVE);
+    f->next_rev = f->next_rev == 0 ? r->header.revision + 1 : f->next_rev;
+    f->is_synced = f->next_rev > r->header.revision;
+    feed_set_state(h, f, FEED_ACTIVE);
     (void)map_put(&h->by_id, (uint64_t)f->id, f);
     LIST_FOREACH (&f->watches, n) {
         struct upstream_watch *w = LIST_ENTRY(n, struct upstream_watch, node);
-        w->next = w->next == 0 ? f->next : w->next;
-        tell_created(h, w, &r->header);
+        w->next_rev = w->next_rev == 0 ? f->next_rev : w->next_rev;
+        notify_created(h, w, &r->header);
     }
     if (list_is_empty(&f->watches)) {
         feed_drop(h, f);
     } else {
-        merge_maybe(h, f);
+        try_merge(h, f);
     }
 }
 
 /* msg without its watch_id and the events below from. */
-static struct rcbuf *message_cut(const struct upstream *h, struct slice msg,
-                                 const struct wire_watch_resp *r, int64_t from)
+static struct rcbuf *message_filter(const struct upstream *h, struct slice msg,
+                                    const struct wire_watch_resp *r, int64_t from)
 {
-    struct buf out = BUF_INIT, keyed = BUF_INIT;
+    struct buf out = BUF_INIT, stripped = BUF_INIT;
     struct wire_scan s;
     size_t event = 0;
     wire_scan_init(&s, msg);
@@ -316,40 +318,41 @@ static struct rcbuf *message_cut(const struct upstream *h, struct slice msg,
         }
     }
     if (h->cluster->prefix.len > 0) {
-        int err = keys_cut(h->cluster->prefix, keys_watch_resp, buf_slice(&out), &keyed);
+        int err = namespace_strip_prefix(h->cluster->prefix, namespace_watch_resp, buf_slice(&out),
+                                         &stripped);
         ensure(err == 0); /* the same bytes were decoded before */
     }
-    struct rcbuf *cut = rcbuf_from(buf_slice(h->cluster->prefix.len > 0 ? &keyed : &out));
+    struct rcbuf *filtered = rcbuf_from(buf_slice(h->cluster->prefix.len > 0 ? &stripped : &out));
     buf_deinit(&out);
-    buf_deinit(&keyed);
-    return cut;
+    buf_deinit(&stripped);
+    return filtered;
 }
 
 /* One message on its way to all watches of a feed. */
 struct delivery {
     struct slice msg;
     const struct wire_watch_resp *r;
-    struct rcbuf *whole; /* for all who lack the first event already */
-    int64_t first, last; /* revisions of its events */
-    bool is_continued;   /* the message before was a fragment */
+    struct rcbuf *unfiltered; /* for all who lack the first event already */
+    int64_t first, last;      /* revisions of its events */
+    bool is_continued;        /* the message before was a fragment */
 };
 
 static void deliver_to(struct upstream *h, struct upstream_feed *f, struct upstream_watch *w,
                        struct delivery *d)
 {
-    if (d->last < w->next) {
+    if (d->last < w->next_rev) {
         return; /* seen, or from the future on */
     }
-    bool is_whole = d->first >= w->next;
-    struct rcbuf *own = is_whole ? NULL : message_cut(h, d->msg, d->r, w->next);
-    bool is_taken = h->ops->on_events(w, is_whole ? d->whole : own, d->is_continued);
-    rcbuf_unref(own);
-    ensure(is_taken || !d->is_continued);
-    if (is_taken) {
-        w->next = f->next > w->next ? f->next : w->next;
+    bool needs_all = d->first >= w->next_rev;
+    struct rcbuf *filtered = needs_all ? NULL : message_filter(h, d->msg, d->r, w->next_rev);
+    bool is_accepted = h->ops->on_events(w, needs_all ? d->unfiltered : filtered, d->is_continued);
+    rcbuf_unref(filtered);
+    ensure(is_accepted || !d->is_continued);
+    if (is_accepted) {
+        w->next_rev = f->next_rev > w->next_rev ? f->next_rev : w->next_rev;
     } else {
         detach(w); /* its owner lets it join again */
-        w->next = d->first > w->next ? d->first : w->next;
+        w->next_rev = d->first > w->next_rev ? d->first : w->next_rev;
     }
 }
 
@@ -357,10 +360,10 @@ static void deliver_to(struct upstream *h, struct upstream_feed *f, struct upstr
 static void feed_advance(struct upstream_feed *f, int64_t rev)
 {
     f->is_synced = true;
-    f->next = rev >= f->next ? rev + 1 : f->next;
+    f->next_rev = rev >= f->next_rev ? rev + 1 : f->next_rev;
     LIST_FOREACH (&f->watches, n) {
         struct upstream_watch *w = LIST_ENTRY(n, struct upstream_watch, node);
-        w->next = f->next > w->next ? f->next : w->next;
+        w->next_rev = f->next_rev > w->next_rev ? f->next_rev : w->next_rev;
     }
 }
 
@@ -373,28 +376,28 @@ static void events_deliver(struct upstream *h, struct upstream_feed *f, struct s
                          .last = r->events[r->event_count - 1].kv.mod_revision,
                          .is_continued = f->is_in_fragment};
     /* A revision that is not whole yet counts as not told. */
-    f->next = d.last + !r->fragment > f->next ? d.last + !r->fragment : f->next;
+    f->next_rev = d.last + !r->fragment > f->next_rev ? d.last + !r->fragment : f->next_rev;
     f->is_in_fragment = r->fragment;
     f->is_synced = f->is_synced || r->header.revision == d.last;
-    d.whole = message_cut(h, msg, r, 0);
-    size_t told = 0;
+    d.unfiltered = message_filter(h, msg, r, 0);
+    size_t watch_count = 0;
     LIST_FOREACH (&f->watches, n) {
         deliver_to(h, f, LIST_ENTRY(n, struct upstream_watch, node), &d);
-        told++;
+        watch_count++;
     }
-    rcbuf_unref(d.whole);
-    h->events_shared += told > 1 ? (told - 1) * r->event_count : 0;
+    rcbuf_unref(d.unfiltered);
+    h->events_shared += watch_count > 1 ? (watch_count - 1) * r->event_count : 0;
 }
 
 /* A notice without events, to those for whom it is true. */
-static void notice_deliver(struct upstream *h, struct upstream_feed *f, struct slice msg,
-                           const struct wire_watch_resp *r)
+static void progress_deliver(struct upstream *h, struct upstream_feed *f, struct slice msg,
+                             const struct wire_watch_resp *r)
 {
-    struct rcbuf *notice = message_cut(h, msg, r, 0);
+    struct rcbuf *notice = message_filter(h, msg, r, 0);
     feed_advance(f, r->header.revision);
     LIST_FOREACH (&f->watches, n) {
         struct upstream_watch *w = LIST_ENTRY(n, struct upstream_watch, node);
-        if (w->next <= r->header.revision + 1) {
+        if (w->next_rev <= r->header.revision + 1) {
             (void)h->ops->on_events(w, notice, false); /* who has no room gets the next one */
         }
     }
@@ -407,12 +410,12 @@ static void feed_deliver(struct upstream *h, struct upstream_feed *f, struct sli
     if (r->event_count > 0) {
         events_deliver(h, f, msg, r);
     } else {
-        notice_deliver(h, f, msg, r);
+        progress_deliver(h, f, msg, r);
     }
     if (list_is_empty(&f->watches)) {
         feed_drop(h, f);
     } else {
-        merge_maybe(h, f);
+        try_merge(h, f);
     }
 }
 
@@ -461,11 +464,11 @@ static void on_writable(void *arg)
         exec->ops->timer_start(exec, &h->progress, UPSTREAM_PROGRESS_MS);
     }
     exec->ops->timer_stop(exec, &h->leaderless);
-    ask_fresh(h);
+    send_creates(h);
 }
 
 /* The feed goes on from where it was, on another stream. */
-static void feed_renew(struct upstream *h, struct upstream_feed *f)
+static void feed_reset(struct upstream *h, struct upstream_feed *f)
 {
     if (f->is_in_fragment) {
         LIST_FOREACH (&f->watches, n) {
@@ -478,11 +481,11 @@ static void feed_renew(struct upstream *h, struct upstream_feed *f)
     if (list_is_empty(&f->watches)) {
         feed_free(h, f);
     } else {
-        feed_set(h, f, FEED_FRESH);
+        feed_set_state(h, f, FEED_UNSENT);
     }
 }
 
-static bool passes(const struct upstream *h, const struct client_status *status)
+static bool is_retryable(const struct upstream *h, const struct client_status *status)
 {
     if (h->wants_leader && slice_equal_cstr(status->text, err_text(ERR_RPC_NO_LEADER))) {
         return false;
@@ -495,20 +498,20 @@ static void on_done(void *arg, const struct client_status *status)
 {
     struct upstream *h = arg;
     struct env_exec *exec = h->cluster->env->exec;
-    h->up = NULL;
+    h->call = NULL;
     h->is_open = false;
     exec->ops->timer_stop(exec, &h->progress);
     map_deinit(&h->by_id);
     map_init(&h->by_id);
     LIST_FOREACH (&h->active, n) {
-        feed_renew(h, LIST_ENTRY(n, struct upstream_feed, state_node));
+        feed_reset(h, LIST_ENTRY(n, struct upstream_feed, state_node));
     }
-    LIST_FOREACH (&h->asked, n) {
-        feed_renew(h, LIST_ENTRY(n, struct upstream_feed, state_node));
+    LIST_FOREACH (&h->creating, n) {
+        feed_reset(h, LIST_ENTRY(n, struct upstream_feed, state_node));
     }
-    exec->ops->timer_start(exec, &h->pause,
-                           backoff_ms(++h->failures, UPSTREAM_PAUSE_MS, UPSTREAM_PAUSE_MAX_MS));
-    if (!passes(h, status)) {
+    exec->ops->timer_start(exec, &h->reconnect,
+                           backoff_ms(++h->failures, UPSTREAM_BACKOFF_MS, UPSTREAM_BACKOFF_MAX_MS));
+    if (!is_retryable(h, status)) {
         char *text = mem_strndup(status->text.data, status->text.len);
         h->ops->on_failed(h, status->code, text);
         mem_free(text);
@@ -518,35 +521,35 @@ static void on_done(void *arg, const struct client_status *status)
 /* A stream is opened with its first request. */
 static void stream_open(struct upstream *h)
 {
-    if (list_is_empty(&h->fresh)) {
+    if (list_is_empty(&h->unsent)) {
         return;
     }
-    struct upstream_feed *f = LIST_ENTRY(list_first(&h->fresh), struct upstream_feed, state_node);
+    struct upstream_feed *f = LIST_ENTRY(list_first(&h->unsent), struct upstream_feed, state_node);
     struct env_exec *exec = h->cluster->env->exec;
     struct buf body = BUF_INIT;
     create_encode(f, &body);
-    h->up = client_call_start(h->cluster->client,
-                              &(struct client_call_options){.method = "/etcdserverpb.Watch/Watch",
-                                                            .body = buf_slice(&body),
-                                                            .is_stream = true,
-                                                            .is_open = true,
-                                                            .metadata = h->metadata,
-                                                            .metadata_count = h->metadata_count,
-                                                            .on_message = on_message,
-                                                            .on_writable = on_writable,
-                                                            .on_done = on_done,
-                                                            .arg = h});
-    ensure(h->up != NULL); /* a request of a few bytes: as any other allocation */
-    feed_set(h, f, FEED_ASKED);
+    h->call = client_call_start(h->cluster->client,
+                                &(struct client_call_options){.method = "/etcdserverpb.Watch/Watch",
+                                                              .body = buf_slice(&body),
+                                                              .is_stream = true,
+                                                              .is_client_stream = true,
+                                                              .metadata = h->metadata,
+                                                              .metadata_count = h->metadata_count,
+                                                              .on_message = on_message,
+                                                              .on_writable = on_writable,
+                                                              .on_done = on_done,
+                                                              .arg = h});
+    ensure(h->call != NULL); /* a request of a few bytes: as any other allocation */
+    feed_set_state(h, f, FEED_CREATING);
     buf_deinit(&body);
     if (h->wants_leader && !h->leaderless.is_active) {
         exec->ops->timer_start(exec, &h->leaderless, UPSTREAM_LEADER_MS);
     }
 }
 
-static void on_pause_over(struct env_timer *t)
+static void on_reconnect(struct env_timer *t)
 {
-    stream_open(container_of(t, struct upstream, pause));
+    stream_open(container_of(t, struct upstream, reconnect));
 }
 
 static void on_leaderless(struct env_timer *t)
@@ -556,17 +559,18 @@ static void on_leaderless(struct env_timer *t)
 }
 
 /* What is being asked for, again or for the first time, was not in the cluster's answer. */
-bool upstream_is_told(const struct upstream_watch *w, int64_t rev)
+bool upstream_watch_is_synced(const struct upstream_watch *w, int64_t rev)
 {
-    return w->feed != NULL && w->feed->state == FEED_ACTIVE && w->is_created && w->next <= rev + 1;
+    return w->feed != NULL && w->feed->state == FEED_ACTIVE && w->is_created &&
+           w->next_rev <= rev + 1;
 }
 
-void upstream_ask_progress(struct upstream *h)
+void upstream_request_progress(struct upstream *h)
 {
     static const uint8_t body[] = {0x1a, 0}; /* WatchRequest{progress_request} */
     enum { QUEUED_MAX = 64 << 10 }; /* clients can request progress faster than a member reads */
-    if (h->is_open && client_call_queued(h->up) < QUEUED_MAX) {
-        (void)!client_call_send(h->up, slice_make(body, sizeof(body)));
+    if (h->is_open && client_call_queued(h->call) < QUEUED_MAX) {
+        (void)!client_call_send(h->call, slice_make(body, sizeof(body)));
     }
 }
 
@@ -574,7 +578,7 @@ void upstream_ask_progress(struct upstream *h)
 static void on_progress_due(struct env_timer *t)
 {
     struct upstream *h = container_of(t, struct upstream, progress);
-    upstream_ask_progress(h);
+    upstream_request_progress(h);
     h->cluster->env->exec->ops->timer_start(h->cluster->env->exec, t, UPSTREAM_PROGRESS_MS);
 }
 
@@ -584,11 +588,11 @@ void upstream_init(struct upstream *h, struct proxy_cluster *cluster,
     struct env_rand *rand = cluster->env->rand;
     h->cluster = cluster;
     h->ops = ops;
-    h->pause.fire = on_pause_over;
+    h->reconnect.fire = on_reconnect;
     h->leaderless.fire = on_leaderless;
     h->progress.fire = on_progress_due;
-    list_init(&h->fresh);
-    list_init(&h->asked);
+    list_init(&h->unsent);
+    list_init(&h->creating);
     list_init(&h->active);
     map_init(&h->by_id);
     map_init(&h->topics);
@@ -598,11 +602,11 @@ void upstream_init(struct upstream *h, struct proxy_cluster *cluster,
 void upstream_deinit(struct upstream *h)
 {
     struct env_exec *exec = h->cluster->env->exec;
-    struct client_call *up = h->up;
-    if (up != NULL) {
-        client_call_cancel(up); /* on_done frees the feeds that nobody is on */
+    struct client_call *call = h->call;
+    if (call != NULL) {
+        client_call_cancel(call); /* on_done frees the feeds that nobody is on */
     }
-    exec->ops->timer_stop(exec, &h->pause);
+    exec->ops->timer_stop(exec, &h->reconnect);
     exec->ops->timer_stop(exec, &h->leaderless);
     ensure(h->feed_count == 0);
     map_deinit(&h->by_id);

@@ -32,8 +32,8 @@
 
 enum {
     UPSTREAM_METADATA_MAX = 3,
-    UPSTREAM_PAUSE_MS = 50,       /* before a stream that ended is opened again */
-    UPSTREAM_PAUSE_MAX_MS = 1000, /* the pause doubles up to this */
+    UPSTREAM_BACKOFF_MS = 50,       /* before a stream that ended is opened again */
+    UPSTREAM_BACKOFF_MAX_MS = 1000, /* the pause doubles up to this */
     UPSTREAM_LEADER_MS =
         10000, /* without a stream: who wants a leader is told that there is none */
     UPSTREAM_PROGRESS_MS = 60000, /* between two questions how far everything is */
@@ -48,8 +48,8 @@ struct upstream_watch {
     struct list_node node;      /* of its feed */
     struct upstream_feed *feed; /* NULL: behind, or not joined yet */
     struct upstream_topic *topic;
-    int64_t next;    /* first revision that its client has not seen; 0: from now on */
-    bool is_created; /* its client knows */
+    int64_t next_rev; /* first revision that its client has not seen; 0: from now on */
+    bool is_created;  /* its client knows */
 };
 
 struct upstream_ops {
@@ -58,7 +58,7 @@ struct upstream_ops {
     /* A message without watch_id.  False: no room; the watch is behind until it joins again.
      * is_continued: its client has the beginning of this revision, and must get the rest. */
     bool (*on_events)(struct upstream_watch *w, struct rcbuf *message, bool is_continued);
-    /* Everything up to the header's revision has been told: see upstream_is_told. */
+    /* Everything up to the header's revision has been told: see upstream_watch_is_synced. */
     void (*on_progress)(struct upstream *h, const struct wire_watch_resp *r);
     /* What its client has seen cannot be continued: end its stream, later. */
     void (*on_broken)(struct upstream_watch *w);
@@ -75,13 +75,13 @@ struct upstream {
     bool wants_leader;
     struct proxy_cluster *cluster;
     const struct upstream_ops *ops;
-    struct client_call *up; /* NULL: no stream */
-    bool is_open;           /* it is on a connection */
-    struct env_timer pause;
+    struct client_call *call; /* NULL: no stream */
+    bool is_open;             /* it is on a connection */
+    struct env_timer reconnect;
     unsigned failures; /* consecutive streams that ended without a response */
     struct env_timer leaderless;
     struct env_timer progress;
-    struct list fresh, asked, active; /* feeds */
+    struct list unsent, creating, active; /* feeds */
     size_t feed_count;
     struct map by_id;  /* ACTIVE */
     struct map topics; /* by hash */
@@ -103,8 +103,8 @@ void upstream_watch_init(struct upstream *h, struct upstream_watch *w,
 void upstream_join(struct upstream *h, struct upstream_watch *w);
 void upstream_leave(struct upstream *h, struct upstream_watch *w);
 /* Inside on_progress: its client has seen everything up to rev. */
-bool upstream_is_told(const struct upstream_watch *w, int64_t rev);
+bool upstream_watch_is_synced(const struct upstream_watch *w, int64_t rev);
 /* on_progress follows when the cluster has sent everything, or never. */
-void upstream_ask_progress(struct upstream *h);
+void upstream_request_progress(struct upstream *h);
 
 #endif

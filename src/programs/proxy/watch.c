@@ -5,24 +5,24 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/scramble.h"
-#include "http/share.h"
+#include "http/client_quota.h"
 #include "proxy/upstream.h"
-#include "proxy/keys.h"
+#include "proxy/namespace.h"
 #include "proxy/relay.h"
 
 struct watch;
 
 struct stream {
-    struct list_node node;       /* of the upstream */
-    struct list_node later_node; /* something is left for the end of this turn */
+    struct list_node node;          /* of the upstream */
+    struct list_node deferred_node; /* something is left for the end of this turn */
     struct proxy_watches *all;
     struct upstream *upstream;
     struct grpc_call *call;
     struct map by_id;
     struct list watches;
     int64_t next_id;
-    struct watch *asked; /* being created: answers keep the order of requests */
-    bool is_full;        /* requests wait, and watches that had events */
+    struct watch *creating; /* being created: answers keep the order of requests */
+    bool is_full;           /* requests wait, and watches that had events */
     bool is_broken;
     bool wants_progress;
 };
@@ -51,11 +51,11 @@ static uint64_t id_key(const struct stream *s, int64_t id)
     return scramble_id(id, s->upstream->seed);
 }
 
-static void later(struct stream *s);
+static void defer_stream(struct stream *s);
 
 /* ---- answers ---- */
 
-static void answer(struct stream *s, const struct wire_watch_resp *r)
+static void respond(struct stream *s, const struct wire_watch_resp *r)
 {
     struct buf head = BUF_INIT;
     wire_watch_resp_encode_head(&head, r);
@@ -67,14 +67,14 @@ static void answer(struct stream *s, const struct wire_watch_resp *r)
     }
 }
 
-static void refuse(struct stream *s, const char *reason)
+static void reject_create(struct stream *s, const char *reason)
 {
-    answer(s, &(struct wire_watch_resp){.has_header = true,
-                                        .header = s->upstream->header,
-                                        .watch_id = UPSTREAM_WATCH_ID_ALL,
-                                        .created = true,
-                                        .canceled = true,
-                                        .cancel_reason = slice_cstr(reason)});
+    respond(s, &(struct wire_watch_resp){.has_header = true,
+                                         .header = s->upstream->header,
+                                         .watch_id = UPSTREAM_WATCH_ID_ALL,
+                                         .created = true,
+                                         .canceled = true,
+                                         .cancel_reason = slice_cstr(reason)});
 }
 
 /* The upstream has let go of it. */
@@ -86,7 +86,7 @@ static void watch_free(struct watch *w)
     }
     list_remove(&w->node);
     s->all->count--;
-    http_share_give(grpc_call_share(s->call), HTTP_SHARE_WATCHES, w->weight);
+    client_quota_release(grpc_call_quota(s->call), CLIENT_QUOTA_WATCHES, w->weight);
     mem_free(w);
 }
 
@@ -111,21 +111,21 @@ static void on_control(struct upstream_watch *hw, const struct wire_watch_resp *
     struct watch *w = watch_of(hw);
     struct stream *s = w->stream;
     struct wire_watch_resp own = *r;
-    bool is_refusal = r->created && r->canceled;
-    if (r->created && !is_refusal) { /* a refused one takes no number */
+    bool is_rejection = r->created && r->canceled;
+    if (r->created && !is_rejection) { /* a refused one takes no number */
         w->id = w->id != 0 ? w->id : id_next(s);
         (void)map_put(&s->by_id, id_key(s, w->id), w);
     }
-    own.watch_id = is_refusal ? UPSTREAM_WATCH_ID_ALL : w->id;
-    if (s->asked == w) {
-        s->asked = NULL;
-        later(s);
+    own.watch_id = is_rejection ? UPSTREAM_WATCH_ID_ALL : w->id;
+    if (s->creating == w) {
+        s->creating = NULL;
+        defer_stream(s);
     }
     w->is_compacted = r->canceled && r->compact_revision != 0;
     if (r->canceled && !w->is_compacted) {
         watch_free(w);
     }
-    answer(s, &own);
+    respond(s, &own);
 }
 
 static bool on_events(struct upstream_watch *hw, struct rcbuf *message, bool is_continued)
@@ -144,11 +144,11 @@ static bool on_events(struct upstream_watch *hw, struct rcbuf *message, bool is_
     return true;
 }
 
-static bool is_told(const struct stream *s, int64_t rev)
+static bool is_synced(const struct stream *s, int64_t rev)
 {
     LIST_FOREACH (&s->watches, n) {
         const struct watch *w = LIST_ENTRY(n, struct watch, node);
-        if (!w->is_compacted && !upstream_is_told(&w->w, rev)) {
+        if (!w->is_compacted && !upstream_watch_is_synced(&w->w, rev)) {
             return false;
         }
     }
@@ -159,10 +159,10 @@ static void on_progress(struct upstream *h, const struct wire_watch_resp *r)
 {
     LIST_FOREACH (&h->streams, n) {
         struct stream *s = LIST_ENTRY(n, struct stream, node);
-        bool is_due = s->wants_progress && is_told(s, r->header.revision);
+        bool is_due = s->wants_progress && is_synced(s, r->header.revision);
         s->wants_progress = false; /* if not now, the client asks again */
         if (is_due) {
-            answer(s, r);
+            respond(s, r);
         }
     }
 }
@@ -199,7 +199,7 @@ static void stream_free(struct stream *s)
     }
     map_deinit(&s->by_id);
     list_remove(&s->node);
-    list_remove(&s->later_node);
+    list_remove(&s->deferred_node);
     *slot_of(s->call) = NULL;
     if (list_is_empty(&h->streams)) {
         s->all->events_shared += h->events_shared;
@@ -230,41 +230,41 @@ static void on_failed(struct upstream *h, enum grpc_code code, const char *text)
 }
 
 /* Requests go on when the stream has room and the last create is answered. */
-static void read_on(struct stream *s)
+static void resume_reading(struct stream *s)
 {
-    if (s->asked == NULL && !s->is_full) {
+    if (s->creating == NULL && !s->is_full) {
         grpc_call_unpause(s->call);
     }
 }
 
-static void on_later(void *arg)
+static void on_deferred(void *arg)
 {
     struct proxy_watches *all = arg;
     struct list now;
     list_init(&now);
-    list_splice_back(&now, &all->later);
+    list_splice_back(&now, &all->deferred);
     all->is_deferred = false;
     while (!list_is_empty(&now)) {
-        struct stream *s = LIST_ENTRY(list_first(&now), struct stream, later_node);
-        list_remove(&s->later_node);
+        struct stream *s = LIST_ENTRY(list_first(&now), struct stream, deferred_node);
+        list_remove(&s->deferred_node);
         if (s->is_broken) {
             stream_fail(s, GRPC_UNAVAILABLE, "the watch cannot go on through this proxy");
         } else {
-            read_on(s);
+            resume_reading(s);
         }
     }
 }
 
 /* Not from within a call of the upstream. */
-static void later(struct stream *s)
+static void defer_stream(struct stream *s)
 {
     struct env_exec *exec = s->all->cluster->env->exec;
-    if (!list_node_is_linked(&s->later_node)) {
-        list_push_back(&s->all->later, &s->later_node);
+    if (!list_node_is_linked(&s->deferred_node)) {
+        list_push_back(&s->all->deferred, &s->deferred_node);
     }
     if (!s->all->is_deferred) {
         s->all->is_deferred = true;
-        exec->ops->defer(exec, on_later, s->all);
+        exec->ops->defer(exec, on_deferred, s->all);
     }
 }
 
@@ -272,7 +272,7 @@ static void on_broken(struct upstream_watch *hw)
 {
     struct stream *s = watch_of(hw)->stream;
     s->is_broken = true;
-    later(s);
+    defer_stream(s);
 }
 
 static const struct upstream_ops upstream_ops = {on_control, on_events, on_progress, on_broken,
@@ -292,7 +292,7 @@ static void identity_encode(const struct grpc_call *call, struct buf *out)
 }
 
 /* The slices of identity, which stays where it is. */
-static void metadata_take(struct upstream *h)
+static void metadata_init(struct upstream *h)
 {
     struct slice left = buf_slice(&h->identity);
     for (size_t i = 0; i < UPSTREAM_METADATA_MAX; i++) {
@@ -320,7 +320,7 @@ static struct upstream *upstream_get(struct proxy_watches *all, const struct grp
     h->identity = identity;
     (void)map_put(&all->by_identity, key,
                   h); /* after a collision, the older one is not shared further */
-    metadata_take(h);
+    metadata_init(h);
     upstream_init(h, all->cluster, &upstream_ops);
     list_init(&h->streams);
     list_push_back(&all->upstreams, &h->node);
@@ -330,15 +330,16 @@ static struct upstream *upstream_get(struct proxy_watches *all, const struct grp
 /* ---- requests ---- */
 
 /* The member sees the proxy as one client, so the proxy shares watches among its own clients. */
-static bool share_take(struct stream *s, uint32_t weight)
+static bool quota_acquire(struct stream *s, uint32_t weight)
 {
-    struct http_share *share = grpc_call_share(s->call);
-    enum http_share_over over = http_share_take(share, HTTP_SHARE_WATCHES, weight);
-    if (over != HTTP_SHARE_OK) {
-        http_share_refused(share, HTTP_SHARE_WATCHES, over, env_mono_ms(s->all->cluster->env));
-        http_share_give(share, HTTP_SHARE_WATCHES, weight);
+    struct client_quota *share = grpc_call_quota(s->call);
+    enum client_quota_status over = client_quota_acquire(share, CLIENT_QUOTA_WATCHES, weight);
+    if (over != CLIENT_QUOTA_OK) {
+        client_quota_log_rejection(share, CLIENT_QUOTA_WATCHES, over,
+                                   env_mono_ms(s->all->cluster->env));
+        client_quota_release(share, CLIENT_QUOTA_WATCHES, weight);
     }
-    return over == HTTP_SHARE_OK;
+    return over == CLIENT_QUOTA_OK;
 }
 
 static void create(struct stream *s, struct wire_watch_req *q)
@@ -346,12 +347,12 @@ static void create(struct stream *s, struct wire_watch_req *q)
     struct slice prefix = s->all->cluster->prefix;
     struct buf key = BUF_INIT, end = BUF_INIT;
     if (q->watch_id != 0 && map_get(&s->by_id, id_key(s, q->watch_id)) != NULL) {
-        refuse(s, "mvcc: duplicate watch ID provided on the WatchStream");
+        reject_create(s, "mvcc: duplicate watch ID provided on the WatchStream");
         return;
     }
     uint32_t weight = (uint32_t)(1 + (q->key.len + q->range_end.len) / LIMIT_WATCH_KEY_BYTES);
-    if (!share_take(s, weight)) {
-        refuse(s, err_text(ERR_RPC_TOO_MANY_REQUESTS));
+    if (!quota_acquire(s, weight)) {
+        reject_create(s, err_text(ERR_RPC_TOO_MANY_REQUESTS));
         return;
     }
     struct watch *w = mem_zalloc(sizeof(*w));
@@ -364,13 +365,13 @@ static void create(struct stream *s, struct wire_watch_req *q)
     buf_append_slice(&key, q->key.len > 0 ? q->key : SLICE_LIT("\0"));
     q->key = buf_slice(&key);
     if (prefix.len > 0) {
-        keys_end_add(prefix, q->range_end, &end);
+        namespace_range_end(prefix, q->range_end, &end);
         q->range_end = buf_slice(&end);
     }
     upstream_watch_init(s->upstream, &w->w, q);
     upstream_join(s->upstream, &w->w);
     if (!w->w.is_created) {
-        s->asked = w;
+        s->creating = w;
         grpc_call_pause(s->call);
     }
     buf_deinit(&key);
@@ -382,14 +383,14 @@ static void cancel(struct stream *s, int64_t id)
     struct watch *w = map_get(&s->by_id, id_key(s, id));
     if (w != NULL) {
         watch_end(w);
-        answer(s, &(struct wire_watch_resp){.has_header = true,
-                                            .header = s->upstream->header,
-                                            .watch_id = id,
-                                            .canceled = true});
+        respond(s, &(struct wire_watch_resp){.has_header = true,
+                                             .header = s->upstream->header,
+                                             .watch_id = id,
+                                             .canceled = true});
     }
 }
 
-static struct stream *stream_make(struct grpc_call *call)
+static struct stream *stream_create(struct grpc_call *call)
 {
     struct stream *s = mem_zalloc(sizeof(*s));
     s->all = grpc_call_service(call);
@@ -397,7 +398,7 @@ static struct stream *stream_make(struct grpc_call *call)
     s->upstream = upstream_get(s->all, call);
     map_init(&s->by_id);
     list_init(&s->watches);
-    list_node_init(&s->later_node);
+    list_node_init(&s->deferred_node);
     list_push_back(&s->upstream->streams, &s->node);
     *slot_of(call) = s;
     return s;
@@ -408,10 +409,10 @@ static void on_request(struct grpc_call *call, struct slice msg)
     struct stream *s = *slot_of(call);
     struct wire_watch_req q;
     int err = wire_watch_req_decode(msg, &q);
-    s = s == NULL ? stream_make(call) : s;
+    s = s == NULL ? stream_create(call) : s;
     if (err != 0) {
         stream_free(s);
-        relay_malformed(call);
+        relay_fail_malformed(call);
         return;
     }
     switch (q.kind) {
@@ -419,7 +420,7 @@ static void on_request(struct grpc_call *call, struct slice msg)
     case WIRE_WATCH_CANCEL: cancel(s, q.watch_id); break;
     case WIRE_WATCH_PROGRESS:
         s->wants_progress = true;
-        upstream_ask_progress(s->upstream);
+        upstream_request_progress(s->upstream);
         break;
     case WIRE_WATCH_NONE: break;
     }
@@ -438,7 +439,7 @@ static void on_writable(struct grpc_call *call)
             upstream_join(s->upstream, &w->w);
         }
     }
-    read_on(s);
+    resume_reading(s);
 }
 
 static void on_cancel(struct grpc_call *call, int err)
@@ -465,7 +466,7 @@ void proxy_watches_init(struct proxy_watches *w, struct proxy_cluster *cluster,
     list_init(&w->upstreams);
     map_init(&w->by_identity);
     cluster->env->rand->ops->fill(cluster->env->rand, &w->seed, sizeof(w->seed));
-    list_init(&w->later);
+    list_init(&w->deferred);
     grpc_server_add(server, &watch_method, 1, w);
 }
 

@@ -22,7 +22,7 @@ struct proxy_watches {
     struct list upstreams;
     struct map by_identity; /* the same upstreams */
     uint64_t seed;
-    struct list later; /* streams with something left for the end of this turn */
+    struct list deferred; /* streams with something left for the end of this turn */
     bool is_deferred;
     size_t count;           /* watches of clients */
     uint64_t events_shared; /* of upstreams that are gone */

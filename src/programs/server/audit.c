@@ -6,8 +6,8 @@
 
 #include "base/log.h"
 #include "metrics/grpc.h"
-#include "os/late_file.h"
-#include "server/audit_what.h"
+#include "os/async_log.h"
+#include "server/audit_fields.h"
 #include "server/internal.h"
 
 enum {
@@ -33,7 +33,7 @@ enum record_state {
     RECORD_APPLIED,   /* err and outcome are set */
 };
 
-/* One request.  It belongs to the call (grpc_call_note) until it is detached. */
+/* One request.  It belongs to the call (grpc_call_hook_data) until it is detached. */
 struct record {
     struct list_node node; /* of server_audit.detached */
     enum record_state state;
@@ -44,7 +44,7 @@ struct record {
     int err;
     struct service_outcome outcome;
     struct buf user;     /* as of the request's arrival, because a user may delete itself */
-    struct buf what;     /* JSON fields: keys and names */
+    struct buf details;  /* JSON fields: keys and names */
     struct buf deferred; /* the request, if `what` does not describe it yet */
 
     /* Set when the call ends. */
@@ -62,7 +62,7 @@ static void put_lost(struct buf *out, uint64_t lines)
     char when[SERVER_TIME_BYTES];
     struct timespec now;
     ensure(clock_gettime(CLOCK_REALTIME, &now) == 0);
-    server_time_text((int64_t)now.tv_sec * 1000000000 + now.tv_nsec, when);
+    server_format_time((int64_t)now.tv_sec * 1000000000 + now.tv_nsec, when);
     buf_printf(out, "{\"ts\":\"%s\",\"lost\":%" PRIu64 "}\n", when, lines);
 }
 
@@ -70,7 +70,7 @@ static void line_begin(const struct server *s, struct buf *line)
 {
     struct env_clock *clock = s->config.member.env->clock;
     char when[SERVER_TIME_BYTES];
-    server_time_text(clock->ops->wall_ns(clock), when);
+    server_format_time(clock->ops->wall_ns(clock), when);
     buf_printf(line, "{\"ts\":\"%s\"", when);
     audit_put(line, "member", slice_cstr(s->config.member.driver.name));
 }
@@ -78,7 +78,7 @@ static void line_begin(const struct server *s, struct buf *line)
 static void line_end(const struct server *s, struct buf *line)
 {
     buf_append_cstr(line, "}\n");
-    os_late_file_put(s->audit.file, buf_slice(line));
+    os_async_log_write(s->audit.file, buf_slice(line));
     buf_deinit(line);
 }
 
@@ -119,9 +119,9 @@ static void line_format(const struct server *s, const struct record *r, const ch
     line_begin(s, line);
     buf_append_slice(line, buf_slice(&r->caller));
     if (has_details) {
-        buf_append_slice(line, buf_slice(&r->what));
+        buf_append_slice(line, buf_slice(&r->details));
     } else {
-        audit_put_summary(line, buf_slice(&r->what));
+        audit_put_summary(line, buf_slice(&r->details));
     }
     put_result(line, r, result);
     put_outcome(line, &r->outcome);
@@ -132,9 +132,9 @@ static void write_always(const struct server *s, const struct record *r, const c
 {
     struct buf line = BUF_INIT;
     line_format(s, r, result, true, &line);
-    if (r->what.len > SHORT_DETAIL_BYTES) {
+    if (r->details.len > SHORT_DETAIL_BYTES) {
         buf_append_cstr(&line, "}\n");
-        bool is_queued = os_late_file_offer(s->audit.file, buf_slice(&line));
+        bool is_queued = os_async_log_try_write(s->audit.file, buf_slice(&line));
         buf_deinit(&line);
         if (is_queued) {
             return;
@@ -150,8 +150,8 @@ static void write_limited(struct server *s, struct record *r, const char *result
                           struct slice error)
 {
     struct server_audit *a = &s->audit;
-    bool has_details = r->what.len <= REJECTION_DETAIL_BYTES;
-    size_t bytes = r->caller.len + (has_details ? r->what.len : 0) + error.len;
+    bool has_details = r->details.len <= REJECTION_DETAIL_BYTES;
+    size_t bytes = r->caller.len + (has_details ? r->details.len : 0) + error.len;
     if (!log_limit_admit(&a->rejections, buf_cstr(&r->address), buf_slice(&r->user),
                          (uint32_t)(1 + bytes / REJECTION_UNIT_BYTES),
                          env_mono_ms(s->config.member.env))) {
@@ -171,7 +171,7 @@ static void write_limited(struct server *s, struct record *r, const char *result
 static void record_deinit(struct record *r)
 {
     buf_deinit(&r->user);
-    buf_deinit(&r->what);
+    buf_deinit(&r->details);
     buf_deinit(&r->deferred);
     buf_deinit(&r->caller);
     buf_deinit(&r->address);
@@ -185,10 +185,10 @@ static void record_free(struct record *r)
 
 static size_t record_bytes(const struct record *r)
 {
-    return sizeof(*r) + r->user.cap + r->what.cap + r->caller.cap + r->address.cap;
+    return sizeof(*r) + r->user.cap + r->details.cap + r->caller.cap + r->address.cap;
 }
 
-static void user_keep(struct record *r, struct grpc_call *call)
+static void save_user(struct record *r, struct grpc_call *call)
 {
     if (r->user.len == 0) {
         struct slice user = service_user(call);
@@ -197,11 +197,11 @@ static void user_keep(struct record *r, struct grpc_call *call)
 }
 
 /* Copies what a line needs from the call, so that the record can outlive it. */
-static void caller_keep(struct record *r, struct grpc_call *call, enum grpc_code code)
+static void save_caller(struct record *r, struct grpc_call *call, enum grpc_code code)
 {
     const struct grpc_method *m = grpc_call_method(call);
     const char *certificate = grpc_call_peer_common_name(call), *dot = strrchr(m->service, '.');
-    user_keep(r, call);
+    save_user(r, call);
     r->code = code;
     buf_append_cstr(&r->address, grpc_call_peer(call));
     (void)buf_cstr(&r->address); /* its capacity must not change later: see record_bytes */
@@ -312,8 +312,8 @@ static void describe_deferred(struct record *r, struct grpc_call *call)
 {
     const struct grpc_method *m = grpc_call_method(call);
     if (r->deferred.len > 0) {
-        buf_clear(&r->what);
-        r->is_change = audit_what(&r->what, m->service, m->name, buf_slice(&r->deferred));
+        buf_clear(&r->details);
+        r->is_change = audit_put_fields(&r->details, m->service, m->name, buf_slice(&r->deferred));
         buf_deinit(&r->deferred);
         r->deferred = BUF_INIT;
     }
@@ -328,21 +328,22 @@ void server_audit_begin(struct server_audit *a, struct grpc_call *call, struct s
     }
     struct record *r = mem_zalloc(sizeof(*r));
     list_node_init(&r->node);
-    user_keep(r, call);
+    save_user(r, call);
     if (msg.len > ANONYMOUS_TXN_BYTES && is_txn(m) && is_anonymous(s, r, call)) {
         buf_append_slice(&r->deferred, msg);
-        buf_printf(&r->what, ",\"request_bytes\":%zu", msg.len);
+        buf_printf(&r->details, ",\"request_bytes\":%zu", msg.len);
     } else {
         /* Streams only read.  The keys in their messages come through server_audit_range. */
-        r->is_change = m->kind == GRPC_KIND_UNARY && audit_what(&r->what, m->service, m->name, msg);
+        r->is_change =
+            m->kind == GRPC_KIND_UNARY && audit_put_fields(&r->details, m->service, m->name, msg);
     }
-    *grpc_call_note(call) = r;
+    *grpc_call_hook_data(call) = r;
 }
 
 void server_audit_proposal(void *arg, struct grpc_call *call, uint64_t id)
 {
     struct server_audit *a = &((struct server *)arg)->audit;
-    struct record *r = *grpc_call_note(call);
+    struct record *r = *grpc_call_hook_data(call);
     if (r == NULL) {
         return;
     }
@@ -381,16 +382,16 @@ static void write_failure(struct server *s, struct record *r, struct grpc_call *
     /* Defragment, MoveLeader and a forwarded MemberPromote continue without their client. */
     bool is_unknown = is_abandoned && r->is_change && r->state == RECORD_NEW;
     write_limited(s, r, is_unknown ? "Unknown" : metrics_grpc_code(r->code),
-                  grpc_call_message(call));
+                  grpc_call_status_message(call));
 }
 
 void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code code)
 {
-    struct record *r = *grpc_call_note(call);
+    struct record *r = *grpc_call_hook_data(call);
     if (r == NULL) {
         return;
     }
-    *grpc_call_note(call) = NULL;
+    *grpc_call_hook_data(call) = NULL;
     if (code == GRPC_OK && !r->is_change && !r->is_logged_read && !s->audit.has_reads) {
         record_free(r);
         return;
@@ -398,7 +399,7 @@ void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code c
     if (code == GRPC_OK) {
         describe_deferred(r, call);
     }
-    caller_keep(r, call, code);
+    save_caller(r, call, code);
     if (code != GRPC_OK && r->state == RECORD_PROPOSED && !r->has_written) {
         detach(s, r);
         return;
@@ -423,21 +424,21 @@ static void put_range(struct buf *line, struct slice key, struct slice end)
 }
 
 void server_audit_range(void *arg, struct grpc_call *call, struct slice key, struct slice end,
-                        const char *refusal)
+                        const char *rejection)
 {
     struct server *s = arg;
-    struct record *of_call = *grpc_call_note(call);
+    struct record *of_call = *grpc_call_hook_data(call);
     if (of_call != NULL) {
-        put_range(&of_call->what, key, end);
+        put_range(&of_call->details, key, end);
     } else if (s->audit.file != NULL && is_watch(grpc_call_method(call)) &&
-               (refusal != NULL || s->audit.has_reads)) {
+               (rejection != NULL || s->audit.has_reads)) {
         struct record r = {0};
-        caller_keep(&r, call, refusal == NULL ? GRPC_OK : GRPC_CANCELLED);
-        put_range(&r.what, key, end);
-        if (refusal == NULL) {
+        save_caller(&r, call, rejection == NULL ? GRPC_OK : GRPC_CANCELLED);
+        put_range(&r.details, key, end);
+        if (rejection == NULL) {
             write_always(s, &r, "OK");
         } else {
-            write_limited(s, &r, "Canceled", slice_cstr(refusal));
+            write_limited(s, &r, "Canceled", slice_cstr(rejection));
         }
         record_deinit(&r);
     }
@@ -448,8 +449,8 @@ void server_audit_range(void *arg, struct grpc_call *call, struct slice key, str
 static void check_file(struct server *s, uint64_t now_ms)
 {
     struct server_audit *a = &s->audit;
-    struct os_late_status status;
-    os_late_file_status(a->file, &status);
+    struct os_async_log_status status;
+    os_async_log_get_status(a->file, &status);
     bool is_failing = status.is_failing || status.lost_lines > a->lost_lines;
     if (is_failing && now_ms >= a->next_warning_ms) {
         a->next_warning_ms = now_ms + WARNING_INTERVAL_MS;
@@ -494,12 +495,12 @@ int server_audit_open(struct server_audit *a, const struct server_config *config
     if (config->audit_log[0] == 0) {
         return 0;
     }
-    const struct os_late_options o = {.path = config->audit_log,
-                                      .file_bytes_max = config->audit_bytes_max,
-                                      .files_max = config->audit_files_max,
-                                      .queue_bytes_max = QUEUE_BYTES,
-                                      .put_lost = put_lost};
-    int err = os_late_file_open(&o, &a->file, text);
+    const struct os_async_log_options o = {.path = config->audit_log,
+                                           .file_bytes_max = config->audit_bytes_max,
+                                           .files_max = config->audit_files_max,
+                                           .queue_bytes_max = QUEUE_BYTES,
+                                           .format_lost = put_lost};
+    int err = os_async_log_open(&o, &a->file, text);
     if (err == 0 && text->len > 0) {
         log_warn("the audit log cannot be written yet; what is missing will be counted in it",
                  LOG_STR("path", config->audit_log), LOG_STR("error", buf_cstr(text)));
@@ -519,7 +520,7 @@ void server_audit_start(struct server *s)
 void server_audit_reopen(struct server_audit *a)
 {
     if (a->file != NULL) {
-        os_late_file_check(a->file);
+        os_async_log_check(a->file);
     }
 }
 
@@ -533,7 +534,7 @@ void server_audit_close(struct server *s)
     if (a->file != NULL) {
         detached_trim(s, 0);
         log_limit_report(&a->rejections, write_suppressed, s);
-        os_late_file_close(a->file);
+        os_async_log_close(a->file);
         a->file = NULL;
     }
     map_deinit(&a->proposed);

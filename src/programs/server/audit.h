@@ -14,7 +14,7 @@
  *             "Unknown" is written first.
  * Invariants  A1 Lines about writes that were applied, or may still be, are never rate-limited.
  *             A2 Every other missing line is counted: as "suppressed" by the rate limit, or as
- *                "lost" by os/late_file.  No request waits for the file.
+ *                "lost" by os/async_log.  No request waits for the file.
  *             A3 Long lines never displace short ones, and are shortened instead of dropped.
  * Ownership   struct server_audit is part of struct server.  With the log off, all functions are no-ops.
  * Thread      main loop.
@@ -33,7 +33,7 @@ struct server;
 struct server_config;
 
 struct server_audit {
-    struct os_late_file *file; /* NULL: the audit log is off */
+    struct os_async_log *file; /* NULL: the audit log is off */
     uint64_t lost_lines;       /* since the start, as of the last check (once per second) */
     uint64_t suppressed_lines; /* by the rate limit, since the start */
     bool is_failing;           /* lines are being dropped, or the file cannot be opened */
@@ -66,7 +66,7 @@ void server_audit_begin(struct server_audit *a, struct grpc_call *call, struct s
 void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code code);
 /* For service_options.on_range and on_proposal; arg is the server. */
 void server_audit_range(void *arg, struct grpc_call *call, struct slice key, struct slice end,
-                        const char *refusal);
+                        const char *rejection);
 void server_audit_proposal(void *arg, struct grpc_call *call, uint64_t id);
 
 #endif

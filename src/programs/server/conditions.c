@@ -11,19 +11,19 @@ static void collect_tls(const struct server *s, struct condition_set *set)
     struct env_clock *clock = s->config.member.env->clock;
     int64_t now_s = clock->ops->wall_ns(clock) / 1000000000;
     for (size_t i = 0; tls != NULL && i < SERVER_TLS_CONTEXTS; i++) {
-        struct buf why = BUF_INIT;
+        struct buf reason = BUF_INIT;
         if (tls->contexts[i] == NULL) {
             continue;
         }
-        if (tls_context_is_reload_rejected(tls->contexts[i], &why)) {
-            condition_raise(set, CONDITION_CERTIFICATE_RELOAD_REJECTED, "%s", buf_cstr(&why));
+        if (tls_context_is_reload_rejected(tls->contexts[i], &reason)) {
+            condition_raise(set, CONDITION_CERTIFICATE_RELOAD_REJECTED, "%s", buf_cstr(&reason));
         }
-        int64_t end_s = tls_context_end_s(tls->contexts[i]);
+        int64_t end_s = tls_context_cert_expiry_s(tls->contexts[i]);
         if (end_s != 0 && end_s < now_s) {
             condition_raise(set, CONDITION_CERTIFICATE_EXPIRED, "the %s certificate",
                             server_tls_context_name(tls, i));
         }
-        buf_deinit(&why);
+        buf_deinit(&reason);
     }
 }
 
@@ -34,5 +34,5 @@ void server_conditions(void *arg, struct condition_set *set)
     condition_raise_if(set, CONDITION_CLIENTS_PASS_AS_PEERS,
                        s->config.tls != NULL && s->config.tls->clients_pass_as_peers);
     condition_raise_if(set, CONDITION_AUDIT_LOG_FAILING, s->audit.is_failing);
-    condition_raise_if(set, CONDITION_MEMORY_LIMIT_EXCEEDED, s->memory.is_pressed);
+    condition_raise_if(set, CONDITION_MEMORY_LIMIT_EXCEEDED, s->memory.is_under_pressure);
 }

@@ -7,24 +7,24 @@
 
 #include "base/log.h"
 #include "os/os.h"
-#include "restore/beside.h"
+#include "restore/staging.h"
 #include "server/run.h"
 #include "wal/wal.h"
 
-struct names {
+struct dir_contents {
     const char *dir;
     bool has_member;
     bool has_proxy;
 };
 
-static int on_name(void *arg, const char *name)
+static int on_entry(void *arg, const char *name)
 {
-    struct names *n = arg;
+    struct dir_contents *n = arg;
     if (strcmp(name, "member") == 0) {
         n->has_member = true;
     } else if (strcmp(name, "proxy") == 0) {
         n->has_proxy = true;
-    } else if (strcmp(name, RESTORE_BESIDE_DIR) != 0) {
+    } else if (strcmp(name, RESTORE_STAGING_DIR) != 0) {
         log_warn("found invalid file under data directory", LOG_STR("filename", name),
                  LOG_STR("data-dir", n->dir));
     }
@@ -37,7 +37,7 @@ static int list_failed(const struct server_run *r, int err)
     struct buf text = BUF_INIT;
     int rc = SERVER_RUN_ERROR;
     buf_printf(&text, "%s %s: %s", err == ERR_NOT_DIR ? "readdirent" : "open", dir,
-               os_last_text_go());
+               os_last_error_text_go());
     if (r->is_etcd) {
         log_at_(LOG_FATAL, NULL, "failed to list data directory", LOG_STR("dir", dir),
                 LOG_STR("error", buf_cstr(&text)));
@@ -51,8 +51,8 @@ static int list_failed(const struct server_run *r, int err)
 static int identify(const struct server_run *r)
 {
     const char *dir = r->config.data_dir;
-    struct names n = {.dir = dir};
-    int err = r->env->disk->ops->list(r->env->disk, dir, on_name, &n);
+    struct dir_contents n = {.dir = dir};
+    int err = r->env->disk->ops->list(r->env->disk, dir, on_entry, &n);
     if (err != 0 && err != ERR_NOT_FOUND) {
         return list_failed(r, err);
     }
@@ -63,7 +63,7 @@ static int identify(const struct server_run *r)
     if (!n.has_member && !n.has_proxy) {
         log_info("Initialize and start etcd server", LOG_STR("data-dir", dir),
                  LOG_STR("dir-type", "empty"));
-        return SERVER_RUN_GO_ON;
+        return SERVER_RUN_CONTINUE;
     }
     log_info("server has already been initialized", LOG_STR("data-dir", dir),
              LOG_STR("dir-type", n.has_proxy ? "proxy" : "member"));
@@ -72,7 +72,7 @@ static int identify(const struct server_run *r)
                 LOG_STR("dir-type", "proxy"));
         return SERVER_RUN_PANIC;
     }
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
 static void warn_mode(const struct server_run *r)
@@ -106,7 +106,7 @@ char *server_wal_dir(const struct server_run *r)
 int server_data_dir_check(const struct server_run *r)
 {
     int rc = identify(r);
-    if (rc == SERVER_RUN_GO_ON) {
+    if (rc == SERVER_RUN_CONTINUE) {
         warn_mode(r);
     }
     return rc;

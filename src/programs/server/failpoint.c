@@ -3,7 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "os/failpoint.h"
 #include "os/os.h"
@@ -32,7 +32,7 @@ struct failpoint_server {
 
 /* ---- answers ---- */
 
-static void answer(struct net_http_req *req, int status, const struct buf *body)
+static void respond(struct net_http_req *req, int status, const struct buf *body)
 {
     static const struct net_http_header plain[] = {
         {"Content-Type", {(const uint8_t *)"text/plain; charset=utf-8", 25}},
@@ -41,13 +41,13 @@ static void answer(struct net_http_req *req, int status, const struct buf *body)
     net_http_respond(req, status, plain, status < 400 ? 1 : 2, buf_slice(body));
 }
 
-static void answer_empty(struct net_http_req *req)
+static void respond_empty(struct net_http_req *req)
 {
     net_http_respond(req, 204, NULL, 0, SLICE_NULL);
 }
 
 PRINTF_LIKE(3, 4)
-static void answer_error(struct net_http_req *req, int status, const char *fmt, ...)
+static void respond_error(struct net_http_req *req, int status, const char *fmt, ...)
 {
     struct buf text = BUF_INIT;
     va_list ap;
@@ -55,7 +55,7 @@ static void answer_error(struct net_http_req *req, int status, const char *fmt, 
     buf_vprintf(&text, fmt, ap);
     va_end(ap);
     buf_append_byte(&text, '\n');
-    answer(req, status, &text);
+    respond(req, status, &text);
     buf_deinit(&text);
 }
 
@@ -70,11 +70,11 @@ static void list_all(struct failpoint_server *s, struct net_http_req *req)
         (void)!os_failpoint_get(s->points, slice_cstr(failpoint_name(i)), &out, &count);
         buf_append_byte(&out, '\n');
     }
-    answer(req, 200, &out);
+    respond(req, 200, &out);
     buf_deinit(&out);
 }
 
-static bool count_is_asked(struct slice *name)
+static bool strip_count_suffix(struct slice *name)
 {
     size_t len = sizeof(COUNT) - 1;
     if (name->len < len || memcmp(name->data + name->len - len, COUNT, len) != 0) {
@@ -88,19 +88,19 @@ static void get_one(struct failpoint_server *s, struct net_http_req *req, struct
 {
     struct buf out = BUF_INIT;
     uint64_t count = 0;
-    bool wants_count = count_is_asked(&name);
+    bool wants_count = strip_count_suffix(&name);
     int err = os_failpoint_get(s->points, name, &out, &count);
     if (err != 0) {
         bool is_disabled_count = wants_count && err == ERR_AGAIN;
-        answer_error(req, is_disabled_count ? 500 : 404, "failed to GET: %s",
-                     os_failpoint_text(err));
+        respond_error(req, is_disabled_count ? 500 : 404, "failed to GET: %s",
+                      os_failpoint_error_text(err));
     } else if (wants_count) {
         buf_clear(&out);
         buf_printf(&out, "%llu", (unsigned long long)count);
-        answer(req, 200, &out);
+        respond(req, 200, &out);
     } else {
         buf_append_byte(&out, '\n');
-        answer(req, 200, &out);
+        respond(req, 200, &out);
     }
     buf_deinit(&out);
 }
@@ -119,8 +119,9 @@ static int arm_one(void *arg, struct slice name, struct slice terms)
     return os_failpoint_arm(s->points, name, terms);
 }
 
-static int each(struct failpoint_server *s, struct slice name, struct slice terms,
-                int (*fn)(void *arg, struct slice name, struct slice terms), struct slice *out_bad)
+static int for_each_term(struct failpoint_server *s, struct slice name, struct slice terms,
+                         int (*fn)(void *arg, struct slice name, struct slice terms),
+                         struct slice *out_bad)
 {
     *out_bad = SLICE_NULL;
     return slice_equal_cstr(name, MANY) ? os_failpoints_each(terms, fn, s, out_bad)
@@ -135,14 +136,14 @@ static void arming_free(struct arming *a)
 }
 
 /* Behind the write of the answers of this turn. */
-static void arm_answered(void *arg)
+static void arm_pending(void *arg)
 {
     struct failpoint_server *s = arg;
     LIST_FOREACH (&s->armings, n) {
         struct arming *a = LIST_ENTRY(n, struct arming, node);
         struct slice bad;
         list_remove(n);
-        int err = each(s, buf_slice(&a->name), buf_slice(&a->terms), arm_one, &bad);
+        int err = for_each_term(s, buf_slice(&a->name), buf_slice(&a->terms), arm_one, &bad);
         ensure(err == 0); /* it was checked */
         arming_free(a);
     }
@@ -151,24 +152,24 @@ static void arm_answered(void *arg)
 static void put(struct failpoint_server *s, struct net_http_req *req, struct slice name)
 {
     struct slice terms = net_http_body(req), bad;
-    int err = each(s, name, terms, check_one, &bad);
+    int err = for_each_term(s, name, terms, check_one, &bad);
     if (err != 0 && bad.data != NULL) {
         struct buf quoted = BUF_INIT;
-        gotext_quote(&quoted, bad);
-        answer_error(req, 400, "fail to parse failpoint: bad failpoint %s", buf_cstr(&quoted));
+        gocompat_quote(&quoted, bad);
+        respond_error(req, 400, "fail to parse failpoint: bad failpoint %s", buf_cstr(&quoted));
         buf_deinit(&quoted);
         return;
     }
     if (err != 0) {
-        answer_error(req, 400, "fail to set failpoint: %s", os_failpoint_text(err));
+        respond_error(req, 400, "fail to set failpoint: %s", os_failpoint_error_text(err));
         return;
     }
     struct arming *a = mem_zalloc(sizeof(*a));
     buf_append_slice(&a->name, name);
     buf_append_slice(&a->terms, terms);
     list_push_back(&s->armings, &a->node);
-    answer_empty(req);
-    s->env->exec->ops->defer(s->env->exec, arm_answered, s);
+    respond_empty(req);
+    s->env->exec->ops->defer(s->env->exec, arm_pending, s);
 }
 
 /* ---- the port ---- */
@@ -177,10 +178,10 @@ static void disarm(struct failpoint_server *s, struct net_http_req *req, struct 
 {
     int err = os_failpoint_disarm(s->points, name);
     if (err != 0) {
-        answer_error(req, 400, "failed to delete failpoint %s", os_failpoint_text(err));
+        respond_error(req, 400, "failed to delete failpoint %s", os_failpoint_error_text(err));
         return;
     }
-    answer_empty(req);
+    respond_empty(req);
 }
 
 static void on_request(void *arg, struct net_http_req *req)
@@ -197,7 +198,7 @@ static void on_request(void *arg, struct net_http_req *req)
     } else if (slice_equal_cstr(method, "DELETE")) {
         disarm(s, req, name);
     } else {
-        answer_error(req, 405, "Method not allowed");
+        respond_error(req, 405, "Method not allowed");
     }
 }
 
@@ -214,7 +215,7 @@ static int thread_setup(void *arg, struct env *env)
     struct net_listener *listener;
     s->env = env;
     s->handler = (struct net_http_handler){
-        .prefix = "/", .is_whole = true, .on_request = on_request, .arg = s};
+        .prefix = "/", .buffers_body = true, .on_request = on_request, .arg = s};
     list_init(&s->armings);
     s->net = net_server_create(&o);
     int err = net_server_listen(s->net, s->addr, &lo, &listener);
@@ -243,23 +244,23 @@ static void thread_teardown(void *arg)
 
 /* ---- life ---- */
 
-static int arm_or_say(void *arg, struct slice name, struct slice terms)
+static int arm_or_log(void *arg, struct slice name, struct slice terms)
 {
     int err = arm_one(arg, name, terms);
     if (err != 0) {
         log_error("a failpoint was not armed", LOG_SLICE("name", name), LOG_SLICE("terms", terms),
-                  LOG_STR("error", os_failpoint_text(err)));
+                  LOG_STR("error", os_failpoint_error_text(err)));
     }
     return 0; /* as gofail: the others count */
 }
 
-static int arm_first(struct failpoint_server *s, const char *armed, struct buf *text)
+static int arm_initial(struct failpoint_server *s, const char *armed, struct buf *text)
 {
     struct slice bad = SLICE_NULL;
-    int err = os_failpoints_each(slice_cstr(armed), arm_or_say, s, &bad);
+    int err = os_failpoints_each(slice_cstr(armed), arm_or_log, s, &bad);
     if (err != 0) {
         buf_append_cstr(text, "GOFAIL_FAILPOINTS: bad failpoint ");
-        gotext_quote(text, bad);
+        gocompat_quote(text, bad);
     }
     return err;
 }
@@ -270,7 +271,7 @@ static int serve(struct failpoint_server *s, struct buf *text)
         .name = "cairn-fail", .setup = thread_setup, .teardown = thread_teardown, .arg = s};
     int err = os_thread_start(&o, &s->thread);
     if (err != 0) {
-        buf_printf(text, "GOFAIL_HTTP: listen %s: %s", s->addr, os_last_text_go());
+        buf_printf(text, "GOFAIL_HTTP: listen %s: %s", s->addr, os_last_error_text_go());
     }
     return err;
 }
@@ -290,7 +291,7 @@ int failpoint_open(struct env *env, struct failpoint_server **out, struct buf *t
     struct failpoint_server *s = mem_zalloc(sizeof(*s));
     s->points = os_failpoints_create(load_le64(seed));
     s->addr = addr;
-    int err = has_armed ? arm_first(s, armed, text) : 0;
+    int err = has_armed ? arm_initial(s, armed, text) : 0;
     if (err == 0 && has_port) {
         err = serve(s, text);
     }

@@ -6,13 +6,13 @@
 #define SERVER_INTERNAL_H
 
 #include "grpc/server.h"
-#include "backup/name.h"
+#include "backup/object_name.h"
 #include "base/url.h"
 #include "metrics/grpc.h"
 #include "server/audit.h"
 #include "server/memory.h"
 #include "server/server.h"
-#include "server/tell.h"
+#include "server/status_notify.h"
 #include "server/tls.h"
 
 enum {
@@ -43,26 +43,26 @@ struct server_client_cache {
     struct metric_series *series[2]; /* unary, stream; NULL: not yet seen */
 };
 
-/* backup_check.c */
-struct server_check {
+/* backup_verify.c */
+struct server_verifier {
     struct env *env; /* NULL: nothing was ever checked */
-    const struct assembly_config *config;
-    struct assembly *member;
+    const struct node_config *config;
+    struct node *member;
     struct env_timer timer;
     int pid; /* 0: none is under way */
     char *file;
-    char life[BACKUP_NAME_BYTES];
+    char timeline[BACKUP_NAME_BYTES];
 };
 
 struct server {
     struct server_config config;
     struct server_audit audit;
-    struct assembly *member;
-    const struct assembly_parts *parts; /* of the member */
+    struct node *member;
+    const struct node_parts *parts; /* of the member */
     struct server_tls_watch tls_watch;
-    struct server_check check;
+    struct server_verifier verifier;
     struct server_memory memory;
-    struct server_tell tell;
+    struct status_notify status;
     struct metrics_grpc_method grpc_metrics[SERVER_METHODS_MAX];
     struct metric_series *cluster_version_series;
     struct metric_series *disk_series;                       /* NULL: it never hung */
@@ -86,25 +86,25 @@ struct server {
     void *arg;
 };
 
-/* backup_check.c: for assembly_events; and at the end. */
-void server_check_begin(void *arg, const char *life);
-void server_check_stop(struct server_check *c);
-/* conditions.c: for assembly_events. */
+/* backup_verify.c: for node_events; and at the end. */
+void server_verifier_start(void *arg, const char *timeline);
+void server_verifier_stop(struct server_verifier *c);
+/* conditions.c: for node_events. */
 void server_conditions(void *arg, struct condition_set *set);
 /* resolve.c */
 void server_resolver_init(struct server_resolver *r, struct env *env);
 /* metrics.c */
 void server_metrics_init(struct server *s);
-/* metrics_calls.c: for assembly_events. */
-void server_call_begun(void *arg, struct grpc_call *call, struct slice msg);
+/* metrics_calls.c: for node_events. */
+void server_call_started(void *arg, struct grpc_call *call, struct slice msg);
 /* "2026-12-20T14:03:05.123456Z" */
-void server_time_text(int64_t wall_ns, char out[SERVER_TIME_BYTES]);
+void server_format_time(int64_t wall_ns, char out[SERVER_TIME_BYTES]);
 /* request_stats.c: one line of a slow call, or at level debug of any. */
 void server_request_stats(struct server *s, const struct grpc_call *call, uint64_t duration_ns);
 void server_call_handled(void *arg, struct grpc_call *call, enum grpc_code code,
                          uint64_t duration_ns);
 /* metrics_apply.c: for driver_applied_hook. */
-void server_applied(void *arg, const struct core_applied *kinds, size_t count, uint64_t ns);
+void server_applied(void *arg, const struct core_apply_count *kinds, size_t count, uint64_t ns);
 /* metrics_peers.c */
 void server_metrics_collect_peers(struct server *s, struct metrics *m);
 void server_metrics_rtt(void *arg, uint64_t id, uint64_t ns);

@@ -6,61 +6,61 @@
 
 #include "base/log.h"
 #include "os/os.h"
-#include "net/ask.h"
+#include "net/http_request.h"
 #include "server/internal.h"
 
-struct asking {
+struct join_client {
     struct env *env;
     const struct net_tls_factory *tls;
     struct join *join;
 };
 
-static void ask_next(struct asking *a);
+static void request_next(struct join_client *c);
 
-static void on_answer(void *arg, const struct net_answer *answer)
+static void on_response(void *arg, const struct net_response *response)
 {
-    struct asking *a = arg;
-    struct join_reply reply = {
-        .err = answer->err == 0 && answer->status != 200 ? ERR_NOT_FOUND : answer->err,
-        .cluster_id = answer->cluster_id,
-        .body = answer->body,
+    struct join_client *c = arg;
+    struct join_response reply = {
+        .err = response->err == 0 && response->status != 200 ? ERR_NOT_FOUND : response->err,
+        .cluster_id = response->cluster_id,
+        .body = response->body,
     };
-    join_answer(a->join, &reply);
-    ask_next(a);
+    join_on_response(c->join, &reply);
+    request_next(c);
 }
 
-static void ask_next(struct asking *a)
+static void request_next(struct join_client *c)
 {
-    struct join_question jq;
-    if (!join_question(a->join, &jq)) {
-        os_loop_stop(a->env);
+    struct join_request jq;
+    if (!join_next_request(c->join, &jq)) {
+        os_loop_stop(c->env);
         return;
     }
-    struct strs url = {NULL, 0};
-    strs_add(&url, slice_cstr(jq.url));
-    struct net_question q = {
-        .env = a->env,
-        .tls = a->tls,
+    struct strv url = {NULL, 0};
+    strv_add(&url, slice_cstr(jq.url));
+    struct net_request q = {
+        .env = c->env,
+        .tls = c->tls,
         .urls = &url,
         .method = "GET",
         .path = jq.path,
         .url_timeout_ms = jq.timeout_ms,
-        .takes_any_status = true,
-        .on_answer = on_answer,
-        .arg = a,
+        .accepts_any_status = true,
+        .on_response = on_response,
+        .arg = c,
     };
-    (void)net_ask_start(&q);
-    strs_deinit(&url);
+    (void)net_request_start(&q);
+    strv_deinit(&url);
 }
 
-static int ask_all(struct asking *a, struct join_result *out, struct buf *error)
+static int run_requests(struct join_client *c, struct join_result *out, struct buf *error)
 {
-    struct join_question first;
-    if (join_question(a->join, &first)) {
-        ask_next(a);
-        os_loop_run(a->env);
+    struct join_request first;
+    if (join_next_request(c->join, &first)) {
+        request_next(c);
+        os_loop_run(c->env);
     }
-    return join_finish(a->join, out, error);
+    return join_finish(c->join, out, error);
 }
 
 int server_join(struct env *env, const struct config *config, struct join_result *out,
@@ -80,11 +80,11 @@ int server_join(struct env *env, const struct config *config, struct join_result
         .max_learners = dc->max_learners,
         .request_timeout_ms = (uint32_t)config->server.member.service.request_timeout_ms,
     };
-    struct asking a = {.env = env, .tls = config->server.member.peer_dial_tls};
-    int err = join_create(&opts, &a.join, error);
+    struct join_client c = {.env = env, .tls = config->server.member.peer_dial_tls};
+    int err = join_create(&opts, &c.join, error);
     if (err == 0) {
-        err = ask_all(&a, out, error);
-        join_destroy(a.join);
+        err = run_requests(&c, out, error);
+        join_destroy(c.join);
     }
     return err;
 }

@@ -5,7 +5,7 @@
  * Problem     After a burst of large answers hundreds of megabytes stay with the allocator.  And a
  *             container whose memory is used up is killed, whoever of its clients it was.
  * Design      What all clients may hold together is a part of the limit from the start
- *             (http/share.h).  Once a second the process looks at itself:
+ *             (http/client_quota.h).  Once a second the process looks at itself:
  *               - it has grown, and has little to do: free memory goes back to the system;
  *               - it is large, busy and far from the limit: what it will need next is fetched ahead;
  *               - it is above the limit: free memory goes back at once.  If that is not enough, the
@@ -22,27 +22,27 @@
 
 #include "env/env.h"
 
-struct assembly_parts;
+struct node_parts;
 
 struct server_memory {
     struct env *env; /* NULL: not started */
-    const struct assembly_parts *parts;
+    const struct node_parts *parts;
     struct env_timer timer;
     struct env_job job;
     uint64_t limit;
-    uint64_t least;  /* bytes of the process, since memory was given back last */
-    uint64_t cpu_ns; /* at the last look */
-    uint64_t told_ms;
-    bool is_running;  /* job */
-    bool is_fetching; /* it does not give back */
-    bool is_tried;    /* giving back was not enough */
-    bool is_pressed;
+    uint64_t low_bytes; /* bytes of the process, since memory was given back last */
+    uint64_t cpu_ns;    /* at the last look */
+    uint64_t last_log_ms;
+    bool is_running;     /* job */
+    bool is_prefaulting; /* it does not give back */
+    bool has_trimmed;    /* giving back was not enough */
+    bool is_under_pressure;
     void (*on_stopped)(void *arg); /* NULL: it goes on */
     void *arg;
 };
 
-void server_memory_start(struct server_memory *m, struct env *env,
-                         const struct assembly_parts *parts, uint64_t limit);
+void server_memory_start(struct server_memory *m, struct env *env, const struct node_parts *parts,
+                         uint64_t limit);
 /* on_stopped(arg) once, perhaps at once: then the parts may go.  Also when it was never started. */
 void server_memory_stop(struct server_memory *m, void (*on_stopped)(void *arg), void *arg);
 

@@ -13,7 +13,7 @@
 #include "config/flags.h"
 #include "server/internal.h"
 
-static void on_timing(void *arg, enum driver_timing what, uint64_t ns)
+static void on_timing(void *arg, enum driver_timing timing, uint64_t ns)
 {
     static const enum metric_id ids[] = {
         [DRIVER_WAL_SYNC] = METRIC_DISK_WAL_FSYNC_DURATION_SECONDS,
@@ -25,7 +25,7 @@ static void on_timing(void *arg, enum driver_timing what, uint64_t ns)
         [DRIVER_HASH_REV] = METRIC_MVCC_HASH_REV_DURATION_SECONDS,
     };
     struct server *s = arg;
-    if (what == DRIVER_COMPACTION) {
+    if (timing == DRIVER_COMPACTION) {
         struct env_clock *clock = driver_env(s->parts->driver)->clock;
         int64_t now_s = clock->ops->wall_ns(clock) / 1000000000;
         metrics_observe(s->parts->metrics,
@@ -34,7 +34,7 @@ static void on_timing(void *arg, enum driver_timing what, uint64_t ns)
         metrics_set(s->parts->metrics, METRIC_DEBUGGING_MVCC_DB_COMPACTION_LAST, (double)now_s);
         return;
     }
-    metrics_observe(s->parts->metrics, ids[what], (double)ns / 1e9);
+    metrics_observe(s->parts->metrics, ids[timing], (double)ns / 1e9);
 }
 
 static void on_stage(void *arg, enum driver_stage stage, uint64_t ns, uint64_t count)
@@ -51,17 +51,17 @@ static void on_stage(void *arg, enum driver_stage stage, uint64_t ns, uint64_t c
 
 static void collect_watch(const struct server *s, struct metrics *m)
 {
-    const struct watch_hub *hub = driver_watch_hub(s->parts->driver);
-    metrics_set(m, METRIC_DEBUGGING_MVCC_WATCHER_TOTAL, (double)watch_hub_count(hub));
-    metrics_set(m, METRIC_DEBUGGING_MVCC_SLOW_WATCHER_TOTAL, (double)watch_hub_behind(hub));
-    metrics_set(m, METRIC_DEBUGGING_MVCC_EVENTS_TOTAL, (double)watch_hub_sent(hub));
+    const struct watchable_store *hub = driver_watch_hub(s->parts->driver);
+    metrics_set(m, METRIC_DEBUGGING_MVCC_WATCHER_TOTAL, (double)watchable_watcher_count(hub));
+    metrics_set(m, METRIC_DEBUGGING_MVCC_SLOW_WATCHER_TOTAL, (double)watchable_unsynced_count(hub));
+    metrics_set(m, METRIC_DEBUGGING_MVCC_EVENTS_TOTAL, (double)watchable_events_sent(hub));
     metrics_set(m, METRIC_DEBUGGING_MVCC_WATCH_STREAM_TOTAL,
-                (double)service_watch_streams(s->parts->service));
+                (double)service_watch_stream_count(s->parts->service));
 }
 
 static void collect_disk(struct server *s, struct metrics *m)
 {
-    uint64_t ms = core_disk_hangs_ms(driver_core(s->parts->driver));
+    uint64_t ms = core_disk_stall_ms(driver_core(s->parts->driver));
     const char *labels[] = {s->config.member.driver.data_dir};
     if (s->disk_series == NULL && ms > 0) {
         s->disk_series = metrics_with(m, METRIC_DISK_STALLED_SECONDS, labels);
@@ -73,12 +73,12 @@ static void collect_disk(struct server *s, struct metrics *m)
 
 static void collect_loop(const struct server *s, struct metrics *m)
 {
-    const struct os_turns_stats *turns = os_turns_stats(driver_env(s->parts->driver));
+    const struct os_loop_stalls *loop = os_loop_stalls(driver_env(s->parts->driver));
     const char *labels[] = {s->config.member.driver.data_dir};
-    if (turns->long_turns > 0) {
-        metric_set(metrics_with(m, METRIC_LOOP_STALLS_TOTAL, labels), (double)turns->long_turns);
+    if (loop->stalls > 0) {
+        metric_set(metrics_with(m, METRIC_LOOP_STALLS_TOTAL, labels), (double)loop->stalls);
         metric_set(metrics_with(m, METRIC_LOOP_BUSY_STALLS_TOTAL, labels),
-                   (double)turns->busy_turns);
+                   (double)loop->busy_stalls);
     }
 }
 
@@ -107,9 +107,10 @@ static void collect_scrub(const struct server *s, struct metrics *m)
 {
     const struct driver_stats *st = driver_stats(s->parts->driver);
     const char *labels[] = {s->config.member.driver.data_dir};
-    if (st->damaged_runs > 0) {
-        metric_set(metrics_with(m, METRIC_DB_DAMAGED_RUNS_TOTAL, labels), (double)st->damaged_runs);
-        metric_set(metrics_with(m, METRIC_DB_LOST_RUNS, labels), (double)st->lost_runs);
+    if (st->corrupt_pages > 0) {
+        metric_set(metrics_with(m, METRIC_DB_DAMAGED_RUNS_TOTAL, labels),
+                   (double)st->corrupt_pages);
+        metric_set(metrics_with(m, METRIC_DB_LOST_RUNS, labels), (double)st->unrepaired_pages);
     }
     if (st->scrubbed_ms > 0) {
         uint64_t age_ms = env_mono_ms(driver_env(s->parts->driver)) - st->scrubbed_ms;
@@ -125,7 +126,7 @@ static void collect_driver(const struct server *s, struct metrics *m)
     metrics_set(m, METRIC_SERVER_SLOW_APPLY_TOTAL, (double)st->slow_applies);
     metrics_set(m, METRIC_SERVER_HEARTBEAT_SEND_FAILURES_TOTAL, (double)st->late_heartbeats);
     metrics_set(m, METRIC_SERVER_LEARNER_PROMOTE_SUCCESSES,
-                (double)service_promotions(s->parts->service));
+                (double)service_promotion_count(s->parts->service));
 }
 
 static void collect_core(struct server *s, struct metrics *m)
@@ -203,12 +204,12 @@ static void collect_runtime(struct server *s, struct metrics *m, const struct os
             calls -= ms->handled[code];
         }
     }
-    uint64_t idle = u->data_bytes > u->own_bytes ? u->data_bytes - u->own_bytes : 0;
+    uint64_t idle = u->data_bytes > u->anonymous_bytes ? u->data_bytes - u->anonymous_bytes : 0;
     metrics_set(m, METRIC_GO_GOROUTINES, (double)(u->threads + calls));
     metrics_set(m, METRIC_GO_THREADS, (double)u->threads);
-    metrics_set(m, METRIC_GO_MEMSTATS_ALLOC_BYTES, (double)u->own_bytes);
-    metrics_set(m, METRIC_GO_MEMSTATS_HEAP_ALLOC_BYTES, (double)u->own_bytes);
-    metrics_set(m, METRIC_GO_MEMSTATS_HEAP_INUSE_BYTES, (double)u->own_bytes);
+    metrics_set(m, METRIC_GO_MEMSTATS_ALLOC_BYTES, (double)u->anonymous_bytes);
+    metrics_set(m, METRIC_GO_MEMSTATS_HEAP_ALLOC_BYTES, (double)u->anonymous_bytes);
+    metrics_set(m, METRIC_GO_MEMSTATS_HEAP_INUSE_BYTES, (double)u->anonymous_bytes);
     metrics_set(m, METRIC_GO_MEMSTATS_HEAP_IDLE_BYTES, (double)idle);
     metrics_set(m, METRIC_GO_MEMSTATS_HEAP_SYS_BYTES, (double)u->data_bytes);
     metrics_set(m, METRIC_GO_MEMSTATS_SYS_BYTES, (double)u->data_bytes);
@@ -309,30 +310,30 @@ static void collect_leases(struct server *s, struct metrics *m)
 }
 
 /* What the page of the present level has. */
-static void collect_level(struct server *s, struct metrics *m)
+static void hide_by_version(struct server *s, struct metrics *m)
 {
     static const struct {
         enum metric_id id;
-        enum level since;
+        enum compat_version since;
     } rows[] = {
-        {METRIC_NETWORK_KNOWN_PEERS, LEVEL_3_6},
-        {METRIC_SERVER_FEATURE_ENABLED, LEVEL_3_6},
-        {METRIC_SERVER_RANGE_DURATION_SECONDS, LEVEL_3_6},
-        {METRIC_DEBUGGING_SERVER_ALARMS, LEVEL_3_6},
-        {METRIC_PROCESS_NETWORK_RECEIVE_BYTES_TOTAL, LEVEL_3_6},
-        {METRIC_PROCESS_NETWORK_TRANSMIT_BYTES_TOTAL, LEVEL_3_6},
-        {METRIC_SERVER_REQUEST_DURATION_SECONDS, LEVEL_3_7},
-        {METRIC_DEBUGGING_SERVER_WATCH_SEND_LOOP_CONTROL_STREAM_DURATION_SECONDS, LEVEL_3_7},
-        {METRIC_DEBUGGING_SERVER_WATCH_SEND_LOOP_PROGRESS_DURATION_SECONDS, LEVEL_3_7},
+        {METRIC_NETWORK_KNOWN_PEERS, COMPAT_3_6},
+        {METRIC_SERVER_FEATURE_ENABLED, COMPAT_3_6},
+        {METRIC_SERVER_RANGE_DURATION_SECONDS, COMPAT_3_6},
+        {METRIC_DEBUGGING_SERVER_ALARMS, COMPAT_3_6},
+        {METRIC_PROCESS_NETWORK_RECEIVE_BYTES_TOTAL, COMPAT_3_6},
+        {METRIC_PROCESS_NETWORK_TRANSMIT_BYTES_TOTAL, COMPAT_3_6},
+        {METRIC_SERVER_REQUEST_DURATION_SECONDS, COMPAT_3_7},
+        {METRIC_DEBUGGING_SERVER_WATCH_SEND_LOOP_CONTROL_STREAM_DURATION_SECONDS, COMPAT_3_7},
+        {METRIC_DEBUGGING_SERVER_WATCH_SEND_LOOP_PROGRESS_DURATION_SECONDS, COMPAT_3_7},
         {METRIC_DEBUGGING_SERVER_WATCH_SEND_LOOP_WATCH_STREAM_DURATION_PER_EVENT_SECONDS,
-         LEVEL_3_7},
-        {METRIC_DEBUGGING_SERVER_WATCH_SEND_LOOP_WATCH_STREAM_DURATION_SECONDS, LEVEL_3_7},
+         COMPAT_3_7},
+        {METRIC_DEBUGGING_SERVER_WATCH_SEND_LOOP_WATCH_STREAM_DURATION_SECONDS, COMPAT_3_7},
     };
-    enum level level = driver_level(s->parts->driver)->rules->level;
+    enum compat_version level = driver_compat_version(s->parts->driver)->rules->compat_version;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         metrics_hide(m, rows[i].id, level < rows[i].since);
     }
-    metrics_hide(m, METRIC_DEBUGGING_MVCC_RANGE_TOTAL, level >= LEVEL_3_6);
+    metrics_hide(m, METRIC_DEBUGGING_MVCC_RANGE_TOTAL, level >= COMPAT_3_6);
 }
 
 /* Gates of 3.7. */
@@ -344,7 +345,7 @@ static bool is_new_gate(const char *name)
 static void collect_features(struct server *s, struct metrics *m)
 {
     const char *list = s->config.feature_gates == NULL ? "" : s->config.feature_gates;
-    bool has_new = driver_level(s->parts->driver)->rules->level >= LEVEL_3_7;
+    bool has_new = driver_compat_version(s->parts->driver)->rules->compat_version >= COMPAT_3_7;
     struct gate_state g;
     for (size_t i = 0; gate_at(list, i, &g); i++) {
         const char *labels[] = {g.name, g.stage};
@@ -385,14 +386,14 @@ static void collect_audit(const struct server *s, struct metrics *m)
 static void collect(void *arg, struct metrics *m)
 {
     struct server *s = arg;
-    collect_level(s, m);
+    hide_by_version(s, m);
     collect_features(s, m);
     collect_core(s, m);
     collect_alarms(s, m);
     collect_conditions(s, m);
     collect_leases(s, m);
     server_metrics_collect_peers(s, m);
-    assembly_backup_collect(s->parts->backup, m);
+    node_backup_collect(s->parts->backup, m);
     collect_cluster_version(s, m);
     collect_process(s, m);
     collect_grpc(s, m);
@@ -413,7 +414,7 @@ void server_metrics_init(struct server *s)
                    (unsigned long long)core_member_id(driver_core(s->parts->driver)));
     const char *id_label[] = {id};
     metric_set(metrics_with(s->parts->metrics, METRIC_SERVER_ID, id_label), 1);
-    const char *version[] = {driver_level(s->parts->driver)->rules->server_version};
+    const char *version[] = {driver_compat_version(s->parts->driver)->rules->server_version};
     metric_set(metrics_with(s->parts->metrics, METRIC_SERVER_VERSION, version), 1);
     /* Not Go's: what compiled it. */
     const char *compiler[] = {"gcc-compatible " __VERSION__};

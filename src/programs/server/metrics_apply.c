@@ -61,7 +61,7 @@ static struct metric_series *series_of(struct server *s, uint32_t which, bool is
     return NULL;
 }
 
-void server_applied(void *arg, const struct core_applied *kinds, size_t count, uint64_t ns)
+void server_applied(void *arg, const struct core_apply_count *kinds, size_t count, uint64_t ns)
 {
     struct server *s = arg;
     uint64_t all = 0;

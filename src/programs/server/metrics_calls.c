@@ -30,7 +30,7 @@ static struct metric_series *client_series(struct server *s, struct slice versio
     return c->series[is_stream];
 }
 
-void server_call_begun(void *arg, struct grpc_call *call, struct slice msg)
+void server_call_started(void *arg, struct grpc_call *call, struct slice msg)
 {
     struct server *s = arg;
     server_audit_begin(&s->audit, call, msg);

@@ -3,14 +3,14 @@
  * server/request_stats: the line "request stats" for unary calls above
  * --warning-unary-request-duration, and at level debug for all.
  *
- * Only the first bytes of a request are kept (grpc_call_brief), so what it asked for is told as far
+ * Only the first bytes of a request are kept (grpc_call_summary), so what it asked for is told as far
  * as they go; values are never told, as in etcd.  How many keys an answer has is not counted here:
  * -1, which is what etcd says of most calls.
  */
 #include <stdio.h>
 #include <time.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "server/internal.h"
 #include "wire/kv.h"
@@ -18,7 +18,7 @@
 enum { TXN_COMPARE = 1, COMPARE_KEY = 3 };
 enum { SLOW_LINES_MAX = 20 }; /* a second */
 
-void server_time_text(int64_t wall_ns, char out[SERVER_TIME_BYTES])
+void server_format_time(int64_t wall_ns, char out[SERVER_TIME_BYTES])
 {
     time_t seconds = (time_t)(wall_ns / 1000000000);
     struct tm tm;
@@ -27,15 +27,15 @@ void server_time_text(int64_t wall_ns, char out[SERVER_TIME_BYTES])
     (void)snprintf(out + len, SERVER_TIME_BYTES - len, ".%06dZ", (int)(wall_ns / 1000 % 1000000));
 }
 
-static void say_bytes(struct buf *out, const char *name, struct slice bytes)
+static void append_bytes(struct buf *out, const char *name, struct slice bytes)
 {
     buf_append_cstr(out, out->len > 0 ? " " : "");
     buf_append_cstr(out, name);
     buf_append_cstr(out, ":");
-    gotext_quote(out, bytes);
+    gocompat_quote(out, bytes);
 }
 
-static void say_number(struct buf *out, const char *name, uint64_t number)
+static void append_number(struct buf *out, const char *name, uint64_t number)
 {
     char text[48];
     (void)snprintf(text, sizeof(text), "%s%s:%lld", out->len > 0 ? " " : "", name,
@@ -44,7 +44,7 @@ static void say_number(struct buf *out, const char *name, uint64_t number)
 }
 
 /* Fields of RangeRequest; DeleteRangeRequest has the first two alike. */
-static void say_range(struct buf *out, struct slice msg, bool is_delete)
+static void append_range(struct buf *out, struct slice msg, bool is_delete)
 {
     static const char *const names[] = {
         NULL,          "key",          "range_end", "limit",      "revision",        "sort_order",
@@ -55,24 +55,24 @@ static void say_range(struct buf *out, struct slice msg, bool is_delete)
             continue;
         }
         if (s.type == WIRE_LEN) {
-            say_bytes(out, names[s.field], s.bytes);
+            append_bytes(out, names[s.field], s.bytes);
         } else {
-            say_number(out, names[s.field], s.number);
+            append_number(out, names[s.field], s.number);
         }
     }
 }
 
-static void say_put(struct buf *out, struct slice msg)
+static void append_put(struct buf *out, struct slice msg)
 {
     struct wire_scan s;
     wire_scan_init(&s, msg);
     if (wire_scan_next(&s) && s.field == 1 && s.type == WIRE_LEN) {
-        say_bytes(out, "key", s.bytes);
+        append_bytes(out, "key", s.bytes);
     }
 }
 
 /* The key that a transaction is about, mostly: that of its first comparison. */
-static void say_txn(struct buf *out, struct slice msg)
+static void append_txn(struct buf *out, struct slice msg)
 {
     struct wire_scan s, compare;
     wire_scan_init(&s, msg);
@@ -81,28 +81,29 @@ static void say_txn(struct buf *out, struct slice msg)
     }
     for (wire_scan_init(&compare, s.bytes); wire_scan_next(&compare);) {
         if (compare.field == COMPARE_KEY && compare.type == WIRE_LEN) {
-            say_bytes(out, "compare key", compare.bytes);
+            append_bytes(out, "compare key", compare.bytes);
         }
     }
 }
 
-static void say_content(struct buf *out, const struct grpc_method *m, const struct grpc_brief *b)
+static void append_content(struct buf *out, const struct grpc_method *m,
+                           const struct grpc_summary *b)
 {
-    struct slice msg = slice_make(b->head, b->head_len);
+    struct slice msg = slice_make(b->prefix, b->prefix_len);
     if (strcmp(m->service, "etcdserverpb.KV") != 0) {
         return;
     }
     if (strcmp(m->name, "Range") == 0 || strcmp(m->name, "DeleteRange") == 0) {
-        say_range(out, msg, m->name[0] == 'D');
+        append_range(out, msg, m->name[0] == 'D');
     } else if (strcmp(m->name, "Put") == 0) {
-        say_put(out, msg);
+        append_put(out, msg);
     } else if (strcmp(m->name, "Txn") == 0) {
-        say_txn(out, msg);
+        append_txn(out, msg);
     }
 }
 
 /* Whoever makes thousands of slow requests may not fill the log, and hold up the loop with it. */
-static bool may_tell(struct server *s)
+static bool may_log(struct server *s)
 {
     uint64_t now_ms = env_mono_ms(s->config.member.env);
     if (now_ms >= s->slow.since_ms + 1000) {
@@ -121,16 +122,16 @@ void server_request_stats(struct server *s, const struct grpc_call *call, uint64
     const struct grpc_method *m = grpc_call_method(call);
     bool is_slow = duration_ns > s->config.slow_request_ns;
     enum log_level level = is_slow ? LOG_WARN : LOG_DEBUG;
-    if (m->kind != GRPC_KIND_UNARY || !log_is_on(level) || (is_slow && !may_tell(s))) {
+    if (m->kind != GRPC_KIND_UNARY || !log_is_on(level) || (is_slow && !may_log(s))) {
         return;
     }
-    const struct grpc_brief *b = grpc_call_brief(call);
+    const struct grpc_summary *b = grpc_call_summary(call);
     struct buf content = BUF_INIT, path = BUF_INIT;
     char when[SERVER_TIME_BYTES];
-    server_time_text(s->config.member.env->clock->ops->wall_ns(s->config.member.env->clock) -
-                         (int64_t)duration_ns,
-                     when);
-    say_content(&content, m, b);
+    server_format_time(s->config.member.env->clock->ops->wall_ns(s->config.member.env->clock) -
+                           (int64_t)duration_ns,
+                       when);
+    append_content(&content, m, b);
     buf_append_cstr(&path, "/");
     buf_append_cstr(&path, m->service);
     buf_append_cstr(&path, "/");
@@ -139,7 +140,7 @@ void server_request_stats(struct server *s, const struct grpc_call *call, uint64
             LOG_NS("time spent", duration_ns), LOG_STR("remote", grpc_call_peer(call)),
             LOG_STR("response type", buf_cstr(&path)), LOG_I64("request count", -1),
             LOG_U64("request size", b->request_len), LOG_I64("response count", -1),
-            LOG_U64("response size", b->answer_len),
+            LOG_U64("response size", b->response_len),
             LOG_SLICE("request content", buf_slice(&content)));
     buf_deinit(&content);
     buf_deinit(&path);

@@ -23,7 +23,7 @@ static int resolve(void *arg, const char *host_port, struct buf *out)
         }
         log_warn("failed to resolve URL Host", LOG_STR("host", host_port),
                  LOG_NS("retry-interval", (uint64_t)RESOLVE_PAUSE_MS * 1000000),
-                 LOG_STR("error", os_last_text_go()));
+                 LOG_STR("error", os_last_error_text_go()));
         if (r->tries++ == RESOLVE_TRIES_MAX) {
             buf_printf(out, "lookup %.*s: no such host", (int)strcspn(host_port, ":"), host_port);
             return err;

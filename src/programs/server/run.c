@@ -8,39 +8,39 @@
 
 #include "base/log.h"
 #include "os/os.h"
-#include "server/ending.h"
+#include "server/startup_error.h"
 #include "config/redact.h"
 #include "server/join.h"
-#include "server/registry.h"
+#include "server/discovery_v3.h"
 
 enum { FD_LIMIT_MIN = 150 };
 
-int server_run_failed(const struct server_run *r, const char *etcds_words, const char *text)
+int server_run_failed(const struct server_run *r, const char *etcd_message, const char *text)
 {
     const struct config *c = &r->config;
     struct buf shown = BUF_INIT;
     redact_urls(text, &shown);
     text = buf_cstr(&shown);
-    const struct ending_facts facts = {
+    const struct startup_error facts = {
         .error = text,
         .name = flag_text(r->flags, FLAG_ID_NAME),
         .data_dir = c->data_dir,
         .initial_cluster = c->initial_cluster == NULL ? "" : c->initial_cluster,
         .advertise_peer = c->advertise_peer == NULL ? "" : c->advertise_peer,
     };
-    struct buf what = BUF_INIT, next = BUF_INIT;
+    struct buf problem = BUF_INIT, next = BUF_INIT;
     if (!r->is_etcd) {
-        ending_explain(&facts, &what, &next);
+        startup_error_explain(&facts, &problem, &next);
     }
     if (r->is_etcd) {
-        log_at_(LOG_FATAL, NULL, etcds_words, LOG_STR("error", text));
-    } else if (what.len == 0) {
+        log_at_(LOG_FATAL, NULL, etcd_message, LOG_STR("error", text));
+    } else if (problem.len == 0) {
         log_at_(LOG_FATAL, NULL, "cannot start", LOG_STR("error", text));
     } else {
-        log_at_(LOG_FATAL, NULL, buf_cstr(&what), LOG_STR("next", buf_cstr(&next)),
+        log_at_(LOG_FATAL, NULL, buf_cstr(&problem), LOG_STR("next", buf_cstr(&next)),
                 LOG_STR("error", text));
     }
-    buf_deinit(&what);
+    buf_deinit(&problem);
     buf_deinit(&next);
     buf_deinit(&shown);
     return SERVER_RUN_ERROR;
@@ -72,15 +72,15 @@ static int make_config(struct server_run *r)
     if (err != 0) {
         host[0] = 0;
     }
-    if (config_make(r->flags, host, &r->config, &r->error) != 0) {
+    if (config_build(r->flags, host, &r->config, &r->error) != 0) {
         log_warn("failed to verify flags", LOG_STR("error", buf_cstr(&r->error)));
         return SERVER_RUN_ERROR;
     }
     r->config.server.member.env = r->env;
-    r->config.server.member.machine = &server_machine;
-    r->config.server.member.driver.rises_by_itself = r->is_etcd;
+    r->config.server.member.host = &server_host;
+    r->config.server.member.driver.auto_upgrade = r->is_etcd;
     r->config.server.member.console = config_console(&r->config, r->is_etcd);
-    if (config_uses_host(&r->config)) {
+    if (config_uses_default_host(&r->config)) {
         log_info("detected default host for advertise", LOG_STR("host", host));
     }
     if (err != 0) {
@@ -89,7 +89,7 @@ static int make_config(struct server_run *r)
     if (flag_text(r->flags, FLAG_ID_DATA_DIR)[0] == 0) {
         log_warn("'data-dir' was empty; using default", LOG_STR("data-dir", r->config.data_dir));
     }
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
 static int check_data_dir(struct server_run *r)
@@ -102,8 +102,8 @@ static int check_data_dir(struct server_run *r)
 }
 
 static int open_tls(struct server_run *r,
-                    enum server_tls_end (*open)(struct server_tls *t, struct env *env,
-                                                struct config *c, struct buf *error))
+                    enum server_tls_result (*open)(struct server_tls *t, struct env *env,
+                                                   struct config *c, struct buf *error))
 {
     switch (open(&r->tls, r->env, &r->config, &r->error)) {
     case SERVER_TLS_OK: break;
@@ -113,7 +113,7 @@ static int open_tls(struct server_run *r,
         return server_run_failed(r, "listener failed", buf_cstr(&r->error));
     case SERVER_TLS_LOGGED: return SERVER_RUN_ERROR;
     }
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
 static int open_peer_tls(struct server_run *r)
@@ -133,11 +133,11 @@ static int probe_addresses(struct server_run *r)
     if (config_check_listeners(&r->config, &r->error) != 0) {
         return start_failed(r, buf_cstr(&r->error));
     }
-    if (assembly_probe(&r->config.server.member, text) != 0) {
+    if (node_probe_ports(&r->config.server.member, text) != 0) {
         return start_failed(r, text);
     }
     os_loop_run_for(r->env, 1); /* the probing sockets close in the loop */
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
 static int raise_fd_limit(struct server_run *r)
@@ -150,21 +150,21 @@ static int raise_fd_limit(struct server_run *r)
                 LOG_U64("limit", fds), LOG_U64("recommended-limit", FD_LIMIT_MIN));
         return SERVER_RUN_ERROR;
     }
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
 /* ---- who the members are ---- */
 
 /* --discovery-srv */
-static int ask_name_servers(struct server_run *r)
+static int discover_srv(struct server_run *r)
 {
     if (r->is_initialized || flag_text(r->flags, FLAG_ID_DISCOVERY_SRV)[0] == 0) {
-        return SERVER_RUN_GO_ON;
+        return SERVER_RUN_CONTINUE;
     }
-    if (config_discover(&r->config, &r->error) != 0) {
+    if (config_discover_srv(&r->config, &r->error) != 0) {
         return start_failed(r, buf_cstr(&r->error));
     }
-    return open_tls(r, server_tls_name_peers);
+    return open_tls(r, server_tls_set_peer_name);
 }
 
 static int check_cluster(struct server_run *r)
@@ -178,26 +178,26 @@ static int check_cluster(struct server_run *r)
         ensure(err == 0); /* it was found to be an IP */
     }
     config_log_starting(&r->config, r->is_initialized);
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
 static int lock_memory(struct server_run *r)
 {
     if (flag_bool(r->flags, FLAG_ID_MEMORY_MLOCK) && os_mlockall() != 0) {
-        return start_failed(r, os_last_text_go());
+        return start_failed(r, os_last_error_text_go());
     }
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
 /* etcd's way out, whatever it was that went wrong with the discovery cluster. */
-static int register_failed(struct server_run *r)
+static int discovery_failed(struct server_run *r)
 {
     const char *raw = flag_text(r->flags, FLAG_ID_DISCOVERY_ENDPOINTS);
     struct buf shown = BUF_INIT;
-    struct strs redacted = {0};
+    struct strv redacted = {0};
     redact_setting("discovery-endpoints", raw, &shown);
-    strs_add(&redacted, buf_slice(&shown));
-    const struct strs *endpoints =
+    strv_add(&redacted, buf_slice(&shown));
+    const struct strv *endpoints =
         strcmp(buf_cstr(&shown), raw) == 0 ? &r->config.discovery_endpoints : &redacted;
     const char *text = buf_cstr(&r->error);
     log_error("bootstrap failed", LOG_STR("error", text));
@@ -208,16 +208,16 @@ static int register_failed(struct server_run *r)
              LOG_STRS("discovery-endpoints", endpoints->items, endpoints->count),
              LOG_STR("error", text));
     log_warn("do not reuse discovery token; generate a new one to bootstrap a cluster");
-    strs_deinit(&redacted);
+    strv_deinit(&redacted);
     buf_deinit(&shown);
     return SERVER_RUN_ERROR;
 }
 
 /* v3 discovery: waits until all members have come. */
-static int ask_registry(struct server_run *r)
+static int discover_v3(struct server_run *r)
 {
     if (r->config.discovery_endpoints.count == 0) {
-        return SERVER_RUN_GO_ON;
+        return SERVER_RUN_CONTINUE;
     }
     if (r->is_initialized) {
         char *wal = server_wal_dir(r);
@@ -225,33 +225,34 @@ static int ask_registry(struct server_run *r)
                  "found",
                  LOG_STR("wal-dir", wal));
         mem_free(wal);
-        return SERVER_RUN_GO_ON;
+        return SERVER_RUN_CONTINUE;
     }
     if (r->config.server.is_existing) {
-        return SERVER_RUN_GO_ON; /* ask_members refuses it */
+        return SERVER_RUN_CONTINUE; /* ask_members refuses it */
     }
-    return server_register(r->env, &r->config, &r->error) == 0 ? SERVER_RUN_GO_ON
-                                                               : register_failed(r);
+    return server_discover_v3(r->env, &r->config, &r->error) == 0 ? SERVER_RUN_CONTINUE
+                                                                  : discovery_failed(r);
 }
 
 /* The worst day, and those that look like it. */
-static int revive(struct server_run *r)
+static int auto_restore(struct server_run *r)
 {
-    return server_revive(r) == 0 ? SERVER_RUN_GO_ON : bootstrap_failed(r, buf_cstr(&r->error));
+    return server_auto_restore(r) == 0 ? SERVER_RUN_CONTINUE
+                                       : bootstrap_failed(r, buf_cstr(&r->error));
 }
 
 /* A first start with others: who they are, and whether they have begun without us. */
-static int ask_members(struct server_run *r)
+static int join_cluster(struct server_run *r)
 {
     struct server_config *sc = &r->config.server;
     struct driver_config *dc = &sc->member.driver;
     bool is_alone = !sc->is_existing && strchr(dc->initial_cluster, ',') == NULL;
     if (r->is_initialized) {
-        return SERVER_RUN_GO_ON;
+        return SERVER_RUN_CONTINUE;
     }
     sc->member.has_initial_corrupt_check = false; /* there is nothing yet that could differ */
     if (is_alone) {
-        return SERVER_RUN_GO_ON;
+        return SERVER_RUN_CONTINUE;
     }
     if (server_join(r->env, &r->config, &r->joined, &r->error) != 0) {
         return bootstrap_failed(r, buf_cstr(&r->error));
@@ -260,12 +261,12 @@ static int ask_members(struct server_run *r)
         dc->is_join = true;
         dc->existing = &r->joined.remotes;
         dc->existing_cluster_id = r->joined.cluster_id;
-        dc->new_level = r->joined.level;
+        dc->new_compat_version = r->joined.compat_version;
     }
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
-static void forget_joined(struct server_run *r)
+static void free_join_result(struct server_run *r)
 {
     join_result_deinit(&r->joined);
     r->joined = (struct join_result){0};
@@ -291,31 +292,25 @@ static int open_member(struct server_run *r)
     struct server_config *sc = &r->config.server;
     sc->on_ready = r->on_serving;
     sc->tls = server_tls_is_used(&r->tls) ? &r->tls : NULL;
-    int err = server_open_repaired(r, create, text);
-    forget_joined(r);
+    int err = server_open_with_resync(r, create, text);
+    free_join_result(r);
     if (err != 0) {
         return bootstrap_failed(r, text);
     }
     config_log_serving(&r->config, server_member_id(r->server), server_quota_bytes(r->server));
-    return SERVER_RUN_GO_ON;
+    return SERVER_RUN_CONTINUE;
 }
 
 static const struct {
     const char *name;
     int (*run)(struct server_run *r);
 } steps[] = {
-    {"configuration", make_config},
-    {"data directory", check_data_dir},
-    {"peer TLS", open_peer_tls},
-    {"client TLS", open_client_tls},
-    {"addresses", probe_addresses},
-    {"descriptors", raise_fd_limit},
-    {"name servers", ask_name_servers},
-    {"cluster", check_cluster},
-    {"memory", lock_memory},
-    {"registry", ask_registry},
-    {"revival", revive},
-    {"members", ask_members},
+    {"configuration", make_config}, {"data directory", check_data_dir},
+    {"peer TLS", open_peer_tls},    {"client TLS", open_client_tls},
+    {"addresses", probe_addresses}, {"descriptors", raise_fd_limit},
+    {"name servers", discover_srv}, {"cluster", check_cluster},
+    {"memory", lock_memory},        {"registry", discover_v3},
+    {"revival", auto_restore},      {"members", join_cluster},
     {"member", open_member},
 };
 
@@ -324,7 +319,7 @@ int server_run(struct server_run *r)
     for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
         r->step = steps[i].name;
         int rc = steps[i].run(r);
-        if (rc != SERVER_RUN_GO_ON) {
+        if (rc != SERVER_RUN_CONTINUE) {
             return rc;
         }
     }
@@ -349,7 +344,7 @@ void server_run_init(struct server_run *r, struct env *env, struct flags *flags)
 
 void server_run_deinit(struct server_run *r)
 {
-    forget_joined(r);
+    free_join_result(r);
     config_deinit(&r->config);
     server_tls_close(&r->tls);
     buf_deinit(&r->error);

@@ -20,7 +20,7 @@
 #include "server/tls.h"
 
 enum {
-    SERVER_RUN_GO_ON = -1, /* of a step: the next one */
+    SERVER_RUN_CONTINUE = -1, /* of a step: the next one */
     SERVER_RUN_ERROR = 1,
     SERVER_RUN_PANIC = 2,
 };
@@ -53,17 +53,17 @@ int server_run(struct server_run *r);
 /* From on_serving on. */
 void server_run_stop(struct server_run *r);
 
-/* revive.c: a machine without data and with a backup: begins, or comes back.  ERR_*: neither, and
+/* auto_restore.c: a machine without data and with a backup: begins, or comes back.  ERR_*: neither, and
  * r->error says what to do. */
-MUST_USE int server_revive(struct server_run *r);
+MUST_USE int server_auto_restore(struct server_run *r);
 
-/* repair.c: what open gives, with another member's database in the place of a damaged one, once at most.  text:
+/* db_resync.c: what open gives, with another member's database in the place of a damaged one, once at most.  text:
  * DRIVER_TEXT_BYTES, as open fills it. */
-MUST_USE int server_open_repaired(struct server_run *r,
-                                  int (*open)(struct server_run *r, char *text), char *text);
+MUST_USE int server_open_with_resync(struct server_run *r,
+                                     int (*open)(struct server_run *r, char *text), char *text);
 
 /* Says why the start ends here, and gives the exit status. */
-int server_run_failed(const struct server_run *r, const char *etcds_words, const char *text);
+int server_run_failed(const struct server_run *r, const char *etcd_message, const char *text);
 
 /* data_dir.c: steps.  The data directory is looked at, not touched. */
 int server_data_dir_check(const struct server_run *r);

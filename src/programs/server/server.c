@@ -11,10 +11,10 @@
 #include "server/tls.h"
 
 enum {
-    FDS_KEPT = 150, /* log, database, connections to members, as etcd keeps them */
+    FDS_RESERVED = 150, /* log, database, connections to members, as etcd keeps them */
     PEER_CONNS_MIN = 16,
     PEER_CONNS_MAX = 1024,
-    CLIENTS_FEW = 4096, /* what a large cluster's nodes and their tools come to */
+    CLIENT_CONNS_WARN = 4096, /* what a large cluster's nodes and their tools come to */
 };
 
 void server_notify_init(void)
@@ -24,7 +24,8 @@ void server_notify_init(void)
     if (err == 0 || err == ERR_NOT_FOUND) { /* etcd says it without systemd too */
         log_info("successfully notified init daemon");
     } else {
-        log_error("failed to notify systemd for readiness", LOG_STR("error", os_last_text_go()));
+        log_error("failed to notify systemd for readiness",
+                  LOG_STR("error", os_last_error_text_go()));
     }
 }
 
@@ -40,7 +41,7 @@ static void on_serving(void *arg)
 static void on_tls_stopped(void *arg)
 {
     struct server *s = arg;
-    s->on_end(s->arg, assembly_has_failed(s->member) ? 1 : 0);
+    s->on_end(s->arg, node_has_failed(s->member) ? 1 : 0);
 }
 
 static void on_memory_stopped(void *arg)
@@ -52,19 +53,19 @@ static void on_memory_stopped(void *arg)
 static void on_ended(void *arg)
 {
     struct server *s = arg;
-    server_check_stop(&s->check);
-    server_tell_stop(&s->tell);
+    server_verifier_stop(&s->verifier);
+    status_notify_stop(&s->status);
     server_memory_stop(&s->memory, on_memory_stopped, s);
 }
 
-static const struct assembly_events events = {
+static const struct node_events events = {
     .on_serving = on_serving,
     .on_ended = on_ended,
-    .on_call = server_call_begun,
+    .on_call = server_call_started,
     .on_handled = server_call_handled,
     .on_conditions = server_conditions,
     .on_rtt = server_metrics_rtt,
-    .on_backup_proved = server_check_begin,
+    .on_backup_verifiable = server_verifier_start,
 };
 
 static void process_memory(uint64_t *out_resident, uint64_t *out_virtual)
@@ -75,11 +76,11 @@ static void process_memory(uint64_t *out_resident, uint64_t *out_virtual)
     *out_virtual = u.virtual_bytes;
 }
 
-const struct assembly_machine server_machine = {
+const struct node_host server_host = {
     .process = {.command_line = redact_command_line,
                 .fd_limit = os_fd_limit_get,
                 .memory = process_memory},
-    .error_text = os_last_text_go,
+    .error_text = os_last_error_text_go,
     .address_has_name = os_address_has_name,
 };
 
@@ -87,9 +88,10 @@ const struct assembly_machine server_machine = {
 
 /* How many connections the ports take, so that descriptors are left for the log and the database:
  * who cannot open the next segment must stop. */
-static void share_descriptors(struct assembly_config *mc, uint64_t fds)
+static void set_connection_limits(struct node_config *mc, uint64_t fds)
 {
-    uint64_t left = fds > FDS_KEPT + 2 * PEER_CONNS_MIN ? fds - FDS_KEPT : 2 * PEER_CONNS_MIN;
+    uint64_t left =
+        fds > FDS_RESERVED + 2 * PEER_CONNS_MIN ? fds - FDS_RESERVED : 2 * PEER_CONNS_MIN;
     uint64_t peers = left / 8;
     peers = peers < PEER_CONNS_MIN ? PEER_CONNS_MIN : peers;
     mc->peer_connections_max = peers > PEER_CONNS_MAX ? PEER_CONNS_MAX : peers;
@@ -97,7 +99,7 @@ static void share_descriptors(struct assembly_config *mc, uint64_t fds)
     mc->client_connections_max = clients > LIMIT_CONNECTIONS ? LIMIT_CONNECTIONS : clients;
     log_info("files that may be open", LOG_U64("open-files-max", fds),
              LOG_U64("client-connections-max", mc->client_connections_max));
-    if (clients < CLIENTS_FEW) {
+    if (clients < CLIENT_CONNS_WARN) {
         log_warn("few files may be open, so few clients can be connected: raise the limit (ulimit "
                  "-n, LimitNOFILE)");
     }
@@ -105,18 +107,18 @@ static void share_descriptors(struct assembly_config *mc, uint64_t fds)
 
 static int open_audit(struct server *s, char *text)
 {
-    struct buf why = BUF_INIT;
-    int err = server_audit_open(&s->audit, &s->config, &why);
+    struct buf reason = BUF_INIT;
+    int err = server_audit_open(&s->audit, &s->config, &reason);
     if (err != 0) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES, "--audit-log: %s", buf_cstr(&why));
+        (void)snprintf(text, DRIVER_TEXT_BYTES, "--audit-log: %s", buf_cstr(&reason));
     }
-    buf_deinit(&why);
+    buf_deinit(&reason);
     return err;
 }
 
 static int open_member(struct server *s, char *text)
 {
-    struct assembly_config mc = s->config.member;
+    struct node_config mc = s->config.member;
     struct server_resolver resolver;
     server_resolver_init(&resolver, mc.env);
     mc.driver.resolver = &resolver.base; /* used by the start only */
@@ -125,8 +127,8 @@ static int open_member(struct server *s, char *text)
     mc.arg = s;
     mc.service.on_range = server_audit_range;
     mc.service.on_proposal = server_audit_proposal;
-    mc.service.on_range_arg = s;
-    return assembly_open(&mc, &s->member, text);
+    mc.service.observer_arg = s;
+    return node_open(&mc, &s->member, text);
 }
 
 int server_create(const struct server_config *config, void (*on_end)(void *arg, int rc), void *arg,
@@ -136,7 +138,7 @@ int server_create(const struct server_config *config, void (*on_end)(void *arg, 
     s->config = *config;
     s->on_end = on_end;
     s->arg = arg;
-    share_descriptors(&s->config.member, os_fd_limit_get());
+    set_connection_limits(&s->config.member, os_fd_limit_get());
     int err = open_audit(s, text);
     err = err != 0 ? err : open_member(s, text);
     if (err != 0) {
@@ -144,10 +146,10 @@ int server_create(const struct server_config *config, void (*on_end)(void *arg, 
         mem_free(s);
         return err;
     }
-    s->parts = assembly_parts(s->member);
+    s->parts = node_parts(s->member);
     server_metrics_init(s);
     server_audit_start(s);
-    err = assembly_listen(s->member, text);
+    err = node_listen(s->member, text);
     if (err != 0) {
         server_destroy(s);
         return err;
@@ -155,23 +157,23 @@ int server_create(const struct server_config *config, void (*on_end)(void *arg, 
     if (s->config.tls != NULL) {
         server_tls_watch_start(&s->tls_watch, config->member.env, s->config.tls);
     }
-    server_tell_start(&s->tell, config->member.env, s->member);
+    status_notify_start(&s->status, config->member.env, s->member);
     server_memory_start(&s->memory, config->member.env, s->parts, config->member.memory_max);
-    assembly_start(s->member);
+    node_start(s->member);
     *out = s;
     return 0;
 }
 
 void server_stop(struct server *s)
 {
-    assembly_stop(s->member);
+    node_stop(s->member);
 }
 
 void server_reload(struct server *s)
 {
     server_audit_reopen(&s->audit);
     if (s->tls_watch.tls != NULL) {
-        server_tls_watch_ask(&s->tls_watch);
+        server_tls_watch_trigger(&s->tls_watch);
     }
 }
 
@@ -208,7 +210,7 @@ uint64_t server_member_id(const struct server *s)
 
 void server_destroy(struct server *s)
 {
-    assembly_destroy(s->member);
+    node_close(s->member);
     server_audit_close(s);
     mem_free(s);
 }

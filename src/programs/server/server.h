@@ -16,8 +16,8 @@
 struct server;
 struct server_tls;
 
-/* For assembly_config. */
-extern const struct assembly_machine server_machine;
+/* For node_config. */
+extern const struct node_host server_host;
 
 /* on_end(arg, rc) once: 0 after server_stop, 1 after a fatal failure; then destroy. */
 MUST_USE int server_create(const struct server_config *config, void (*on_end)(void *arg, int rc),
@@ -36,11 +36,11 @@ void server_destroy(struct server *s);
 void server_notify_init(void);
 
 /* Exit status of the child process that verifies the backup. */
-enum server_check_exit {
-    SERVER_CHECK_DONE, /* the result is in the repository */
-    SERVER_CHECK_ERROR,
-    SERVER_CHECK_NO_SPACE,
-    SERVER_CHECK_NO_MEMORY,
+enum server_verify_exit {
+    SERVER_VERIFY_DONE, /* the result is in the repository */
+    SERVER_VERIFY_ERROR,
+    SERVER_VERIFY_NO_SPACE,
+    SERVER_VERIFY_NO_MEMORY,
 };
 
 #endif

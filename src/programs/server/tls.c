@@ -12,7 +12,7 @@ enum { CONTEXT_CLIENT, CONTEXT_PEER, CONTEXT_DIAL };
 
 /* ---- flags ---- */
 
-static const char *first_secure(const struct strs *urls)
+static const char *first_secure(const struct strv *urls)
 {
     for (size_t i = 0; i < urls->count; i++) {
         if (url_is_secure(urls->items[i])) {
@@ -56,7 +56,7 @@ static bool is_empty(const struct server_tls_files *f)
 static void log_files(const char *msg, const struct server_tls_files *f, const struct flags *flags)
 {
     struct buf info = BUF_INIT;
-    struct strs suites = {0};
+    struct strv suites = {0};
     buf_printf(&info,
                "cert = %s, key = %s, client-cert=%s, client-key=%s, trusted-ca = %s, "
                "client-cert-auth = %s, crl-file = %s",
@@ -66,7 +66,7 @@ static void log_files(const char *msg, const struct server_tls_files *f, const s
     log_info(msg, LOG_STR("tls-info", buf_cstr(&info)),
              LOG_STRS("cipher-suites", suites.items, suites.count));
     buf_deinit(&info);
-    strs_deinit(&suites);
+    strv_deinit(&suites);
 }
 
 /* ---- --auto-tls ---- */
@@ -74,22 +74,22 @@ static void log_files(const char *msg, const struct server_tls_files *f, const s
 struct auto_tls {
     bool is_wanted;
     const char *kind; /* "client", "peer": in messages and in the path */
-    const struct strs *urls[2];
+    const struct strv *urls[2];
 };
 
-static void collect_hosts(const struct auto_tls *a, struct strs *out)
+static void collect_hosts(const struct auto_tls *a, struct strv *out)
 {
     for (size_t k = 0; k < ARRAY_LEN(a->urls); k++) {
         for (size_t i = 0; a->urls[k] != NULL && i < a->urls[k]->count; i++) {
-            strs_add(out, url_address(a->urls[k]->items[i]));
+            strv_add(out, url_address(a->urls[k]->items[i]));
         }
     }
 }
 
-static int make_pair(struct env *env, const struct config *c, const struct auto_tls *a,
-                     struct server_tls_files *out, struct buf *error)
+static int make_self_signed(struct env *env, const struct config *c, const struct auto_tls *a,
+                            struct server_tls_files *out, struct buf *error)
 {
-    struct strs hosts = {0};
+    struct strv hosts = {0};
     struct buf dir = BUF_INIT;
     collect_hosts(a, &hosts);
     char *root = os_getcwd();
@@ -112,30 +112,30 @@ static int make_pair(struct env *env, const struct config *c, const struct auto_
                                          .crl = "",
                                          .own_cert = cert,
                                          .own_key = key,
-                                         .is_self_made = true};
+                                         .is_self_signed = true};
     }
     mem_free(root);
     buf_deinit(&dir);
-    strs_deinit(&hosts);
+    strv_deinit(&hosts);
     return err;
 }
 
-static enum server_tls_end carry_out_auto(struct env *env, const struct config *c,
-                                          const struct auto_tls *a, struct server_tls_files *files,
-                                          struct buf *error)
+static enum server_tls_result apply_auto_tls(struct env *env, const struct config *c,
+                                             const struct auto_tls *a,
+                                             struct server_tls_files *files, struct buf *error)
 {
     struct buf msg = BUF_INIT;
-    enum server_tls_end end = SERVER_TLS_OK;
+    enum server_tls_result result = SERVER_TLS_OK;
     if (a->is_wanted && !is_empty(files)) {
         buf_printf(&msg, "ignoring %s auto TLS since certs given", a->kind);
         log_warn(buf_cstr(&msg));
-    } else if (a->is_wanted && make_pair(env, c, a, files, error) != 0) {
+    } else if (a->is_wanted && make_self_signed(env, c, a, files, error) != 0) {
         buf_printf(&msg, "failed to get %s self-signed certs", a->kind);
         log_at_(LOG_FATAL, NULL, buf_cstr(&msg), LOG_STR("error", buf_cstr(error)));
-        end = SERVER_TLS_LOGGED;
+        result = SERVER_TLS_LOGGED;
     }
     buf_deinit(&msg);
-    return end;
+    return result;
 }
 
 /* ---- contexts ---- */
@@ -176,28 +176,28 @@ static int check_pairs(const struct server_tls_files *f, struct buf *error)
 }
 
 /* "[a b]" of etcd's %q. */
-static int check_allowed(const struct strs *cns, const struct strs *hosts, struct buf *error)
+static int check_allowed(const struct strv *cns, const struct strv *hosts, struct buf *error)
 {
     if (cns->count == 0 || hosts->count == 0) {
         return 0;
     }
     buf_append_cstr(error, "AllowedCNs and AllowedHostnames are mutually exclusive (cns=");
-    strs_quote(error, cns);
+    strv_quote(error, cns);
     buf_append_cstr(error, ", hostnames=");
-    strs_quote(error, hosts);
+    strv_quote(error, hosts);
     buf_append_byte(error, ')');
     return ERR_INVALID;
 }
 
-static struct tls_names names_of(const struct strs *s)
+static struct tls_names names_of(const struct strv *s)
 {
     return (struct tls_names){(const char *const *)s->items, s->count};
 }
 
 /* A listener's context from files; allowed: what must stand in the other side's certificate. */
 static int open_listen(struct server_tls *t, const struct flags *f,
-                       const struct server_tls_files *files, const struct strs *cns,
-                       const struct strs *hosts, bool keeps_peers, struct tls_context **out,
+                       const struct server_tls_files *files, const struct strv *cns,
+                       const struct strv *hosts, bool keeps_peers, struct tls_context **out,
                        struct buf *error)
 {
     struct tls_config conf = base_config(f, TLS_SERVER);
@@ -206,7 +206,7 @@ static int open_listen(struct server_tls *t, const struct flags *f,
     conf.ca_file = files->ca;
     conf.crl_file = files->crl;
     conf.needs_peer_cert = files->needs_client_cert;
-    conf.keeps_peers = keeps_peers;
+    conf.protects_live_peers = keeps_peers;
     conf.allowed_cns = names_of(cns);
     conf.allowed_hosts = names_of(hosts);
     return tls_context_create(t->env, &conf, out, error);
@@ -214,8 +214,8 @@ static int open_listen(struct server_tls *t, const struct flags *f,
 
 /* The pair used for dialling: --client-cert-file, else the server's own. */
 static int open_dial(struct server_tls *t, const struct flags *f,
-                     const struct server_tls_files *files, const struct strs *cns,
-                     const struct strs *hosts, struct tls_context **out, struct buf *error)
+                     const struct server_tls_files *files, const struct strv *cns,
+                     const struct strv *hosts, struct tls_context **out, struct buf *error)
 {
     struct tls_config conf = base_config(f, TLS_CLIENT);
     bool has_own = files->client_cert[0] != '\0';
@@ -223,8 +223,8 @@ static int open_dial(struct server_tls *t, const struct flags *f,
     conf.key_file = has_own ? files->client_key : files->key;
     conf.ca_file = files->ca;
     conf.server_name = files->dial_name;
-    conf.skips_verify = files->is_self_made;
-    conf.keeps_peers = true;
+    conf.skips_verify = files->is_self_signed;
+    conf.protects_live_peers = true;
     conf.allowed_cns = names_of(cns);
     conf.allowed_hosts = names_of(hosts);
     return tls_context_create(t->env, &conf, out, error);
@@ -232,7 +232,7 @@ static int open_dial(struct server_tls *t, const struct flags *f,
 
 /* ---- peers ---- */
 
-static void warn_plain(const struct server_tls_files *f, const struct strs *urls, bool is_peer)
+static void warn_plain(const struct server_tls_files *f, const struct strv *urls, bool is_peer)
 {
     const char *key = is_peer ? "peer-url" : "client-url";
     for (size_t i = 0; i < urls->count; i++) {
@@ -258,8 +258,8 @@ static void warn_plain(const struct server_tls_files *f, const struct strs *urls
     }
 }
 
-static int open_peer_listen(struct server_tls *t, const struct config *c, const struct strs *cns,
-                            const struct strs *hosts, struct buf *error)
+static int open_peer_listen(struct server_tls *t, const struct config *c, const struct strv *cns,
+                            const struct strv *hosts, struct buf *error)
 {
     const char *url = first_secure(&c->listen_peer);
     if (url == NULL) {
@@ -283,24 +283,24 @@ static int open_peer_listen(struct server_tls *t, const struct config *c, const 
 }
 
 /* What must stand in the certificates of peers. */
-static void allowed_peers(const struct server_tls *t, const struct flags *f, struct strs *out_cns,
-                          struct strs *out_hosts)
+static void allowed_peers(const struct server_tls *t, const struct flags *f, struct strv *out_cns,
+                          struct strv *out_hosts)
 {
-    if (!t->peer.is_self_made) {
+    if (!t->peer.is_self_signed) {
         flag_list(f, FLAG_ID_PEER_CERT_ALLOWED_CN, out_cns);
         flag_list(f, FLAG_ID_PEER_CERT_ALLOWED_HOSTNAME, out_hosts);
     }
 }
 
-static enum server_tls_end open_peer_contexts(struct server_tls *t, struct config *c,
-                                              struct buf *error)
+static enum server_tls_result open_peer_contexts(struct server_tls *t, struct config *c,
+                                                 struct buf *error)
 {
-    struct strs cns = {0}, hosts = {0};
+    struct strv cns = {0}, hosts = {0};
     allowed_peers(t, c->flags, &cns, &hosts);
-    enum server_tls_end end = SERVER_TLS_OK;
+    enum server_tls_result result = SERVER_TLS_OK;
     if (open_peer_listen(t, c, &cns, &hosts, error) != 0) {
         log_error("creating peer listener failed", LOG_STR("error", buf_cstr(error)));
-        end = SERVER_TLS_DISCOVERY_FAILED;
+        result = SERVER_TLS_DISCOVERY_FAILED;
     } else {
         int err = is_empty(&t->peer) ? 0 : check_pairs(&t->peer, error);
         if (err == 0) {
@@ -309,15 +309,15 @@ static enum server_tls_end open_peer_contexts(struct server_tls *t, struct confi
         if (err == 0) {
             err = open_dial(t, c->flags, &t->peer, &cns, &hosts, &t->contexts[CONTEXT_DIAL], error);
         }
-        end = err == 0 ? SERVER_TLS_OK : SERVER_TLS_BOOTSTRAP_FAILED;
+        result = err == 0 ? SERVER_TLS_OK : SERVER_TLS_BOOTSTRAP_FAILED;
     }
-    strs_deinit(&cns);
-    strs_deinit(&hosts);
-    return end;
+    strv_deinit(&cns);
+    strv_deinit(&hosts);
+    return result;
 }
 
-enum server_tls_end server_tls_open_peer(struct server_tls *t, struct env *env, struct config *c,
-                                         struct buf *error)
+enum server_tls_result server_tls_open_peer(struct server_tls *t, struct env *env, struct config *c,
+                                            struct buf *error)
 {
     const struct flags *f = c->flags;
     t->env = env;
@@ -334,17 +334,17 @@ enum server_tls_end server_tls_open_peer(struct server_tls *t, struct env *env, 
     struct auto_tls a = {.is_wanted = flag_bool(f, FLAG_ID_PEER_AUTO_TLS),
                          .kind = "peer",
                          .urls = {&c->listen_peer}};
-    enum server_tls_end end = carry_out_auto(env, c, &a, &t->peer, error);
-    if (end != SERVER_TLS_OK) {
-        return end;
+    enum server_tls_result result = apply_auto_tls(env, c, &a, &t->peer, error);
+    if (result != SERVER_TLS_OK) {
+        return result;
     }
     if (!is_empty(&t->peer)) {
         log_files("starting with peer TLS", &t->peer, f);
     }
     warn_plain(&t->peer, &c->listen_peer, true);
-    end = open_peer_contexts(t, c, error);
-    if (end != SERVER_TLS_OK) {
-        return end;
+    result = open_peer_contexts(t, c, error);
+    if (result != SERVER_TLS_OK) {
+        return result;
     }
     net_tls_profile_init(&t->dial_source, t->contexts[CONTEXT_DIAL]);
     c->server.member.peer_dial_tls = &t->dial_source.factory;
@@ -358,16 +358,16 @@ enum server_tls_end server_tls_open_peer(struct server_tls *t, struct env *env, 
     return SERVER_TLS_OK;
 }
 
-enum server_tls_end server_tls_name_peers(struct server_tls *t, struct env *env, struct config *c,
-                                          struct buf *error)
+enum server_tls_result server_tls_set_peer_name(struct server_tls *t, struct env *env,
+                                                struct config *c, struct buf *error)
 {
-    struct strs cns = {0}, hosts = {0};
+    struct strv cns = {0}, hosts = {0};
     struct tls_context *named = NULL;
     (void)env;
     if (strstr(c->initial_cluster, "=https://") == NULL || t->peer.ca[0] != '\0') {
         return SERVER_TLS_OK;
     }
-    if (!t->peer.is_self_made) {
+    if (!t->peer.is_self_signed) {
         tls_system_roots_prepare(); /* the main loop dials */
     }
     t->peer.dial_name = flag_text(c->flags, FLAG_ID_DISCOVERY_SRV);
@@ -378,14 +378,14 @@ enum server_tls_end server_tls_name_peers(struct server_tls *t, struct env *env,
         t->contexts[CONTEXT_DIAL] = named;
         t->dial_source.context = named;
     }
-    strs_deinit(&cns);
-    strs_deinit(&hosts);
+    strv_deinit(&cns);
+    strv_deinit(&hosts);
     return err == 0 ? SERVER_TLS_OK : SERVER_TLS_BOOTSTRAP_FAILED;
 }
 
 /* ---- separation of clients and peers ---- */
 
-static bool has_open_url(const struct strs *urls)
+static bool has_open_url(const struct strv *urls)
 {
     for (size_t i = 0; i < urls->count; i++) {
         if (!url_is_secure(urls->items[i]) && !url_is_local(urls->items[i])) {
@@ -413,7 +413,7 @@ static void check_separation(struct server_tls *t)
 
 static int check_client_urls(const struct server_tls *t, const struct config *c, struct buf *error)
 {
-    const struct strs *lists[] = {&c->listen_client, &c->listen_client_http};
+    const struct strv *lists[] = {&c->listen_client, &c->listen_client_http};
     for (size_t k = 0; k < ARRAY_LEN(lists); k++) {
         const char *url = is_empty(&t->client) ? first_secure(lists[k]) : NULL;
         if (url != NULL) {
@@ -430,7 +430,7 @@ static int check_client_urls(const struct server_tls *t, const struct config *c,
 /* etcd's gateway would dial with that pair; a bad one ends the start. */
 static int check_client_pair(struct server_tls *t, const struct config *c, struct buf *error)
 {
-    static const struct strs none = {0};
+    static const struct strv none = {0};
     struct tls_context *pair = NULL;
     if (t->client.client_cert[0] == '\0') {
         return 0;
@@ -442,8 +442,8 @@ static int check_client_pair(struct server_tls *t, const struct config *c, struc
 
 static int open_client_context(struct server_tls *t, const struct config *c, struct buf *error)
 {
-    struct strs cns = {0}, hosts = {0};
-    if (!t->client.is_self_made) {
+    struct strv cns = {0}, hosts = {0};
+    if (!t->client.is_self_signed) {
         flag_list(c->flags, FLAG_ID_CLIENT_CERT_ALLOWED_CN, &cns);
         flag_list(c->flags, FLAG_ID_CLIENT_CERT_ALLOWED_HOSTNAME, &hosts);
     }
@@ -461,8 +461,8 @@ static int open_client_context(struct server_tls *t, const struct config *c, str
     if (err == 0) {
         err = tls_ciphers_check_h2(flag_text(c->flags, FLAG_ID_CIPHER_SUITES), error);
     }
-    strs_deinit(&cns);
-    strs_deinit(&hosts);
+    strv_deinit(&cns);
+    strv_deinit(&hosts);
     return err;
 }
 
@@ -481,16 +481,16 @@ static void make_client_sources(struct server_tls *t, struct config *c)
     c->server.member.metrics_tls = &t->metrics_source.factory;
 }
 
-enum server_tls_end server_tls_open_client(struct server_tls *t, struct env *env, struct config *c,
-                                           struct buf *error)
+enum server_tls_result server_tls_open_client(struct server_tls *t, struct env *env,
+                                              struct config *c, struct buf *error)
 {
     const struct flags *f = c->flags;
     struct auto_tls a = {.is_wanted = flag_bool(f, FLAG_ID_AUTO_TLS),
                          .kind = "client",
                          .urls = {&c->listen_client, &c->listen_client_http}};
-    enum server_tls_end end = carry_out_auto(env, c, &a, &t->client, error);
-    if (end != SERVER_TLS_OK) {
-        return end;
+    enum server_tls_result result = apply_auto_tls(env, c, &a, &t->client, error);
+    if (result != SERVER_TLS_OK) {
+        return result;
     }
     warn_plain(&t->client, &c->listen_client, false);
     warn_plain(&t->client, &c->listen_client_http, false);
@@ -549,7 +549,7 @@ const char *server_tls_context_name(const struct server_tls *t, size_t i)
     return t->names != NULL ? t->names[i] : own[i];
 }
 
-void server_tls_reload(struct server_tls *t, bool is_asked)
+void server_tls_reload(struct server_tls *t, bool is_forced)
 {
     for (size_t i = 0; i < SERVER_TLS_CONTEXTS; i++) {
         struct buf error = BUF_INIT;
@@ -558,13 +558,13 @@ void server_tls_reload(struct server_tls *t, bool is_asked)
         if (t->contexts[i] == NULL) {
             continue;
         }
-        if (tls_context_reload(t->contexts[i], is_asked, &is_changed, &error) != 0) {
+        if (tls_context_reload(t->contexts[i], is_forced, &is_changed, &error) != 0) {
             log_error("TLS files were not reloaded; the ones in use stay",
                       LOG_STR("endpoint", name), LOG_STR("error", buf_cstr(&error)));
         } else if (is_changed) {
             check_separation(t);
             log_info("reloaded TLS files; new connections use them", LOG_STR("endpoint", name));
-        } else if (is_asked) {
+        } else if (is_forced) {
             log_info("TLS files have not changed", LOG_STR("endpoint", name));
         }
         buf_deinit(&error);
@@ -574,9 +574,9 @@ void server_tls_reload(struct server_tls *t, bool is_asked)
 static void watch_begin(struct server_tls_watch *w)
 {
     w->is_running = true;
-    w->asked_now = w->is_asked;
-    w->is_asked = false;
-    w->env->exec->ops->submit(w->env->exec, ENV_LANE_WORK, &w->job);
+    w->is_job_forced = w->is_forced;
+    w->is_forced = false;
+    w->env->exec->ops->submit(w->env->exec, ENV_THREAD_WORKER, &w->job);
 }
 
 static void watch_fire(struct env_timer *t)
@@ -587,7 +587,7 @@ static void watch_fire(struct env_timer *t)
 static void watch_run(struct env_job *job)
 {
     struct server_tls_watch *w = container_of(job, struct server_tls_watch, job);
-    server_tls_reload(w->tls, w->asked_now);
+    server_tls_reload(w->tls, w->is_job_forced);
 }
 
 static void watch_done(struct env_job *job)
@@ -598,7 +598,7 @@ static void watch_done(struct env_job *job)
         w->on_stopped(w->arg);
     } else {
         w->env->exec->ops->timer_start(w->env->exec, &w->timer,
-                                       w->is_asked ? 0 : LIMIT_TLS_RELOAD_MS);
+                                       w->is_forced ? 0 : LIMIT_TLS_RELOAD_MS);
     }
 }
 
@@ -611,9 +611,9 @@ void server_tls_watch_start(struct server_tls_watch *w, struct env *env, struct 
     env->exec->ops->timer_start(env->exec, &w->timer, LIMIT_TLS_RELOAD_MS);
 }
 
-void server_tls_watch_ask(struct server_tls_watch *w)
+void server_tls_watch_trigger(struct server_tls_watch *w)
 {
-    w->is_asked = true;
+    w->is_forced = true;
     if (!w->is_running && !w->is_stopped) {
         w->env->exec->ops->timer_start(w->env->exec, &w->timer, 0);
     }

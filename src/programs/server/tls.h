@@ -8,7 +8,7 @@
  *             job on a work thread reads the files; the loop never waits for them.
  * Ownership   struct server_tls lives in the program, longer than the server and its env's loop.
  * Thread      main; the job on a work thread.
- * Failure     enum server_tls_end says with which line etcd ends. See cli.md 1.3, 1.6;
+ * Failure     enum server_tls_result says with which line etcd ends. See cli.md 1.3, 1.6;
  *             test/e2e/tls_test.py.
  */
 #ifndef SERVER_TLS_H
@@ -17,7 +17,7 @@
 #include "net/tls_profile.h"
 #include "config/config.h"
 
-enum server_tls_end {
+enum server_tls_result {
     SERVER_TLS_OK,
     SERVER_TLS_DISCOVERY_FAILED, /* fatal "discovery failed" */
     SERVER_TLS_BOOTSTRAP_FAILED, /* error "bootstrap failed", then the same */
@@ -33,7 +33,7 @@ struct server_tls_files {
     char *own_cert, *own_key; /* --auto-tls */
     const char *dial_name;    /* of who is dialled, in certificates; NULL: the host */
     bool needs_client_cert;
-    bool is_self_made;
+    bool is_self_signed;
 };
 
 struct server_tls {
@@ -53,18 +53,18 @@ struct server_tls {
 };
 
 /* Peers first, as etcd.  Fills the factories of c->server that are wanted. */
-enum server_tls_end server_tls_open_peer(struct server_tls *t, struct env *env, struct config *c,
-                                         struct buf *error);
-enum server_tls_end server_tls_open_client(struct server_tls *t, struct env *env, struct config *c,
-                                           struct buf *error);
-/* After config_discover.  Secure peers found in a domain are verified by the domain's name, unless
+enum server_tls_result server_tls_open_peer(struct server_tls *t, struct env *env, struct config *c,
+                                            struct buf *error);
+enum server_tls_result server_tls_open_client(struct server_tls *t, struct env *env,
+                                              struct config *c, struct buf *error);
+/* After config_discover_srv.  Secure peers found in a domain are verified by the domain's name, unless
  * --peer-trusted-ca-file says whom to trust. */
-enum server_tls_end server_tls_name_peers(struct server_tls *t, struct env *env, struct config *c,
-                                          struct buf *error);
+enum server_tls_result server_tls_set_peer_name(struct server_tls *t, struct env *env,
+                                                struct config *c, struct buf *error);
 void server_tls_close(struct server_tls *t);
 
 /* Reads all files again, on any thread; is_asked: also what was refused before is told. */
-void server_tls_reload(struct server_tls *t, bool is_asked);
+void server_tls_reload(struct server_tls *t, bool is_forced);
 /* The name of contexts[i] in messages; static. */
 const char *server_tls_context_name(const struct server_tls *t, size_t i);
 bool server_tls_is_used(const struct server_tls *t);
@@ -76,9 +76,9 @@ struct server_tls_watch {
     struct env *env;
     struct env_timer timer;
     struct env_job job;
-    bool is_running; /* the job is */
-    bool is_asked;   /* SIGHUP came: for the next job */
-    bool asked_now;  /* for the job that runs */
+    bool is_running;    /* the job is */
+    bool is_forced;     /* SIGHUP came: for the next job */
+    bool is_job_forced; /* for the job that runs */
     bool is_stopped;
     void (*on_stopped)(void *arg);
     void *arg;
@@ -86,7 +86,7 @@ struct server_tls_watch {
 
 void server_tls_watch_start(struct server_tls_watch *w, struct env *env, struct server_tls *t);
 /* Look at once. */
-void server_tls_watch_ask(struct server_tls_watch *w);
+void server_tls_watch_trigger(struct server_tls_watch *w);
 /* on_stopped(arg) when no job runs any more: at once or later, on the loop. */
 void server_tls_watch_stop(struct server_tls_watch *w, void (*on_stopped)(void *arg), void *arg);
 

@@ -10,9 +10,9 @@
  */
 #include <inttypes.h>
 
-#include "backup/check.h"
-#include "backup/heir.h"
-#include "backup/history.h"
+#include "backup/verify.h"
+#include "backup/restored_cluster.h"
+#include "backup/key_history.h"
 #include "base/log.h"
 #include "utl/backup_cmd.h"
 #include "cli/failure.h"
@@ -20,7 +20,7 @@
 #include "utl/utl.h"
 #include "utl/cmds.h"
 #include "os/os.h"
-#include "restore/place.h"
+#include "restore/target_dir.h"
 #include "wire/kv.h"
 
 /* Of all of them. */
@@ -62,28 +62,28 @@ const struct cli_flag utl_backup_restore_flags[] = {
     {.name = NULL},
 };
 
-static int open_for(struct backup_cmd *c, struct cli_ctx *ctx, size_t url_at)
+static int cmd_open(struct backup_cmd *c, struct cli_ctx *ctx, size_t url_arg_index)
 {
     struct utl *u = ctx->user;
     *c = (struct backup_cmd){.env = u->env, .ctx = ctx, .out = &u->out, .why = &u->fail.text};
-    return backup_cmd_open(c, url_at);
+    return backup_cmd_open(c, url_arg_index);
 }
 
 /* ---- ls ---- */
 
-static void show_point(struct buf *out, const char *what, int64_t revision, int64_t time_s)
+static void print_point(struct buf *out, const char *what, int64_t revision, int64_t time_s)
 {
-    char time[BACKUP_SAID_BYTES];
-    backup_time_say(time_s, time);
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(time_s, time);
     buf_printf(out, "  %-6s  %s  revision %" PRId64, what, time, revision);
 }
 
-static void show_end(struct buf *out, const struct backup_list *l)
+static void print_newest(struct buf *out, const struct backup_list *l)
 {
     struct backup_plan plan;
     struct buf why = BUF_INIT;
     if (backup_plan_make(l, (struct backup_target){.kind = BACKUP_LATEST}, &plan, &why) == 0) {
-        show_point(out, "newest", plan.revision, plan.time_s);
+        print_point(out, "newest", plan.revision, plan.time_s);
         backup_plan_deinit(&plan);
     } else {
         buf_printf(out, "  %s", buf_cstr(&why));
@@ -92,33 +92,33 @@ static void show_end(struct buf *out, const struct backup_list *l)
     buf_deinit(&why);
 }
 
-static int show_life(struct backup_cmd *c, const struct backup_end *end)
+static int print_timeline(struct backup_cmd *c, const struct backup_timeline_info *info)
 {
     struct buf *out = c->out;
     struct backup_list l;
     char name[BACKUP_NAME_BYTES];
-    int err = backup_fetch_list(&c->fetch, end->life, (struct backup_target){.kind = BACKUP_LATEST},
-                                &l, c->why);
+    int err = backup_fetch_list(&c->fetch, info->timeline,
+                                (struct backup_target){.kind = BACKUP_LATEST}, &l, c->why);
     if (err != 0) {
         return err;
     }
-    backup_life_name(&end->life, name);
+    backup_timeline_name(&info->timeline, name);
     buf_printf(out, "%s\n", name);
-    if (end->has_origin && end->origin.parent.number != 0) {
-        backup_life_name(&end->origin.parent, name);
-        buf_printf(out, "  parent  %s at revision %" PRId64 "\n", name, end->origin.revision);
+    if (info->has_origin && info->origin.parent.number != 0) {
+        backup_timeline_name(&info->origin.parent, name);
+        buf_printf(out, "  parent  %s at revision %" PRId64 "\n", name, info->origin.revision);
     }
-    for (size_t i = 0; i < l.image_count; i++) {
-        const struct backup_image *image = &l.images[i].name;
-        show_point(out, "image", image->revision, image->time_s);
-        buf_printf(out, ", %" PRId64 " bytes", l.images[i].bytes);
-        if (image->piece < image->of) {
-            buf_printf(out, ", not complete: %u of %u pieces", image->piece, image->of);
+    for (size_t i = 0; i < l.base_count; i++) {
+        const struct backup_base *base = &l.bases[i].name;
+        print_point(out, "image", base->revision, base->time_s);
+        buf_printf(out, ", %" PRId64 " bytes", l.bases[i].bytes);
+        if (base->piece < base->piece_count) {
+            buf_printf(out, ", not complete: %u of %u pieces", base->piece, base->piece_count);
         }
         buf_append_byte(out, '\n');
     }
-    if (end->revision > 0) {
-        show_end(out, &l);
+    if (info->revision > 0) {
+        print_newest(out, &l);
     }
     backup_list_deinit(&l);
     return 0;
@@ -127,11 +127,11 @@ static int show_life(struct backup_cmd *c, const struct backup_end *end)
 int utl_run_backup_ls(struct cli_ctx *ctx)
 {
     struct backup_cmd c;
-    int err = open_for(&c, ctx, 0);
-    for (size_t i = 0; err == 0 && i < c.end_count; i++) {
-        err = show_life(&c, &c.ends[i]);
+    int err = cmd_open(&c, ctx, 0);
+    for (size_t i = 0; err == 0 && i < c.timeline_count; i++) {
+        err = print_timeline(&c, &c.timelines[i]);
     }
-    if (err == 0 && c.end_count == 0) {
+    if (err == 0 && c.timeline_count == 0) {
         buf_append_cstr(c.out, "there is no backup here yet\n");
     }
     return backup_cmd_close(&c, err);
@@ -139,20 +139,20 @@ int utl_run_backup_ls(struct cli_ctx *ctx)
 
 /* ---- log ---- */
 
-enum { ENOUGH = 1 };
+enum { LIMIT_REACHED = 1 };
 
 struct key_log {
     struct backup_cmd c;
-    int64_t left; /* versions that are still wanted */
+    int64_t remaining; /* versions that are still wanted */
 };
 
-static int on_version(void *arg, const struct backup_version *v)
+static int on_version(void *arg, const struct backup_key_version *v)
 {
     static const char *const notes[] = {
         [KUBE_OTHER] = "",
-        [KUBE_WHOLE] = "",
-        [KUBE_ENDING] = ", being deleted",
-        [KUBE_SEALED] = ", encrypted by Kubernetes",
+        [KUBE_LIVE] = "",
+        [KUBE_TERMINATING] = ", being deleted",
+        [KUBE_ENCRYPTED] = ", encrypted by Kubernetes",
     };
     struct key_log *l = arg;
     struct buf *out = l->c.out;
@@ -161,33 +161,33 @@ static int on_version(void *arg, const struct backup_version *v)
     if (err != 0) {
         return err;
     }
-    show_point(out, v->rev.is_tombstone ? "gone" : "put", v->rev.main, v->time_s);
+    print_point(out, v->rev.is_tombstone ? "gone" : "put", v->rev.main, v->time_s);
     if (!v->rev.is_tombstone) {
         buf_printf(out, ", version %" PRId64 ", %zu bytes%s", kv.version, kv.value.len,
                    notes[kube_state_of(kv.value)]);
     }
     buf_append_byte(out, '\n');
-    return --l->left > 0 ? 0 : ENOUGH;
+    return --l->remaining > 0 ? 0 : LIMIT_REACHED;
 }
 
 int utl_run_backup_log(struct cli_ctx *ctx)
 {
-    struct key_log l = {.left = cli_number(ctx, "limit")};
-    if (ctx->arg_count == 0 || ctx->args[0].len == 0 || l.left <= 0) {
-        return ctl_fail(&((struct utl *)ctx->user)->fail, CTL_RC_BAD_ARGS,
+    struct key_log l = {.remaining = cli_number(ctx, "limit")};
+    if (ctx->arg_count == 0 || ctx->args[0].len == 0 || l.remaining <= 0) {
+        return cli_fail(&((struct utl *)ctx->user)->fail, CLI_RC_BAD_ARGS,
                         "backup log needs a key, and a --limit above 0");
     }
-    int err = open_for(&l.c, ctx, 1);
-    err = err != 0 ? err : backup_cmd_choose(&l.c);
+    int err = cmd_open(&l.c, ctx, 1);
+    err = err != 0 ? err : backup_cmd_choose_timeline(&l.c);
     err = err != 0 ? err
-                   : backup_history(&l.c.fetch, l.c.ends[l.c.chosen].life, ctx->args[0], on_version,
-                                    &l, l.c.why);
+                   : backup_key_history(&l.c.fetch, l.c.timelines[l.c.chosen].timeline,
+                                        ctx->args[0], on_version, &l, l.c.why);
     if (err == 0) {
-        buf_append_cstr(l.c.out, l.left < cli_number(ctx, "limit")
+        buf_append_cstr(l.c.out, l.remaining < cli_number(ctx, "limit")
                                      ? "nothing else was written to it since the first image\n"
                                      : "nothing was written to it since the first image\n");
     }
-    return backup_cmd_close(&l.c, err == ENOUGH ? 0 : err);
+    return backup_cmd_close(&l.c, err == LIMIT_REACHED ? 0 : err);
 }
 
 /* ---- get ---- */
@@ -197,43 +197,43 @@ int utl_run_backup_get(struct cli_ctx *ctx)
     struct backup_cmd c;
     struct backup_point point;
     if (ctx->arg_count == 0) {
-        return ctl_fail(&((struct utl *)ctx->user)->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&((struct utl *)ctx->user)->fail, CLI_RC_BAD_ARGS,
                         "backup get needs the name of the file to write");
     }
     const char *path = cli_cstr(ctx, ctx->args[0]);
-    int err = open_for(&c, ctx, 1);
-    c.fetch.still.no_auth = cli_bool(ctx, "without-auth");
-    err = err != 0 ? err : backup_cmd_point(&c, path, &point);
-    err = err != 0 ? err : utl_db_seal(c.env, path, c.why);
+    int err = cmd_open(&c, ctx, 1);
+    c.fetch.overrides.no_auth = cli_bool(ctx, "without-auth");
+    err = err != 0 ? err : backup_cmd_fetch_point(&c, path, &point);
+    err = err != 0 ? err : utl_db_append_checksum(c.env, path, c.why);
     if (err == 0) {
-        backup_cmd_say(&c, &point, path);
+        backup_cmd_print_point(&c, &point, path);
     }
     return backup_cmd_close(&c, err);
 }
 
 /* ---- check ---- */
 
-static int verdict_tell(struct backup_cmd *c, const struct backup_verdict *v)
+static int verify_report(struct backup_cmd *c, const struct backup_verify_result *v)
 {
     struct buf text = BUF_INIT;
     int64_t now_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
-    const struct backup_end *end = &c->ends[c->chosen];
-    if (v->found == BACKUP_DIFFERS && end->has_origin && !end->seal.is_accepted) {
+    const struct backup_timeline_info *info = &c->timelines[c->chosen];
+    if (v->outcome == BACKUP_DIFFERS && info->has_origin && !info->seal.is_accepted) {
         return ERR_CORRUPT; /* the key is wrong, so this says nothing about the backup */
     }
-    int err = backup_check_tell(&c->fetch, end->life, v, now_s, &text);
+    int err = backup_verify_publish(&c->fetch, info->timeline, v, now_s, &text);
     if (err != 0) { /* whoever may only read the store has his answer all the same */
         log_warn("the result cannot be written into the store, so the members' metrics will not "
                  "show it",
                  LOG_STR("error", buf_cstr(&text)));
     }
     buf_deinit(&text);
-    if (v->found == BACKUP_EQUAL) {
+    if (v->outcome == BACKUP_EQUAL) {
         buf_printf(c->out,
                    "revision %" PRId64 " is what a majority of the members had; the log is good up "
                    "to revision %" PRId64 "\n",
-                   v->proof.revision, v->revision);
-    } else if (v->found == BACKUP_INTACT) {
+                   v->quorum_hash.revision, v->revision);
+    } else if (v->outcome == BACKUP_INTACT) {
         buf_printf(c->out,
                    "all objects up to revision %" PRId64
                    " are there and unchanged; what is in them "
@@ -244,14 +244,14 @@ static int verdict_tell(struct backup_cmd *c, const struct backup_verdict *v)
                                            "minutes and sends a new image"
                                          : "");
     }
-    return v->found == BACKUP_DIFFERS ? ERR_CORRUPT : 0;
+    return v->outcome == BACKUP_DIFFERS ? ERR_CORRUPT : 0;
 }
 
 /* Also of a life without a complete image: then the check says what is missing. */
 static int check_choose(struct backup_cmd *c)
 {
-    int err = backup_cmd_choose(c);
-    if (err == ERR_NOT_FOUND && c->end_count == 1) {
+    int err = backup_cmd_choose_timeline(c);
+    if (err == ERR_NOT_FOUND && c->timeline_count == 1) {
         buf_clear(c->why);
         c->chosen = 0;
         err = 0;
@@ -262,12 +262,12 @@ static int check_choose(struct backup_cmd *c)
 int utl_run_backup_check(struct cli_ctx *ctx)
 {
     struct backup_cmd c;
-    struct backup_verdict v;
+    struct backup_verify_result v;
     const char *file = cli_cstr(ctx, cli_text(ctx, "file"));
-    int err = open_for(&c, ctx, 0);
+    int err = cmd_open(&c, ctx, 0);
     err = err != 0 ? err : check_choose(&c);
-    err = err != 0 ? err : backup_check(&c.fetch, c.ends[c.chosen].life, file, &v, c.why);
-    err = err != 0 ? err : verdict_tell(&c, &v);
+    err = err != 0 ? err : backup_verify(&c.fetch, c.timelines[c.chosen].timeline, file, &v, c.why);
+    err = err != 0 ? err : verify_report(&c, &v);
     return backup_cmd_close(&c, err);
 }
 
@@ -282,57 +282,59 @@ static int members_find(struct backup_cmd *c, const char *path, struct buf *out)
         buf_append_cstr(c->why, ": give --initial-cluster");
         return err;
     }
-    return restore_members_settle(out, "", "", c->why);
+    return restore_members_resolve(out, "", "", c->why);
 }
 
-static int heir_reserve(struct backup_cmd *c, const char *file, const struct backup_point *p,
-                        const char *name, struct backup_reservation *claim, struct backup_heir *out)
+static int cluster_reserve(struct backup_cmd *c, const char *file, const struct backup_point *p,
+                           const char *name, struct backup_reservation *claim,
+                           struct backup_restored_cluster *out)
 {
     struct buf members = BUF_INIT;
     int err = members_find(c, file, &members);
     if (err == 0) {
-        const struct backup_heir_spec spec = {c->ends[c->chosen].life, p, buf_slice(&members),
-                                              name};
+        const struct backup_restored_spec spec = {c->timelines[c->chosen].timeline, p,
+                                                  buf_slice(&members), name};
         c->env->rand->ops->fill(c->env->rand, &claim->attempt, sizeof(claim->attempt));
-        err = backup_heir_reserve(&c->fetch, &spec, backup_heir_fence(c->ends, c->end_count, 0),
-                                  cli_number(c->ctx, "start-revision"), claim, out, c->why);
+        err = backup_restored_reserve(
+            &c->fetch, &spec, backup_restored_start_revision(c->timelines, c->timeline_count, 0),
+            cli_number(c->ctx, "start-revision"), claim, out, c->why);
     }
     buf_deinit(&members);
     return err;
 }
 
-static int directory_make(struct backup_cmd *c, const char *file, const char *dir,
-                          const struct backup_point *p, const char *name)
+static int directory_create(struct backup_cmd *c, const char *file, const char *dir,
+                            const struct backup_point *p, const char *name)
 {
     struct env_disk *disk = c->env->disk;
-    struct backup_heir heir = {0};
+    struct backup_restored_cluster cluster = {0};
     struct backup_reservation claim = {0};
-    int err = heir_reserve(c, file, p, name, &claim, &heir);
+    int err = cluster_reserve(c, file, p, name, &claim, &cluster);
     if (err != 0) {
         return err;
     }
-    struct restore_conf conf = backup_heir_conf(&heir, name, file);
+    struct restore_conf conf = backup_restored_conf(&cluster, name, file);
     conf.disk = disk;
-    conf.disk_error = os_last_text_go;
+    conf.disk_error = os_last_error_text_go;
     conf.data_dir = dir;
     conf.wal_dir = cli_cstr(c->ctx, cli_text(c->ctx, "wal-dir"));
     err = restore_snapshot(&conf, c->why);
     if (err == 0) {
-        if (backup_origin_leave(disk, dir, &heir.origin) != 0) {
+        if (backup_origin_save(disk, dir, &cluster.origin) != 0) {
             log_warn("cannot write member/origin: the new backup will not say what it was made of",
-                     LOG_STR("error", os_last_text_go()));
+                     LOG_STR("error", os_last_error_text_go()));
         }
-        backup_cmd_say(c, p, dir);
+        backup_cmd_print_point(c, p, dir);
         buf_printf(c->out, "the recovery point is %" PRId64 " s old\n",
                    c->env->clock->ops->wall_ns(c->env->clock) / 1000000000 - p->time_s);
         buf_printf(c->out,
                    "revisions go on at %" PRId64 "\ncluster id %" PRIx64
                    ", which must be the same on every machine\n",
-                   heir.fence, heir.next.cluster_id);
+                   cluster.start_revision, cluster.cluster.cluster_id);
     } else {
         backup_reservation_release(&c->fetch, &claim);
     }
-    backup_heir_deinit(&heir);
+    backup_restored_deinit(&cluster);
     return err;
 }
 
@@ -340,14 +342,14 @@ static int directory_make(struct backup_cmd *c, const char *file, const char *di
 static int directory_check(struct backup_cmd *c, const char *dir, const char *name)
 {
     const struct restore_conf conf = {.disk = c->env->disk,
-                                      .disk_error = os_last_text_go,
+                                      .disk_error = os_last_error_text_go,
                                       .name = name,
                                       .data_dir = dir,
                                       .wal_dir = cli_cstr(c->ctx, cli_text(c->ctx, "wal-dir"))};
-    struct restore_place place;
-    restore_place_init(&place, &conf);
-    int err = restore_place_check(&place, c->why);
-    restore_place_deinit(&place);
+    struct restore_target_dir target;
+    restore_target_dir_init(&target, &conf);
+    int err = restore_target_dir_check(&target, c->why);
+    restore_target_dir_deinit(&target);
     return err;
 }
 
@@ -358,16 +360,16 @@ int utl_run_backup_restore(struct cli_ctx *ctx)
     const char *name = cli_cstr(ctx, cli_text(ctx, "name"));
     struct buf dir = BUF_INIT;
     struct buf file = BUF_INIT;
-    int err = open_for(&c, ctx, 0);
+    int err = cmd_open(&c, ctx, 0);
     buf_append_slice(&dir, cli_text(ctx, "data-dir"));
     if (dir.len == 0) {
         buf_printf(&dir, "%s.etcd", name);
     }
     buf_printf(&file, "%s.point.db", buf_cstr(&dir));
     err = err != 0 ? err : directory_check(&c, buf_cstr(&dir), name);
-    err = err != 0 ? err : backup_cmd_point(&c, buf_cstr(&file), &point);
+    err = err != 0 ? err : backup_cmd_fetch_point(&c, buf_cstr(&file), &point);
     if (err == 0) {
-        err = directory_make(&c, buf_cstr(&file), buf_cstr(&dir), &point, name);
+        err = directory_create(&c, buf_cstr(&file), buf_cstr(&dir), &point, name);
         (void)c.env->disk->ops->unlink(c.env->disk, buf_cstr(&file));
     }
     buf_deinit(&file);

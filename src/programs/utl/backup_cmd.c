@@ -7,7 +7,7 @@
 #include <inttypes.h>
 
 #include "base/err.h"
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "cli/failure.h"
 #include "os/os.h"
@@ -19,9 +19,9 @@ static void on_progress(void *arg, size_t done, size_t count)
 {
     struct backup_cmd *c = arg;
     uint64_t now = env_mono_ms(c->env);
-    c->told_ms = c->told_ms == 0 ? now : c->told_ms;
-    if (now - c->told_ms >= PROGRESS_MS) {
-        c->told_ms = now;
+    c->progress_log_ms = c->progress_log_ms == 0 ? now : c->progress_log_ms;
+    if (now - c->progress_log_ms >= PROGRESS_MS) {
+        c->progress_log_ms = now;
         log_info("reading the backup", LOG_U64("objects", done), LOG_U64("of", count));
     }
 }
@@ -45,10 +45,11 @@ static const char *setting(const char *name)
     return value;
 }
 
-static const char *url_of(const struct backup_cmd *c, size_t url_at)
+static const char *url_of(const struct backup_cmd *c, size_t url_arg_index)
 {
     struct cli_ctx *ctx = c->ctx;
-    return ctx->arg_count > url_at ? cli_cstr(ctx, ctx->args[url_at]) : setting("BACKUP_TO");
+    return ctx->arg_count > url_arg_index ? cli_cstr(ctx, ctx->args[url_arg_index])
+                                          : setting("BACKUP_TO");
 }
 
 bool backup_cmd_has_url_variable(void)
@@ -63,20 +64,21 @@ static bool seconds_parse(struct slice text, int64_t *out_s)
     uint64_t days;
     int64_t ns;
     if (text.len > 1 && text.data[text.len - 1] == 'd') {
-        bool is_number = gotext_parse_uint(slice_make(text.data, text.len - 1), 10, 16, &days) == 0;
+        bool is_number =
+            gocompat_parse_uint(slice_make(text.data, text.len - 1), 10, 16, &days) == 0;
         *out_s = is_number ? (int64_t)days * DAY_HOURS * 3600 : 0;
         return is_number;
     }
-    bool is_duration = gotext_parse_duration(text, &ns) == 0 && ns >= 0;
+    bool is_duration = gocompat_parse_duration(text, &ns) == 0 && ns >= 0;
     *out_s = is_duration ? ns / 1000000000 : 0;
     return is_duration;
 }
 
-int backup_cmd_fix_time(struct env *env, struct cli_ctx *ctx, struct buf *why)
+int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *why)
 {
     struct cli_value *to = cli_value_find(ctx, "to");
     int64_t now_s = env->clock->ops->wall_ns(env->clock) / 1000000000;
-    char time[BACKUP_SAID_BYTES];
+    char time[BACKUP_RFC3339_BYTES];
     int64_t ago_s;
     if (to == NULL || !slice_has_prefix(to->text, SLICE_LIT("-"))) {
         return 0;
@@ -86,7 +88,7 @@ int backup_cmd_fix_time(struct env *env, struct cli_ctx *ctx, struct buf *why)
                    cli_cstr(ctx, to->text));
         return ERR_INVALID;
     }
-    backup_time_say(now_s - ago_s, time);
+    backup_time_rfc3339(now_s - ago_s, time);
     log_info("resolved a relative time by this machine's clock; use the result to select the same "
              "point again or on other machines",
              LOG_SLICE("to", to->text), LOG_STR("time", time));
@@ -114,22 +116,22 @@ static int trust_load(struct backup_cmd *c)
                              files[0] != '\0' ? files : setting("BACKUP_AUTH_KEY_FILE"), c->why);
 }
 
-int backup_cmd_open(struct backup_cmd *c, size_t url_at)
+int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
 {
-    const struct object_options o = {
+    const struct objstore_options o = {
         .env = c->env,
-        .url = url_of(c, url_at),
+        .url = url_of(c, url_arg_index),
         .credentials_file = setting("BACKUP_CREDENTIALS_FILE"),
         .ca_file = setting("BACKUP_CA_FILE"),
-        .variable = os_getenv,
+        .get_env = os_getenv,
     };
     if (o.url == NULL || o.url[0] == '\0') {
         buf_append_cstr(c->why,
                         "say where the backup is: file:///... or s3://..., or by ETCD_BACKUP_TO");
         return ERR_INVALID;
     }
-    int err = backup_cmd_fix_time(c->env, c->ctx, c->why);
-    err = err != 0 ? err : object_open(&o, &c->fetch.store, c->why);
+    int err = backup_cmd_resolve_time(c->env, c->ctx, c->why);
+    err = err != 0 ? err : objstore_open(&o, &c->fetch.store, c->why);
     err = err != 0 ? err : trust_load(c);
     const char *key = key_file_of(c->ctx);
     if (err == 0 && key[0] != '\0') {
@@ -145,38 +147,40 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_at)
     c->fetch.on_progress = on_progress;
     c->fetch.disk_free = os_disk_free;
     c->fetch.arg = c;
-    return backup_fetch_ends(&c->fetch, &c->ends, &c->end_count, c->why);
+    return backup_fetch_timelines(&c->fetch, &c->timelines, &c->timeline_count, c->why);
 }
 
-int backup_cmd_choose(struct backup_cmd *c)
+int backup_cmd_choose_timeline(struct backup_cmd *c)
 {
     uint32_t number = (uint32_t)cli_number(c->ctx, "life");
-    return backup_end_choose(c->ends, c->end_count, number, &c->chosen, c->why);
+    return backup_timeline_choose(c->timelines, c->timeline_count, number, &c->chosen, c->why);
 }
 
-int backup_cmd_point(struct backup_cmd *c, const char *path, struct backup_point *out)
+int backup_cmd_fetch_point(struct backup_cmd *c, const char *path, struct backup_point *out)
 {
     struct backup_target target;
     int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->why);
     if (err != 0) {
         buf_append_cstr(c->why, ", or as a relative time such as -10m");
     }
-    err = err != 0 ? err : backup_cmd_choose(c);
+    err = err != 0 ? err : backup_cmd_choose_timeline(c);
     if (err == 0 && cli_number(c->ctx, "life") == 0) {
-        err = backup_end_for_target(c->ends, c->end_count, target, &c->chosen, c->why);
+        err =
+            backup_timeline_for_target(c->timelines, c->timeline_count, target, &c->chosen, c->why);
     }
-    return err != 0
-               ? err
-               : backup_fetch_point(&c->fetch, c->ends[c->chosen].life, target, path, out, c->why);
+    return err != 0 ? err
+                    : backup_fetch_point(&c->fetch, c->timelines[c->chosen].timeline, target, path,
+                                         out, c->why);
 }
 
-void backup_cmd_say(struct backup_cmd *c, const struct backup_point *p, const char *where)
+void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, const char *where)
 {
-    char time[BACKUP_SAID_BYTES];
-    backup_time_say(p->time_s, time);
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(p->time_s, time);
     buf_printf(c->out, "revision %" PRId64 " of %s is in %s\n", p->revision, time, where);
     int64_t age_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000 - p->time_s;
-    buf_printf(c->out, "this recovery point is from timeline %" PRIu32 " and is ", p->life.number);
+    buf_printf(c->out, "this recovery point is from timeline %" PRIu32 " and is ",
+               p->timeline.number);
     age_s = age_s < 0 ? 0 : age_s;
     if (age_s >= DAY_HOURS * 3600) {
         buf_printf(c->out, "%" PRId64 "d", age_s / 3600 / DAY_HOURS);
@@ -189,9 +193,9 @@ int backup_cmd_close(struct backup_cmd *c, int err)
 {
     backup_fetch_deinit(&c->fetch);
     if (c->fetch.store != NULL) {
-        object_close(c->fetch.store);
+        objstore_close(c->fetch.store);
     }
     cms_key_free(c->key);
-    mem_free(c->ends);
-    return err == 0 ? CTL_RC_OK : err == ERR_INVALID ? CTL_RC_BAD_ARGS : CTL_RC_ERROR;
+    mem_free(c->timelines);
+    return err == 0 ? CLI_RC_OK : err == ERR_INVALID ? CLI_RC_BAD_ARGS : CLI_RC_ERROR;
 }

@@ -34,27 +34,28 @@ struct backup_cmd {
     struct buf *out;
     struct buf *why;
     struct backup_fetch fetch;
-    struct backup_end *ends;
-    size_t end_count;
+    struct backup_timeline_info *timelines;
+    size_t timeline_count;
     size_t chosen; /* of ends: the history that is read */
     /* Private. */
     struct cms_key *key;
-    uint64_t told_ms;
+    uint64_t progress_log_ms;
 };
 
 /* Whether CAIRN_BACKUP_TO or ETCD_BACKUP_TO names a repository. */
 bool backup_cmd_has_url_variable(void);
 /* Resolves a relative --to ("-10m", "-1h30m", "-2d") by this machine's clock, once, and logs the
  * result.  backup_cmd_open does it too.  ERR_INVALID: it is not a duration. */
-MUST_USE int backup_cmd_fix_time(struct env *env, struct cli_ctx *ctx, struct buf *why);
+MUST_USE int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *why);
 /* The URL is the argument at that place, when there is one. */
-MUST_USE int backup_cmd_open(struct backup_cmd *c, size_t url_at);
+MUST_USE int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index);
 /* Chooses the history by --life. */
-MUST_USE int backup_cmd_choose(struct backup_cmd *c);
+MUST_USE int backup_cmd_choose_timeline(struct backup_cmd *c);
 /* The point that --to means, of the history that --life means, as a database file. */
-MUST_USE int backup_cmd_point(struct backup_cmd *c, const char *path, struct backup_point *out);
+MUST_USE int backup_cmd_fetch_point(struct backup_cmd *c, const char *path,
+                                    struct backup_point *out);
 /* Prints "revision 7 of 2026-12-19T22:44:03Z is in WHERE", then the timeline and the age. */
-void backup_cmd_say(struct backup_cmd *c, const struct backup_point *p, const char *where);
+void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, const char *where);
 /* The exit status that belongs to err. */
 int backup_cmd_close(struct backup_cmd *c, int err);
 

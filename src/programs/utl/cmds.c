@@ -25,24 +25,24 @@ static uint64_t timeout_ms(struct cli_ctx *ctx)
 static int printer_init(struct cli_ctx *ctx, struct printer *p)
 {
     struct utl *u = utl_of(ctx);
-    bool is_for_people = !u->is_etcd_name && os_is_tty(OS_STDOUT);
+    bool is_interactive = !u->is_etcd_name && os_is_tty(OS_STDOUT);
     *p = (struct printer){.out = &u->out,
-                          .err = &u->fail.before,
-                          .is_for_people = is_for_people,
-                          .has_free_hand = is_for_people && !cli_is_changed(ctx, "write-out")};
+                          .err = &u->fail.preamble,
+                          .is_interactive = is_interactive,
+                          .is_default_format = is_interactive && !cli_is_changed(ctx, "write-out")};
     return print_format_parse(cli_text(ctx, "write-out"), &p->format)
                ? 0
-               : ctl_fail(&u->fail, CTL_RC_BAD_FEATURE, "unsupported output format");
+               : cli_fail(&u->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
 }
 
-static int printed(struct utl *u, struct printer *p, int err)
+static int print_status(struct utl *u, struct printer *p, int err)
 {
     if (err == 0) {
         return 0;
     }
-    (void)ctl_fail(&u->fail, CTL_RC_BAD_FEATURE, "%s", "");
+    (void)cli_fail(&u->fail, CLI_RC_BAD_FEATURE, "%s", "");
     print_unsupported(p, &u->fail.text);
-    return CTL_RC_BAD_FEATURE;
+    return CLI_RC_BAD_FEATURE;
 }
 
 /* The file that an argument means: people name a member's directory for the database in it. */
@@ -65,7 +65,7 @@ int utl_run_snapshot_status(struct cli_ctx *ctx)
     struct printer p;
     struct utl_status st;
     if (ctx->arg_count != 1) {
-        return ctl_fail(&u->fail, CTL_RC_BAD_ARGS, "snapshot status requires exactly one argument");
+        return cli_fail(&u->fail, CLI_RC_BAD_ARGS, "snapshot status requires exactly one argument");
     }
     const char *path = db_path(ctx);
     /* A missing file comes before a bad format. */
@@ -74,14 +74,14 @@ int utl_run_snapshot_status(struct cli_ctx *ctx)
         return rc;
     }
     if (utl_status(u->env, path, &st, &u->fail.text) != 0) {
-        return CTL_RC_ERROR;
+        return CLI_RC_ERROR;
     }
-    return printed(u, &p,
-                   print_db_status(&p, &(struct print_db_status){.hash = st.hash,
-                                                                 .revision = st.revision,
-                                                                 .total_key = st.total_key,
-                                                                 .total_size = st.total_size,
-                                                                 .version = st.version}));
+    return print_status(u, &p,
+                        print_db_status(&p, &(struct print_db_status){.hash = st.hash,
+                                                                      .revision = st.revision,
+                                                                      .total_key = st.total_key,
+                                                                      .total_size = st.total_size,
+                                                                      .version = st.version}));
 }
 
 int utl_run_snapshot_restore(struct cli_ctx *ctx)
@@ -96,7 +96,7 @@ static int fail_locked(struct utl *u, const char *path)
     log_at_(LOG_PANIC, NULL, "failed to open database", LOG_STR("path", path),
             LOG_STR("error", "timeout"));
     u->is_quiet = true;
-    return CTL_RC_BAD_CONNECTION;
+    return CLI_RC_BAD_CONNECTION;
 }
 
 int utl_run_defrag(struct cli_ctx *ctx)
@@ -109,7 +109,7 @@ int utl_run_defrag(struct cli_ctx *ctx)
     if (err == ERR_TIMED_OUT) {
         rc = fail_locked(u, dir);
     } else if (err != 0) {
-        rc = ctl_fail(&u->fail, CTL_RC_ERROR, "Failed to defragment etcd data[%s] (%s)", dir,
+        rc = cli_fail(&u->fail, CLI_RC_ERROR, "Failed to defragment etcd data[%s] (%s)", dir,
                       buf_cstr(&why));
     }
     buf_deinit(&why);
@@ -124,10 +124,10 @@ int utl_run_migrate(struct cli_ctx *ctx)
                                     .is_forced = cli_bool(ctx, "force"),
                                     .lock_timeout_ms = timeout_ms(ctx)};
     if (utl_migrate_target(cli_text(ctx, "target-version"), &conf.target, &u->fail.text) != 0) {
-        return CTL_RC_BAD_ARGS;
+        return CLI_RC_BAD_ARGS;
     }
     int err = utl_migrate(&conf, &u->fail.text);
-    return err == ERR_TIMED_OUT ? fail_locked(u, conf.data_dir) : err != 0 ? CTL_RC_ERROR : 0;
+    return err == ERR_TIMED_OUT ? fail_locked(u, conf.data_dir) : err != 0 ? CLI_RC_ERROR : 0;
 }
 
 int utl_run_hashkv(struct cli_ctx *ctx)
@@ -144,7 +144,7 @@ int utl_run_hashkv(struct cli_ctx *ctx)
     if (err == ERR_TIMED_OUT) {
         return fail_locked(u, path);
     }
-    return err != 0 ? CTL_RC_ERROR : printed(u, &p, print_db_hashkv(&p, &h));
+    return err != 0 ? CLI_RC_ERROR : print_status(u, &p, print_db_hashkv(&p, &h));
 }
 
 int utl_run_version(struct cli_ctx *ctx)
@@ -153,7 +153,7 @@ int utl_run_version(struct cli_ctx *ctx)
     buf_printf(&u->out, "%s version: %s\nAPI version: %s\n", ctx->app->name,
                u->is_etcd_name ? VERSION_ETCD : VERSION_CAIRN, VERSION_API);
     if (!u->is_etcd_name) {
-        cmd_commit_line(&u->out);
+        cli_commit_line(&u->out);
     }
     return 0;
 }
@@ -217,7 +217,7 @@ static const struct cli_cmd root_cmds[] = {
                "ETCD_BACKUP_TO. `cairnctl backup` has the same commands and more.",
      .persistent = utl_backup_flags,
      .subs = backup_cmds,
-     .is_own = true},
+     .is_cairn_only = true},
     {.use = "recover <data-dir> [filename]",
      .brief = "Bring back a cluster that lost its quorum, from a disk that is left",
      .detail =
@@ -229,7 +229,7 @@ static const struct cli_cmd root_cmds[] = {
                 "  @ recover /var/lib/cairn/default recovered.db",
      .flags = utl_recover_flags,
      .run = utl_run_recover,
-     .is_own = true},
+     .is_cairn_only = true},
     {.use = "defrag",
      .brief = "Give unused space of a stopped member's database file back",
      .flags = defrag_flags,

@@ -13,7 +13,7 @@ struct utl {
     struct cli_ctx *cli;
     struct env *env;
     struct buf out;
-    struct ctl_fail fail;
+    struct cli_failure fail;
     bool is_etcd_name;
     bool is_quiet; /* no "Error:" line */
 };

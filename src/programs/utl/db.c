@@ -34,7 +34,7 @@ static int on_lock_wait(void *arg, unsigned attempt)
 }
 
 /* bbolt's words where it has some. */
-static const char *open_text(int err)
+static const char *open_error_text(int err)
 {
     switch (err) {
     case ERR_TIMED_OUT:
@@ -62,16 +62,16 @@ int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t l
                                 .error_text = detail,
                                 .error_text_size = sizeof(detail)};
     if (env->disk->ops->stat(env->disk, path, &st) != 0) {
-        buf_printf(reason, "stat %s: %s", path, os_last_text_go());
+        buf_printf(reason, "stat %s: %s", path, os_last_error_text_go());
         return ERR_NOT_FOUND;
     }
     int err = bolt_db_open(&opts, out);
     if (err == 0) {
         return 0;
     }
-    const char *text = open_text(err);
+    const char *text = open_error_text(err);
     if (text == NULL) {
-        buf_printf(reason, "open %s: %s", path, os_last_text_go());
+        buf_printf(reason, "open %s: %s", path, os_last_error_text_go());
     } else {
         buf_append_cstr(reason, text);
     }
@@ -83,37 +83,37 @@ int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t l
 
 /* ---- sealing ---- */
 
-static int sum_append(struct env_file *f)
+static int checksum_append(struct env_file *f)
 {
-    enum { ROOM = 1 << 20 };
-    uint8_t *room = mem_alloc(ROOM);
+    enum { BUFFER_BYTES = 1 << 20 };
+    uint8_t *buffer = mem_alloc(BUFFER_BYTES);
     uint8_t sum[SHA256_BYTES];
     struct sha256 *sha = sha256_create();
     uint64_t at = 0;
     size_t n;
     int err;
-    while ((err = f->ops->read_at(f, room, ROOM, at, &n)) == 0 && n > 0) {
-        sha256_update(sha, room, n);
+    while ((err = f->ops->read_at(f, buffer, BUFFER_BYTES, at, &n)) == 0 && n > 0) {
+        sha256_update(sha, buffer, n);
         at += n;
     }
     sha256_finish(sha, sum);
-    mem_free(room);
+    mem_free(buffer);
     const struct slice tail = {sum, sizeof(sum)};
     err = err != 0 ? err : f->ops->write_at(f, &tail, 1, at);
     return err != 0 ? err : f->ops->sync(f);
 }
 
-int utl_db_seal(struct env *env, const char *path, struct buf *reason)
+int utl_db_append_checksum(struct env *env, const char *path, struct buf *reason)
 {
     struct env_disk *d = env->disk;
     struct env_file *f;
     int err = d->ops->open(d, path, ENV_OPEN_READ | ENV_OPEN_WRITE, 0, &f);
     if (err == 0) {
-        err = sum_append(f);
+        err = checksum_append(f);
         f->ops->close(f);
     }
     if (err != 0) {
-        buf_printf(reason, "cannot write %s: %s", path, os_last_text_go());
+        buf_printf(reason, "cannot write %s: %s", path, os_last_error_text_go());
         (void)d->ops->unlink(d, path);
     }
     return err;
@@ -216,7 +216,7 @@ int utl_status(struct env *env, const char *path, struct utl_status *out, struct
  * -------------------------------------------------------------------------------------- */
 
 /* The reference's own words are etcdserver's without its first one. */
-static const char *rev_text(int err)
+static const char *hash_error_text(int err)
 {
     switch (err) {
     case ERR_RPC_COMPACTED: return "mvcc: required revision has been compacted";
@@ -242,7 +242,7 @@ int utl_hashkv(struct env *env, const char *path, int64_t rev, uint64_t lock_tim
         bolt_tx_rollback(tx);
     }
     if (err != 0) {
-        buf_append_cstr(reason, rev_text(err));
+        buf_append_cstr(reason, hash_error_text(err));
     } else {
         *out = (struct print_db_hashkv){
             .hash = h.hash, .hash_revision = h.rev, .compact_revision = h.compact_rev};

@@ -8,19 +8,19 @@
  */
 #include <inttypes.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "utl/utl.h"
 #include "os/os.h"
 
 enum { PAIRS_PER_COMMIT = 10000 };
 
-static void log_sizes(const char *path, const struct bolt_numbers *n)
+static void log_sizes(const char *path, const struct bolt_stats *n)
 {
     struct buf size = BUF_INIT;
     struct buf in_use = BUF_INIT;
-    gotext_size(&size, n->size_bytes);
-    gotext_size(&in_use, n->in_use_bytes);
+    gocompat_size(&size, n->size_bytes);
+    gocompat_size(&in_use, n->in_use_bytes);
     log_info("defragmenting", LOG_STR("path", path),
              LOG_I64("current-db-size-bytes", n->size_bytes),
              LOG_STR("current-db-size", buf_cstr(&size)),
@@ -30,13 +30,13 @@ static void log_sizes(const char *path, const struct bolt_numbers *n)
     buf_deinit(&in_use);
 }
 
-static void log_finished(const char *path, const struct bolt_numbers *before,
-                         const struct bolt_numbers *after, uint64_t took_ns)
+static void log_finished(const char *path, const struct bolt_stats *before,
+                         const struct bolt_stats *after, uint64_t took_ns)
 {
     struct buf size = BUF_INIT;
     struct buf in_use = BUF_INIT;
-    gotext_size(&size, after->size_bytes);
-    gotext_size(&in_use, after->in_use_bytes);
+    gocompat_size(&size, after->size_bytes);
+    gocompat_size(&in_use, after->in_use_bytes);
     log_info("finished defragmenting directory", LOG_STR("path", path),
              LOG_I64("current-db-size-bytes-diff",
                      (int64_t)after->size_bytes - (int64_t)before->size_bytes),
@@ -50,8 +50,7 @@ static void log_finished(const char *path, const struct bolt_numbers *before,
     buf_deinit(&in_use);
 }
 
-static int copy_into(struct env *env, struct bolt_db *db, const char *tmp,
-                     struct bolt_numbers *after)
+static int copy_into(struct env *env, struct bolt_db *db, const char *tmp, struct bolt_stats *after)
 {
     struct bolt_db *to;
     struct bolt_tx *tx;
@@ -66,7 +65,7 @@ static int copy_into(struct env *env, struct bolt_db *db, const char *tmp,
         err = bolt_compact_to(tx, to, PAIRS_PER_COMMIT);
         bolt_tx_rollback(tx);
     }
-    bolt_db_numbers(to, after);
+    bolt_db_stats(to, after);
     bolt_db_close(to);
     return err;
 }
@@ -83,7 +82,7 @@ static char *tmp_name(struct env *env, const char *path)
 }
 
 /* tmp becomes path, durably. */
-static int put_in_place(struct env_disk *disk, const char *tmp, const char *path)
+static int rename_durably(struct env_disk *disk, const char *tmp, const char *path)
 {
     int err = disk->ops->rename(disk, tmp, path);
     if (err == 0) {
@@ -96,14 +95,14 @@ static int put_in_place(struct env_disk *disk, const char *tmp, const char *path
 
 static int defrag_db(struct env *env, struct bolt_db *db, const char *path, struct buf *reason)
 {
-    struct bolt_numbers before;
-    struct bolt_numbers after;
+    struct bolt_stats before;
+    struct bolt_stats after;
     char *tmp = tmp_name(env, path);
     uint64_t start = env->clock->ops->mono_ns(env->clock);
-    bolt_db_numbers(db, &before);
+    bolt_db_stats(db, &before);
     log_sizes(path, &before);
     int err = copy_into(env, db, tmp, &after);
-    err = err != 0 ? err : put_in_place(env->disk, tmp, path);
+    err = err != 0 ? err : rename_durably(env->disk, tmp, path);
     if (err != 0) {
         char text[BOLT_ERROR_TEXT_BYTES];
         bolt_db_error(db, text, sizeof(text));

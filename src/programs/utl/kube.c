@@ -14,14 +14,14 @@ enum { UNKNOWN_RAW = 2, OBJECT_METADATA = 1, METADATA_DELETION = 9 };
 static bool message_field(struct slice in, uint32_t field, struct slice *out)
 {
     struct wire_scan s;
-    bool is_there = false;
+    bool is_found = false;
     for (wire_scan_init(&s, in); wire_scan_next(&s);) {
         if (s.field == field && s.type == WIRE_LEN) {
             *out = s.bytes;
-            is_there = true;
+            is_found = true;
         }
     }
-    return is_there && s.err == 0;
+    return is_found && s.err == 0;
 }
 
 static enum kube_state protobuf_state(struct slice in)
@@ -31,18 +31,18 @@ static enum kube_state protobuf_state(struct slice in)
         !message_field(object, OBJECT_METADATA, &metadata)) {
         return KUBE_OTHER;
     }
-    return message_field(metadata, METADATA_DELETION, &time) ? KUBE_ENDING : KUBE_WHOLE;
+    return message_field(metadata, METADATA_DELETION, &time) ? KUBE_TERMINATING : KUBE_LIVE;
 }
 
 static enum kube_state metadata_state(struct json_reader *j, struct buf *key)
 {
-    enum kube_state state = KUBE_WHOLE;
+    enum kube_state state = KUBE_LIVE;
     if (json_peek(j) != JSON_OBJECT || !json_object_begin(j)) {
         return KUBE_OTHER;
     }
     while (json_object_next(j, key)) {
         if (json_key_is(key, "deletionTimestamp") && json_peek(j) == JSON_STRING) {
-            state = KUBE_ENDING;
+            state = KUBE_TERMINATING;
         }
         (void)json_skip(j);
     }
@@ -72,7 +72,7 @@ enum kube_state kube_state_of(struct slice value)
 {
     struct slice magic = SLICE_LIT("k8s\0");
     if (slice_has_prefix(value, SLICE_LIT("k8s:enc:"))) {
-        return KUBE_SEALED;
+        return KUBE_ENCRYPTED;
     }
     if (slice_has_prefix(value, magic)) {
         return protobuf_state(slice_skip(value, magic.len));

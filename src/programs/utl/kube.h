@@ -19,10 +19,10 @@
 #include "base/slice.h"
 
 enum kube_state {
-    KUBE_OTHER,  /* no object of Kubernetes */
-    KUBE_WHOLE,  /* an object */
-    KUBE_ENDING, /* an object that is being deleted */
-    KUBE_SEALED, /* only its apiservers can read it */
+    KUBE_OTHER,       /* no object of Kubernetes */
+    KUBE_LIVE,        /* an object */
+    KUBE_TERMINATING, /* an object that is being deleted */
+    KUBE_ENCRYPTED,   /* only its apiservers can read it */
 };
 
 enum kube_state kube_state_of(struct slice value);

@@ -3,13 +3,13 @@
  * utl/migrate: changes the storage version of a stopped member, for a way back to an older etcd
  * without a running cluster.
  *
- * Design      The rule is the servers' own (schema/level): one minor version after the other, and
+ * Design      The rule is the servers' own (schema/compat_version): one minor version after the other, and
  *             down only when the log holds nothing newer.  One transaction has all steps.
  * See         storage-formats 2.6; cli.md 3.4
  */
 #include <stdio.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "utl/utl.h"
 #include "schema/schema.h"
@@ -21,7 +21,7 @@ int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason
     size_t at = dot == NULL ? 0 : (size_t)(dot - text.data);
     if (dot == NULL || memchr(dot + 1, '.', text.len - at - 1) != NULL) {
         buf_append_cstr(reason, "wrong target version format, expected \"X.Y\", got ");
-        gotext_quote(reason, text);
+        gocompat_quote(reason, text);
         return ERR_MALFORMED;
     }
     for (size_t i = 0; i < text.len; i++) {
@@ -34,15 +34,15 @@ int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason
     const struct slice parts[] = {slice_make(text.data, at), slice_skip(text, at + 1)};
     int64_t numbers[2];
     for (size_t i = 0; i < 2; i++) {
-        int err = gotext_parse_int(parts[i], 10, 32, &numbers[i]);
+        int err = gocompat_parse_int(parts[i], 10, 32, &numbers[i]);
         if (err != 0) {
             buf_append_cstr(reason, "failed to parse target version: ");
-            gotext_num_error(reason, "ParseInt", parts[i], err);
+            gocompat_num_error(reason, "ParseInt", parts[i], err);
             return err;
         }
     }
     *out = (struct semver){(uint32_t)numbers[0], (uint32_t)numbers[1], 0};
-    if (semver_compare(*out, (struct semver){3, LEVEL_3_5, 0}) < 0) {
+    if (semver_compare(*out, (struct semver){3, COMPAT_3_5, 0}) < 0) {
         buf_printf(reason, "target version \"%u.%u\" not supported. Minimal \"3.5\"", out->major,
                    out->minor);
         return ERR_VERSION;
@@ -53,13 +53,13 @@ int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason
 /* ---- the log ---- */
 
 /* The lowest etcd that can read the entries behind the newest snapshot; none = any. */
-static struct semver entries_min(const struct wal_contents *c)
+static struct semver entries_min_version(const struct wal_contents *c)
 {
     struct semver min = {0, 0, 0};
     for (size_t i = 0; i < c->count; i++) {
         const struct raft_entry *e = &c->entries[i];
-        struct semver v =
-            e->type == RAFT_ENTRY_NORMAL ? level_entry_min(e->data) : (struct semver){0, 0, 0};
+        struct semver v = e->type == RAFT_ENTRY_NORMAL ? compat_entry_min_version(e->data)
+                                                       : (struct semver){0, 0, 0};
         min = semver_compare(min, v) < 0 ? v : min;
     }
     return min;
@@ -80,17 +80,17 @@ static int read_entries(const struct wal_options *o, struct raft_entry_id at,
     if (err != 0) {
         buf_printf(reason, "failed to read wal: %s", wal_error(w));
     } else {
-        *out_min = entries_min(&contents);
+        *out_min = entries_min_version(&contents);
     }
     wal_contents_deinit(&contents);
     (void)wal_close(w); /* only read */
     return err;
 }
 
-static int read_log(struct env *env, const char *data_dir, struct semver *out_min,
-                    struct buf *reason)
+static int wal_min_version(struct env *env, const char *data_dir, struct semver *out_min,
+                           struct buf *reason)
 {
-    struct wal_detail detail = {""};
+    struct wal_error_text detail = {""};
     char *dir = env_path_join(data_dir, "member/wal");
     const struct wal_options o = {.disk = env->disk, .dir = dir, .detail = &detail};
     struct raft_snapshot_meta snap;
@@ -113,8 +113,8 @@ static void format_minor(struct semver v, char out[SEMVER_TEXT_MAX])
     (void)snprintf(out, SEMVER_TEXT_MAX, "%u.%u", v.major, v.minor);
 }
 
-static void refused(int err, struct semver from, struct semver to, struct semver wal_min,
-                    struct buf *reason)
+static void step_error_describe(int err, struct semver from, struct semver to,
+                                struct semver wal_min, struct buf *reason)
 {
     char a[SEMVER_TEXT_MAX], b[SEMVER_TEXT_MAX];
     if (err == ERR_AGAIN) {
@@ -130,27 +130,29 @@ static void refused(int err, struct semver from, struct semver to, struct semver
     } else {
         /* The first on the way that is not known. */
         bool is_up = semver_compare(from, to) < 0;
-        from.minor = !is_up ? from.minor : from.minor > LEVEL_NEW ? from.minor + 1 : LEVEL_NEW + 1;
+        from.minor = !is_up                       ? from.minor
+                     : from.minor > COMPAT_LATEST ? from.minor + 1
+                                                  : COMPAT_LATEST + 1;
         semver_format((struct semver){from.major, from.minor, 0}, a);
         buf_printf(reason, "cannot create migration plan: version \"%s\" is not supported", a);
     }
 }
 
-static int go_all_steps(struct bolt_tx *tx, struct semver from, struct semver to,
-                        struct semver wal_min, struct buf *reason)
+static int steps_apply(struct bolt_tx *tx, struct semver from, struct semver to,
+                       struct semver wal_min, struct buf *reason)
 {
     char text[SEMVER_TEXT_MAX];
     for (;;) {
-        struct level_storage_step step;
-        int err = level_storage_next(from, to, wal_min, &step);
+        struct compat_storage_step step;
+        int err = compat_storage_next(from, to, wal_min, &step);
         if (err != 0) {
-            refused(err, from, to, wal_min, reason);
+            step_error_describe(err, from, to, wal_min, reason);
             return err;
         }
-        if (step.action == LEVEL_STORAGE_KEEP) {
+        if (step.action == COMPAT_STORAGE_KEEP) {
             return 0;
         }
-        bool has_key = step.action == LEVEL_STORAGE_SET;
+        bool has_key = step.action == COMPAT_STORAGE_SET;
         err = schema_tx_put_storage_version(tx, has_key ? step.version : (struct semver){0, 0, 0});
         if (err != 0) {
             buf_append_cstr(reason, err_text(err));
@@ -163,12 +165,12 @@ static int go_all_steps(struct bolt_tx *tx, struct semver from, struct semver to
 }
 
 /* Whatever the file and the log say. */
-static int force(struct bolt_tx *tx, struct semver to, struct buf *reason)
+static int version_force(struct bolt_tx *tx, struct semver to, struct buf *reason)
 {
     char text[SEMVER_TEXT_MAX];
     log_info("normal migrate failed, trying with force", LOG_STR("error", buf_cstr(reason)));
     buf_clear(reason);
-    bool has_key = to.major > 3 || to.minor >= LEVEL_3_6;
+    bool has_key = to.major > 3 || to.minor >= COMPAT_3_6;
     int err = schema_tx_put_storage_version(tx, has_key ? to : (struct semver){0, 0, 0});
     if (err != 0) {
         buf_append_cstr(reason, err_text(err));
@@ -189,7 +191,7 @@ static int migrate(const struct utl_migrate_conf *conf, struct bolt_tx *tx, stru
     int err = schema_boot_load(tx, &boot);
     struct semver from = boot.storage_version;
     if (err != 0) {
-        buf_printf(reason, "cannot read the bucket %s: %s", boot.what, err_text(err));
+        buf_printf(reason, "cannot read the bucket %s: %s", boot.failed_bucket, err_text(err));
     }
     schema_boot_deinit(&boot);
     if (err != 0) {
@@ -204,12 +206,12 @@ static int migrate(const struct utl_migrate_conf *conf, struct bolt_tx *tx, stru
         log_info("storage version up-to-date", LOG_STR("storage-version", text));
         return 0;
     }
-    err = read_log(conf->env, conf->data_dir, &wal_min, reason);
+    err = wal_min_version(conf->env, conf->data_dir, &wal_min, reason);
     if (err != 0) {
         return err;
     }
-    err = go_all_steps(tx, from, conf->target, wal_min, reason);
-    return err != 0 && conf->is_forced ? force(tx, conf->target, reason) : err;
+    err = steps_apply(tx, from, conf->target, wal_min, reason);
+    return err != 0 && conf->is_forced ? version_force(tx, conf->target, reason) : err;
 }
 
 int utl_migrate(const struct utl_migrate_conf *conf, struct buf *reason)

@@ -13,7 +13,7 @@
  *             The copy is decrypted, so it is served on a Unix socket in a private directory.  With
  *             --listen, every local user can connect, but web pages of other origins cannot read it.
  *
- * Ownership   The copy is in a folder of its own (utl/scratch).  A signal ends the serving, or
+ * Ownership   The copy is in a folder of its own (utl/tmpdir).  A signal ends the serving, or
  *             before that removes the copy and ends the program.
  * See         test/e2e/backup_mount_test.py
  */
@@ -28,7 +28,7 @@
 #include "base/url.h"
 #include "utl/backup_cmd.h"
 #include "cli/failure.h"
-#include "utl/scratch.h"
+#include "utl/tmpdir.h"
 #include "utl/cmds.h"
 #include "os/os.h"
 #include "restore/restore.h"
@@ -53,16 +53,16 @@ const struct cli_flag utl_backup_mount_flags[] = {
 };
 
 struct mount {
-    struct backup_cmd b;
-    struct scratch copy;
-    struct assembly_config config;
-    struct assembly *member;
+    struct backup_cmd cmd;
+    struct tmpdir copy;
+    struct node_config config;
+    struct node *member;
     char *url;
-    struct strs origins; /* CORS: its own only */
-    struct strs hosts;   /* accepted in the Host header */
+    struct strv origins; /* CORS: its own only */
+    struct strv hosts;   /* accepted in the Host header */
     char *data_dir;
     struct backup_point point;
-    char text[DRIVER_TEXT_BYTES]; /* why it has failed */
+    char error_text[DRIVER_TEXT_BYTES]; /* why it has failed */
 };
 
 static bool has_console(const struct mount *m)
@@ -70,16 +70,16 @@ static bool has_console(const struct mount *m)
     return url_is_local(m->url) && !url_is_unix(m->url);
 }
 
-static void tell(struct mount *m)
+static void print_instructions(struct mount *m)
 {
-    char time[BACKUP_SAID_BYTES];
+    char time[BACKUP_RFC3339_BYTES];
     struct buf out = BUF_INIT;
-    backup_time_say(m->point.time_s, time);
+    backup_time_rfc3339(m->point.time_s, time);
     buf_printf(&out,
                "serving revision %" PRId64 " of %s at %s\n"
                "in another terminal: ETCDCTL_ENDPOINTS=%s cairnctl get --prefix KEY\n"
                "`get --rev` works from revision %" PRId64 " on; nothing can be changed\n",
-               m->point.revision, time, m->url, m->url, m->point.image);
+               m->point.revision, time, m->url, m->url, m->point.base);
     if (has_console(m)) {
         buf_printf(&out, "for a browser: %s/console\n", m->url);
     } else if (url_is_unix(m->url)) {
@@ -94,29 +94,29 @@ static void tell(struct mount *m)
 
 static void on_serving(void *arg)
 {
-    tell(arg);
+    print_instructions(arg);
 }
 
 static void on_fatal(void *arg, int err, const char *text)
 {
     struct mount *m = arg;
     (void)err;
-    (void)snprintf(m->text, sizeof(m->text), "%s", text);
+    (void)snprintf(m->error_text, sizeof(m->error_text), "%s", text);
 }
 
 static void on_ended(void *arg)
 {
     struct mount *m = arg;
-    os_loop_stop(m->b.env);
+    os_loop_stop(m->cmd.env);
 }
 
-static const struct assembly_events events = {
+static const struct node_events events = {
     .on_serving = on_serving, .on_fatal = on_fatal, .on_ended = on_ended};
 
 static void configure(struct mount *m)
 {
-    m->config = (struct assembly_config){
-        .env = m->b.env,
+    m->config = (struct node_config){
+        .env = m->cmd.env,
         .driver = {.name = NAME,
                    .data_dir = m->data_dir,
                    .wal_dir = "",
@@ -138,7 +138,7 @@ static void configure(struct mount *m)
         .cors = &m->origins,
         .host_whitelist = url_is_unix(m->url) ? NULL : &m->hosts,
         .has_json_gateway = true,
-        .console = has_console(m) ? WEB_CONSOLE_READ : WEB_CONSOLE_OFF,
+        .console = has_console(m) ? HTTPAPI_CONSOLE_READ : HTTPAPI_CONSOLE_OFF,
         .events = &events,
         .arg = m,
     };
@@ -148,41 +148,41 @@ static void on_signal(void *arg, int signo)
 {
     struct mount *m = arg;
     (void)signo;
-    assembly_stop(m->member);
+    node_stop(m->member);
 }
 
 static int signals_watch(struct mount *m)
 {
-    int err = os_signal_watch(m->b.env, SIGINT, on_signal, m);
-    return err != 0 ? err : os_signal_watch(m->b.env, SIGTERM, on_signal, m);
+    int err = os_signal_watch(m->cmd.env, SIGINT, on_signal, m);
+    return err != 0 ? err : os_signal_watch(m->cmd.env, SIGTERM, on_signal, m);
 }
 
 static int serve(struct mount *m)
 {
-    int err = assembly_open(&m->config, &m->member, m->text);
+    int err = node_open(&m->config, &m->member, m->error_text);
     if (err != 0) {
         return err;
     }
-    err = assembly_listen(m->member, m->text);
+    err = node_listen(m->member, m->error_text);
     err = err != 0 ? err : signals_watch(m);
     if (err == 0) {
-        assembly_start(m->member);
-        os_loop_run(m->b.env);
-        err = assembly_has_failed(m->member) ? ERR_CLOSED : 0;
+        node_start(m->member);
+        os_loop_run(m->cmd.env);
+        err = node_has_failed(m->member) ? ERR_CLOSED : 0;
     }
-    assembly_destroy(m->member);
+    node_close(m->member);
     return err;
 }
 
 /* ---- what it serves ---- */
 
-static int directory_make(struct mount *m)
+static int directory_create(struct mount *m)
 {
-    char *file = scratch_path(&m->copy, "point.db");
-    int err = backup_cmd_point(&m->b, file, &m->point);
+    char *file = tmpdir_path(&m->copy, "point.db");
+    int err = backup_cmd_fetch_point(&m->cmd, file, &m->point);
     const struct restore_conf conf = {
-        .disk = m->b.env->disk,
-        .disk_error = os_last_text_go,
+        .disk = m->cmd.env->disk,
+        .disk_error = os_last_error_text_go,
         .file = file,
         .name = NAME,
         .initial_cluster = NAME "=" PEER_URL,
@@ -194,8 +194,8 @@ static int directory_make(struct mount *m)
     };
     if (err == 0) {
         log_level_set(LOG_WARN); /* a member has much to say, and nobody administers this one */
-        err = restore_snapshot(&conf, m->b.why);
-        (void)m->b.env->disk->ops->unlink(m->b.env->disk, file);
+        err = restore_snapshot(&conf, m->cmd.why);
+        (void)m->cmd.env->disk->ops->unlink(m->cmd.env->disk, file);
     }
     mem_free(file);
     return err;
@@ -204,7 +204,7 @@ static int directory_make(struct mount *m)
 /* Absolute if that fits into a socket address and a URL, so that it works from any directory. */
 static int socket_choose(struct mount *m)
 {
-    char *path = scratch_path(&m->copy, "socket");
+    char *path = tmpdir_path(&m->copy, "socket");
     char *cwd = path[0] == '/' ? NULL : os_getcwd();
     char *absolute = cwd == NULL ? mem_strdup(path) : env_path_join(cwd, path);
     const char *const candidates[] = {absolute, path};
@@ -214,12 +214,12 @@ static int socket_choose(struct mount *m)
             strpbrk(candidates[i], " ,%?#") == NULL) {
             buf_printf(&url, "unix://%s", candidates[i]);
             m->url = mem_strdup(buf_cstr(&url));
-            strs_add(&m->origins, buf_slice(&url));
+            strv_add(&m->origins, buf_slice(&url));
         }
     }
     if (m->url == NULL) {
-        buf_printf(m->b.why, "%s cannot be the address of a socket: give a shorter, simpler --dir",
-                   path);
+        buf_printf(m->cmd.why,
+                   "%s cannot be the address of a socket: give a shorter, simpler --dir", path);
     }
     buf_deinit(&url);
     mem_free(absolute);
@@ -233,34 +233,34 @@ static void hosts_allow(struct mount *m)
 {
     struct slice host = url_address(m->url);
     host.len = (size_t)((const uint8_t *)memrchr(host.data, ':', host.len) - host.data);
-    strs_add(&m->hosts, host);
-    strs_add(&m->hosts, SLICE_LIT("localhost"));
-    strs_add(&m->hosts, SLICE_LIT("127.0.0.1"));
-    strs_add(&m->hosts, SLICE_LIT("::1"));
-    strs_add(&m->origins, slice_cstr(m->url));
+    strv_add(&m->hosts, host);
+    strv_add(&m->hosts, SLICE_LIT("localhost"));
+    strv_add(&m->hosts, SLICE_LIT("127.0.0.1"));
+    strv_add(&m->hosts, SLICE_LIT("::1"));
+    strv_add(&m->origins, slice_cstr(m->url));
 }
 
 static int address_check(struct mount *m)
 {
     struct buf url = BUF_INIT;
-    struct buf uniform = BUF_INIT;
+    struct buf normalized = BUF_INIT;
     buf_append_cstr(&url, "http://");
-    buf_append_slice(&url, cli_text(m->b.ctx, "listen"));
-    int err = url_check(buf_slice(&url), &uniform, m->b.why);
-    m->url = mem_strdup(buf_cstr(&uniform));
+    buf_append_slice(&url, cli_text(m->cmd.ctx, "listen"));
+    int err = url_check(buf_slice(&url), &normalized, m->cmd.why);
+    m->url = mem_strdup(buf_cstr(&normalized));
     buf_deinit(&url);
-    buf_deinit(&uniform);
+    buf_deinit(&normalized);
     if (err != 0) {
-        buf_append_cstr(m->b.why, ": --listen wants an address and a port, as 127.0.0.1:12379");
+        buf_append_cstr(m->cmd.why, ": --listen wants an address and a port, as 127.0.0.1:12379");
         return err;
     }
     hosts_allow(m);
     configure(m);
-    err = assembly_probe(&m->config, m->text);
+    err = node_probe_ports(&m->config, m->error_text);
     if (err != 0) {
-        buf_printf(m->b.why, "cannot listen at %s: %s", m->url, os_last_text_go());
+        buf_printf(m->cmd.why, "cannot listen at %s: %s", m->url, os_last_error_text_go());
     }
-    os_loop_run_for(m->b.env, 1); /* the probing socket closes in the loop */
+    os_loop_run_for(m->cmd.env, 1); /* the probing socket closes in the loop */
     if (err == 0) {
         log_warn("every user who can connect to this address can read the decrypted backup",
                  LOG_STR("address", m->url));
@@ -272,19 +272,19 @@ static int address_check(struct mount *m)
 
 static int run(struct mount *m)
 {
-    struct cli_ctx *ctx = m->b.ctx;
+    struct cli_ctx *ctx = m->cmd.ctx;
     const char *dir = cli_cstr(ctx, cli_text(ctx, "dir"));
     bool is_tcp = cli_text(ctx, "listen").len > 0;
     int err = is_tcp ? address_check(m) : 0;
-    err = err != 0 ? err : backup_cmd_open(&m->b, 0);
-    err = err != 0 ? err : scratch_open(&m->copy, m->b.env, dir, m->b.why);
+    err = err != 0 ? err : backup_cmd_open(&m->cmd, 0);
+    err = err != 0 ? err : tmpdir_open(&m->copy, m->cmd.env, dir, m->cmd.why);
     err = err != 0 || is_tcp ? err : socket_choose(m);
     if (err == 0) {
-        m->data_dir = scratch_path(&m->copy, "data");
-        m->b.fetch.has_history = true;
-        m->b.fetch.still = (struct backup_still){true, cli_bool(ctx, "without-auth")};
+        m->data_dir = tmpdir_path(&m->copy, "data");
+        m->cmd.fetch.has_history = true;
+        m->cmd.fetch.overrides = (struct backup_overrides){true, cli_bool(ctx, "without-auth")};
         configure(m);
-        err = directory_make(m);
+        err = directory_create(m);
     }
     return err != 0 ? err : serve(m);
 }
@@ -292,20 +292,20 @@ static int run(struct mount *m)
 int utl_run_backup_mount(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
-    struct mount m = {.b = {.ctx = ctx, .out = &u->out, .why = &u->fail.text}};
-    if (os_env_create(NULL, &m.b.env) != 0) { /* with the threads that a member has */
-        return ctl_fail(&u->fail, CTL_RC_ERROR, "cannot start the event loop");
+    struct mount m = {.cmd = {.ctx = ctx, .out = &u->out, .why = &u->fail.text}};
+    if (os_env_create(NULL, &m.cmd.env) != 0) { /* with the threads that a member has */
+        return cli_fail(&u->fail, CLI_RC_ERROR, "cannot start the event loop");
     }
     int err = run(&m);
     if (err != 0 && u->fail.text.len == 0) {
-        buf_append_cstr(&u->fail.text, m.text[0] != '\0' ? m.text : err_text(err));
+        buf_append_cstr(&u->fail.text, m.error_text[0] != '\0' ? m.error_text : err_text(err));
     }
-    int rc = backup_cmd_close(&m.b, err);
-    scratch_close(&m.copy);
-    os_env_destroy(m.b.env);
+    int rc = backup_cmd_close(&m.cmd, err);
+    tmpdir_close(&m.copy);
+    os_env_destroy(m.cmd.env);
     mem_free(m.data_dir);
     mem_free(m.url);
-    strs_deinit(&m.origins);
-    strs_deinit(&m.hosts);
+    strv_deinit(&m.origins);
+    strv_deinit(&m.hosts);
     return rc;
 }

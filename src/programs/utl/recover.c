@@ -5,7 +5,7 @@
  * Problem     On that day somebody has two or three disks, no cluster, and one chance.
  * Design      With a directory alone it only tells what is there, and which of the survivors to
  *             take.  With a file name it copies the directory, brings everything of its log into
- *             the copy's database (driver/salvage), and makes a snapshot of that, which any etcdutl
+ *             the copy's database (driver/wal_replay), and makes a snapshot of that, which any etcdutl
  *             takes.  The new cluster has other ids: what is left of the old one cannot come back.
  */
 #include <inttypes.h>
@@ -15,20 +15,20 @@
 #include "cli/failure.h"
 #include "utl/utl.h"
 #include "utl/cmds.h"
-#include "driver/salvage.h"
-#include "membership/initial.h"
+#include "driver/wal_replay.h"
+#include "membership/initial_cluster.h"
 #include "os/os.h"
-#include "restore/successor.h"
+#include "restore/new_cluster.h"
 
 enum {
-    BUMP = 1000000000, /* above all that a client can have seen, as operations.md has it */
+    REVISION_BUMP = 1000000000, /* above all that a client can have seen, as operations.md has it */
     PROGRESS_MS = 2000,
     TIME_BYTES = 40,
     SECONDS_END = 19, /* 2026-01-02T03:04:05.678901Z */
     ZONE_AT = 26,
 };
 
-#define MARK_NAME "recovering" /* in the directory of the copy */
+#define LOCK_NAME "recovering" /* in the directory of the copy */
 
 const struct cli_flag utl_recover_flags[] = {
     {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},
@@ -38,18 +38,18 @@ const struct cli_flag utl_recover_flags[] = {
 struct recover {
     struct utl *u;
     struct buf *why;
-    struct survivor_place place;
-    struct survivor found;
+    struct offline_member_dirs paths;
+    struct offline_member member;
     const char *file; /* to write; NULL: only look */
-    struct salvage got;
-    uint64_t told_ms;
+    struct wal_replay_result replayed;
+    uint64_t progress_log_ms;
     bool is_json;
 };
 
 /* ---- text ---- */
 
 /* For a shell. */
-static void put_word(struct buf *out, const char *word)
+static void put_shell_word(struct buf *out, const char *word)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
                                 "-_./:=,+@%[]";
@@ -71,7 +71,7 @@ static void put_word(struct buf *out, const char *word)
 static void put_flag(struct buf *out, const char *flag, const char *value)
 {
     buf_printf(out, " %s ", flag);
-    put_word(out, value);
+    put_shell_word(out, value);
 }
 
 static void put_string(struct buf *out, const char *key, const char *value)
@@ -82,14 +82,14 @@ static void put_string(struct buf *out, const char *key, const char *value)
 
 static const char *name_of(const struct recover *r)
 {
-    const char *name = survivor_name(&r->found);
+    const char *name = offline_member_name(&r->member);
     return name[0] != '\0' ? name : "this member";
 }
 
-static void put_time(struct buf *out, int64_t wrote_ms)
+static void put_time(struct buf *out, int64_t time_ms)
 {
     char text[TIME_BYTES];
-    size_t n = os_time_format(wrote_ms * 1000000, text, sizeof(text));
+    size_t n = os_time_format(time_ms * 1000000, text, sizeof(text));
     ensure(n > ZONE_AT);
     buf_printf(out, "%.*s%s", SECONDS_END, text, text + ZONE_AT);
 }
@@ -97,28 +97,28 @@ static void put_time(struct buf *out, int64_t wrote_ms)
 /* By name: ids have an order of their own. */
 static void put_members(struct buf *out, const struct membership *ms)
 {
-    struct strs names = {0};
+    struct strv names = {0};
     for (size_t i = 0; i < ms->count; i++) {
         const struct member *m = &ms->members[i];
         struct buf text = BUF_INIT;
         buf_printf(&text, "%s%s", member_is_started(m) ? m->name : "(not started)",
                    m->is_learner ? " (learner)" : "");
-        strs_add(&names, buf_slice(&text));
+        strv_add(&names, buf_slice(&text));
         buf_deinit(&text);
     }
-    strs_sort(&names);
-    strs_join(out, &names, ", ");
-    strs_deinit(&names);
+    strv_sort(&names);
+    strv_join(out, &names, ", ");
+    strv_deinit(&names);
 }
 
 /* ---- looking ---- */
 
 static void show_json(struct recover *r)
 {
-    const struct survivor *s = &r->found;
+    const struct offline_member *s = &r->member;
     struct buf *out = &r->u->out;
     buf_append_byte(out, '{');
-    put_string(out, "name", survivor_name(s));
+    put_string(out, "name", offline_member_name(s));
     buf_printf(out, ",\"member_id\":%" PRIu64 ",\"cluster_id\":%" PRIu64 ",\"members\":[",
                s->ids.node_id, s->ids.cluster_id);
     for (size_t i = 0; i < s->members.count; i++) {
@@ -129,9 +129,9 @@ static void show_json(struct recover *r)
                "],\"term\":%" PRIu64 ",\"index\":%" PRIu64 ",\"committed\":%" PRIu64
                ",\"revision\":%" PRId64 ",\"revision_index\":%" PRIu64,
                s->last.term, s->last.index, s->committed, s->revision, s->index);
-    if (s->wrote_ms > 0) {
+    if (s->last_write_ms > 0) {
         struct buf time = BUF_INIT;
-        put_time(&time, s->wrote_ms);
+        put_time(&time, s->last_write_ms);
         buf_append_byte(out, ',');
         put_string(out, "last_write", buf_cstr(&time));
         buf_deinit(&time);
@@ -139,9 +139,9 @@ static void show_json(struct recover *r)
     buf_append_cstr(out, "}\n");
 }
 
-static void show_facts(struct recover *r)
+static void show_summary(struct recover *r)
 {
-    const struct survivor *s = &r->found;
+    const struct offline_member *s = &r->member;
     struct buf *out = &r->u->out;
     buf_printf(out, "member       %s (%" PRIx64 ") of the cluster %" PRIx64 ": ", name_of(r),
                s->ids.node_id, s->ids.cluster_id);
@@ -152,18 +152,18 @@ static void show_facts(struct recover *r)
                "revision     %" PRId64 " in the database, which has the log up to index %" PRIu64
                "\n",
                s->last.term, s->last.index, s->committed, s->revision, s->index);
-    if (s->wrote_ms > 0) {
+    if (s->last_write_ms > 0) {
         buf_append_cstr(out, "last write   ");
-        put_time(out, s->wrote_ms);
+        put_time(out, s->last_write_ms);
         buf_append_byte(out, '\n');
     }
 }
 
 /* What to do with it. */
-static void show_way(struct recover *r)
+static void show_next_steps(struct recover *r)
 {
     struct buf *out = &r->u->out;
-    size_t voters = membership_voter_count(&r->found.members);
+    size_t voters = membership_voter_count(&r->member.members);
     buf_append_cstr(out, "\nNothing was changed. ");
     if (voters == 1) {
         buf_append_cstr(out, "It is the only one that votes: it needs nobody else, just start it.\n"
@@ -181,11 +181,11 @@ static void show_way(struct recover *r)
                         "index; there:\n\n");
     }
     buf_printf(out, "  %s recover", r->u->cli->app->name);
-    if (r->place.wal_dir[0] != '\0') {
-        put_flag(out, "--wal-dir", r->place.wal_dir);
+    if (r->paths.wal_dir[0] != '\0') {
+        put_flag(out, "--wal-dir", r->paths.wal_dir);
     }
     buf_append_byte(out, ' ');
-    put_word(out, r->place.data_dir);
+    put_shell_word(out, r->paths.data_dir);
     buf_append_cstr(out, " recovered.db\n");
 }
 
@@ -194,28 +194,28 @@ static void show_way(struct recover *r)
 /* On one machine; all come to the same new cluster. */
 static int put_command(struct recover *r, struct slice members, const char *name, struct buf *out)
 {
-    struct restore_successor next;
+    struct restore_new_cluster next;
     struct buf point = BUF_INIT;
-    const struct survivor *s = &r->found;
+    const struct offline_member *s = &r->member;
     buf_printf(&point, "recovered %" PRIx64 " %" PRIu64 " %" PRIu64, s->ids.cluster_id,
                s->last.term, s->last.index);
-    int err = restore_successor_make(members, buf_cstr(&point), name, &next, r->why);
+    int err = restore_new_cluster_init(members, buf_cstr(&point), name, &next, r->why);
     buf_deinit(&point);
     if (err != 0) {
         return err;
     }
     buf_printf(out, "%s snapshot restore ", r->u->cli->app->name);
-    put_word(out, r->file);
+    put_shell_word(out, r->file);
     put_flag(out, "--name", name);
-    put_flag(out, "--data-dir", r->place.data_dir);
-    if (r->place.wal_dir[0] != '\0') {
-        put_flag(out, "--wal-dir", r->place.wal_dir);
+    put_flag(out, "--data-dir", r->paths.data_dir);
+    if (r->paths.wal_dir[0] != '\0') {
+        put_flag(out, "--wal-dir", r->paths.wal_dir);
     }
     put_flag(out, "--initial-cluster", buf_cstr(&next.members));
     put_flag(out, "--initial-cluster-token", buf_cstr(&next.token));
     put_flag(out, "--initial-advertise-peer-urls", buf_cstr(&next.urls));
-    buf_printf(out, " --bump-revision %d --mark-compacted", BUMP);
-    restore_successor_deinit(&next);
+    buf_printf(out, " --bump-revision %d --mark-compacted", REVISION_BUMP);
+    restore_new_cluster_deinit(&next);
     return 0;
 }
 
@@ -225,7 +225,7 @@ static int put_commands(struct recover *r, struct buf *out)
     struct initial_cluster ic = {0};
     struct buf members = BUF_INIT;
     int err = restore_members_read(r->u->env->disk, r->file, &members, r->why);
-    err = err != 0 ? err : restore_members_settle(&members, "", "", r->why); /* by name */
+    err = err != 0 ? err : restore_members_resolve(&members, "", "", r->why); /* by name */
     err = err != 0 ? err : initial_cluster_parse(buf_cstr(&members), &ic, r->why);
     for (size_t i = 0; err == 0 && i < ic.count; i++) {
         struct buf command = BUF_INIT;
@@ -250,7 +250,7 @@ static int put_commands(struct recover *r, struct buf *out)
 static void show_certainty(struct recover *r)
 {
     struct buf *out = &r->u->out;
-    int64_t certain = r->got.certain.revision, all = r->got.all.revision;
+    int64_t certain = r->replayed.committed.revision, all = r->replayed.all.revision;
     buf_printf(out, "%s has everything that %s had, up to revision %" PRId64 ".\n", r->file,
                name_of(r), all);
     if (certain == all) {
@@ -272,7 +272,7 @@ static int show_result(struct recover *r)
         buf_append_byte(out, '{');
         put_string(out, "file", r->file);
         buf_printf(out, ",\"revision\":%" PRId64 ",\"certain_revision\":%" PRId64 ",\"restore\":[",
-                   r->got.all.revision, r->got.certain.revision);
+                   r->replayed.all.revision, r->replayed.committed.revision);
         int err = put_commands(r, out);
         buf_append_cstr(out, "]}\n");
         return err;
@@ -295,27 +295,27 @@ static void on_progress(void *arg, raft_index applied, raft_index last)
 {
     struct recover *r = arg;
     uint64_t now = env_mono_ms(r->u->env);
-    if (now - r->told_ms >= PROGRESS_MS) {
-        r->told_ms = now;
+    if (now - r->progress_log_ms >= PROGRESS_MS) {
+        r->progress_log_ms = now;
         log_level_set(LOG_INFO);
         log_info("applying the log", LOG_U64("index", applied), LOG_U64("of", last));
         log_level_set(LOG_WARN);
     }
 }
 
-static int salvage(struct recover *r, const char *dir)
+static int wal_apply(struct recover *r, const char *dir)
 {
     char text[DRIVER_TEXT_BYTES] = "";
-    const struct salvage_conf conf = {
+    const struct wal_replay_config conf = {
         .env = r->u->env,
         .data_dir = dir,
-        .name = survivor_name(&r->found),
+        .name = offline_member_name(&r->member),
         .wait = os_wait(r->u->env),
         .on_progress = on_progress,
         .arg = r,
     };
     log_level_set(LOG_WARN); /* what a member says of itself is of no use here */
-    int err = salvage_run(&conf, &r->got, text);
+    int err = wal_replay_run(&conf, &r->replayed, text);
     log_level_set(LOG_INFO);
     if (err != 0) {
         buf_printf(r->why, "cannot bring the log into the database (of a copy in %s): %s", dir,
@@ -325,16 +325,16 @@ static int salvage(struct recover *r, const char *dir)
 }
 
 /* The copy's database becomes the file. */
-static int file_make(struct recover *r, const char *dir)
+static int snapshot_create(struct recover *r, const char *dir)
 {
     struct env_disk *disk = r->u->env->disk;
     char *db = env_path_join(dir, "member/snap/db");
-    int err = utl_db_seal(r->u->env, db, r->why);
+    int err = utl_db_append_checksum(r->u->env, db, r->why);
     if (err == 0) {
         err = disk->ops->rename(disk, db, r->file);
         err = err == 0 ? env_sync_parent_of_copy(disk, r->file) : err;
         if (err != 0) {
-            buf_printf(r->why, "cannot write %s: %s", r->file, os_last_text_go());
+            buf_printf(r->why, "cannot write %s: %s", r->file, os_last_error_text_go());
         }
     }
     mem_free(db);
@@ -351,10 +351,10 @@ static bool is_inside(const char *path, const char *dir)
     return strncmp(path, dir, n) == 0 && path[n] == '/';
 }
 
-static int place_check(struct recover *r)
+static int output_path_check(struct recover *r)
 {
     struct env_disk *disk = r->u->env->disk;
-    if (is_inside(r->file, r->place.data_dir)) {
+    if (is_inside(r->file, r->paths.data_dir)) {
         buf_printf(
             r->why,
             "%s is in the data directory, where nothing is to be changed: name another place",
@@ -369,15 +369,15 @@ static int place_check(struct recover *r)
 }
 
 /* Of a `recover` that was killed; nobody else writes there now. */
-static int leftover_remove(struct recover *r, const char *dir, const struct strs *left)
+static int leftover_remove(struct recover *r, const char *dir, const struct strv *leftovers)
 {
     int err = 0;
-    for (size_t i = 0; err == 0 && i < left->count; i++) {
-        if (strcmp(left->items[i], MARK_NAME) != 0) {
-            char *path = env_path_join(dir, left->items[i]);
+    for (size_t i = 0; err == 0 && i < leftovers->count; i++) {
+        if (strcmp(leftovers->items[i], LOCK_NAME) != 0) {
+            char *path = env_path_join(dir, leftovers->items[i]);
             err = env_remove_all(r->u->env->disk, path);
             if (err != 0) {
-                buf_printf(r->why, "cannot remove %s: %s", path, os_last_text_go());
+                buf_printf(r->why, "cannot remove %s: %s", path, os_last_error_text_go());
             }
             mem_free(path);
         }
@@ -386,15 +386,15 @@ static int leftover_remove(struct recover *r, const char *dir, const struct strs
 }
 
 /* Open for as long as the directory is ours. */
-static int mark_take(struct recover *r, const char *dir, struct env_file **out)
+static int lock_acquire(struct recover *r, const char *dir, struct env_file **out)
 {
     struct env_disk *disk = r->u->env->disk;
-    char *mark = env_path_join(dir, MARK_NAME);
-    int err = disk->ops->open(disk, mark, ENV_OPEN_WRITE | ENV_OPEN_CREATE, 0600, out);
-    mem_free(mark);
+    char *lock_path = env_path_join(dir, LOCK_NAME);
+    int err = disk->ops->open(disk, lock_path, ENV_OPEN_WRITE | ENV_OPEN_CREATE, 0600, out);
+    mem_free(lock_path);
     if (err != 0) {
         *out = NULL;
-        buf_printf(r->why, "cannot write into %s: %s", dir, os_last_text_go());
+        buf_printf(r->why, "cannot write into %s: %s", dir, os_last_error_text_go());
     } else if ((*out)->ops->lock(*out, ENV_LOCK_OFD) == ERR_LOCKED) {
         err = ERR_LOCKED;
         buf_printf(r->why, "another `recover` is writing %s", r->file);
@@ -405,15 +405,15 @@ static int mark_take(struct recover *r, const char *dir, struct env_file **out)
 /* The directory of the copy, empty but for a file that this process has locked: by that the next
  * run knows what a killed one has left, and begins anew.  *out is the caller's to close, also on
  * failure; NULL: there is none. */
-static int dir_take(struct recover *r, const char *dir, struct env_file **out)
+static int work_dir_acquire(struct recover *r, const char *dir, struct env_file **out)
 {
     struct env_disk *disk = r->u->env->disk;
-    struct strs left = {0};
+    struct strv leftovers = {0};
     int err = disk->ops->mkdir(disk, dir, 0700);
     *out = NULL;
     if (err == ERR_EXISTS) {
-        err = env_list_names(disk, dir, &left);
-        bool is_ours = err == 0 && (left.count == 0 || strs_contains(&left, MARK_NAME));
+        err = env_list_names(disk, dir, &leftovers);
+        bool is_ours = err == 0 && (leftovers.count == 0 || strv_contains(&leftovers, LOCK_NAME));
         if (!is_ours) {
             buf_printf(r->why,
                        "%s is there, and not from a `recover`: move it away, or name another file",
@@ -421,11 +421,11 @@ static int dir_take(struct recover *r, const char *dir, struct env_file **out)
             err = ERR_EXISTS;
         }
     } else if (err != 0) {
-        buf_printf(r->why, "cannot make %s: %s", dir, os_last_text_go());
+        buf_printf(r->why, "cannot make %s: %s", dir, os_last_error_text_go());
     }
-    err = err != 0 ? err : mark_take(r, dir, out);
-    err = err != 0 ? err : leftover_remove(r, dir, &left);
-    strs_deinit(&left);
+    err = err != 0 ? err : lock_acquire(r, dir, out);
+    err = err != 0 ? err : leftover_remove(r, dir, &leftovers);
+    strv_deinit(&leftovers);
     return err;
 }
 
@@ -433,20 +433,20 @@ static int recover(struct recover *r)
 {
     struct buf dir = BUF_INIT;
     buf_printf(&dir, "%s.part", r->file);
-    struct env_file *mark = NULL;
-    int err = place_check(r);
-    err = err != 0 ? err : dir_take(r, buf_cstr(&dir), &mark);
+    struct env_file *lock_file = NULL;
+    int err = output_path_check(r);
+    err = err != 0 ? err : work_dir_acquire(r, buf_cstr(&dir), &lock_file);
     if (err == 0) {
-        err = utl_member_copy(r->u->env, &r->place, buf_cstr(&dir), r->found.log_bytes, r->why);
-        err = err != 0 ? err : salvage(r, buf_cstr(&dir));
-        err = err != 0 ? err : file_make(r, buf_cstr(&dir));
+        err = utl_member_copy(r->u->env, &r->paths, buf_cstr(&dir), r->member.log_bytes, r->why);
+        err = err != 0 ? err : wal_apply(r, buf_cstr(&dir));
+        err = err != 0 ? err : snapshot_create(r, buf_cstr(&dir));
         if (env_remove_all(r->u->env->disk, buf_cstr(&dir)) != 0) {
             log_warn("cannot remove the copy", LOG_STR("path", buf_cstr(&dir)),
-                     LOG_STR("error", os_last_text_go()));
+                     LOG_STR("error", os_last_error_text_go()));
         }
     }
-    if (mark != NULL) {
-        mark->ops->close(mark);
+    if (lock_file != NULL) {
+        lock_file->ops->close(lock_file);
     }
     buf_deinit(&dir);
     return err;
@@ -459,22 +459,22 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
     struct utl *u = r->u;
     struct printer p = {.out = &u->out};
     if (ctx->arg_count == 0 || ctx->arg_count > 2) {
-        return ctl_fail(&u->fail, CTL_RC_BAD_ARGS,
+        return cli_fail(&u->fail, CLI_RC_BAD_ARGS,
                         "recover needs the data directory of a member that does not run, as "
                         "/var/lib/cairn/default, and then it only looks; with the name of a file "
                         "behind it, it writes a snapshot there");
     }
     if (!print_format_parse(cli_text(ctx, "write-out"), &p.format)) {
-        return ctl_fail(&u->fail, CTL_RC_BAD_FEATURE, "unsupported output format");
+        return cli_fail(&u->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
     }
     if (p.format != PRINT_SIMPLE && p.format != PRINT_JSON) {
         print_unsupported(&p, r->why);
-        return CTL_RC_BAD_FEATURE;
+        return CLI_RC_BAD_FEATURE;
     }
     r->is_json = p.format == PRINT_JSON;
-    r->place = (struct survivor_place){.disk = u->env->disk,
-                                       .data_dir = cli_cstr(ctx, ctx->args[0]),
-                                       .wal_dir = cli_cstr(ctx, cli_text(ctx, "wal-dir"))};
+    r->paths = (struct offline_member_dirs){.disk = u->env->disk,
+                                            .data_dir = cli_cstr(ctx, ctx->args[0]),
+                                            .wal_dir = cli_cstr(ctx, cli_text(ctx, "wal-dir"))};
     r->file = ctx->arg_count == 2 ? cli_cstr(ctx, ctx->args[1]) : NULL;
     return 0;
 }
@@ -482,21 +482,21 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
 int utl_run_recover(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
-    struct recover r = {.u = u, .why = &u->fail.text, .told_ms = env_mono_ms(u->env)};
+    struct recover r = {.u = u, .why = &u->fail.text, .progress_log_ms = env_mono_ms(u->env)};
     int rc = settings_read(&r, ctx);
     if (rc != 0) {
         return rc;
     }
-    int err = survivor_open(&r.place, &r.found, r.why);
+    int err = offline_member_open(&r.paths, &r.member, r.why);
     if (err == 0 && r.file != NULL) {
         err = recover(&r);
         err = err != 0 ? err : show_result(&r);
     } else if (err == 0 && r.is_json) {
         show_json(&r);
     } else if (err == 0) {
-        show_facts(&r);
-        show_way(&r);
+        show_summary(&r);
+        show_next_steps(&r);
     }
-    survivor_close(&r.found);
-    return err == 0 ? CTL_RC_OK : CTL_RC_ERROR;
+    offline_member_close(&r.member);
+    return err == 0 ? CLI_RC_OK : CLI_RC_ERROR;
 }

@@ -36,7 +36,7 @@ static const char *flag_cstr(struct cli_ctx *ctx, const char *flag)
 }
 
 /* What the flags were for.  Members and addresses stand in the directory now. */
-static void say_next(const struct restore_conf *conf)
+static void next_step_log(const struct restore_conf *conf)
 {
     struct buf next = BUF_INIT;
     buf_append_cstr(&next, "start a member on it, as the user who owns it: cairn");
@@ -81,11 +81,11 @@ static void fingerprints_save(const struct restore_conf *conf)
 static void warn_if_kubernetes(const struct restore_conf *conf)
 {
     struct bolt_tx *tx;
-    if (bolt_look_begin(conf->disk, conf->file, NULL, &tx) != 0) {
+    if (bolt_open_readonly(conf->disk, conf->file, NULL, &tx) != 0) {
         return;
     }
     bool has_registry = schema_bucket_walk(tx, SCHEMA_KEY, find_registry_key, NULL) == FOUND;
-    bolt_look_end(tx);
+    bolt_close_readonly(tx);
     if (has_registry) {
         log_warn("restored Kubernetes data (/registry/) without a revision bump; running API "
                  "servers, controllers and kubelets will keep stale caches",
@@ -98,21 +98,21 @@ static void warn_if_kubernetes(const struct restore_conf *conf)
 int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, struct buf *reason)
 {
     uint64_t bump_by = (uint64_t)cli_number(ctx, "bump-revision");
-    bool is_mark = cli_bool(ctx, "mark-compacted");
+    bool is_mark_compacted = cli_bool(ctx, "mark-compacted");
     if (ctx->arg_count != 1) {
         buf_append_cstr(reason, "snapshot restore requires exactly one argument");
-        return CTL_RC_BAD_ARGS;
+        return CLI_RC_BAD_ARGS;
     }
-    if ((bump_by > 0) != is_mark) {
+    if ((bump_by > 0) != is_mark_compacted) {
         buf_append_cstr(reason, is_etcd_name
                                     ? "--mark-compacted required if --revision-bump > 0"
                                     : "--bump-revision and --mark-compacted go together: give both "
                                       "when somebody watches, as Kubernetes does, else none");
-        return CTL_RC_BAD_ARGS;
+        return CLI_RC_BAD_ARGS;
     }
     struct restore_conf conf = {
         .disk = env->disk,
-        .disk_error = os_last_text_go,
+        .disk_error = os_last_error_text_go,
         .file = arena_strndup(&ctx->arena, ctx->args[0].data, ctx->args[0].len),
         .name = flag_cstr(ctx, "name"),
         .initial_cluster = flag_cstr(ctx, "initial-cluster"),
@@ -122,7 +122,7 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
         .wal_dir = flag_cstr(ctx, "wal-dir"),
         .bump_revision = bump_by,
         .map_size = (uint64_t)cli_number(ctx, "initial-memory-map-size"),
-        .is_mark_compacted = is_mark,
+        .is_mark_compacted = is_mark_compacted,
         .is_skip_hash_check = cli_bool(ctx, "skip-hash-check"),
     };
     int err = restore_snapshot(&conf, reason);
@@ -130,15 +130,15 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
         buf_append_cstr(reason, "\n  What is restored gets a directory of its own: --data-dir=NEW");
     }
     if (err != 0) {
-        return CTL_RC_ERROR;
+        return CLI_RC_ERROR;
     }
     if (!is_etcd_name) {
-        say_next(&conf);
+        next_step_log(&conf);
     }
     if (bump_by == 0) {
         warn_if_kubernetes(&conf);
     } else {
         fingerprints_save(&conf);
     }
-    return CTL_RC_OK;
+    return CLI_RC_OK;
 }

@@ -16,8 +16,8 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "env/env.h"
-#include "restore/survivor.h"
-#include "schema/level.h"
+#include "restore/offline_member.h"
+#include "schema/compat_version.h"
 
 extern const struct cli_flag utl_restore_flags[];
 
@@ -64,11 +64,11 @@ MUST_USE int utl_db_open(struct env *env, const char *path, bool is_read_only,
                          uint64_t lock_timeout_ms, struct bolt_db **out, struct buf *reason);
 /* What makes a database file a snapshot: its checksum behind it, all of it synced.  A failure
  * removes the file. */
-MUST_USE int utl_db_seal(struct env *env, const char *path, struct buf *reason);
+MUST_USE int utl_db_append_checksum(struct env *env, const char *path, struct buf *reason);
 
 /* The files that a stopped member would start with, into `to` as a data directory, the log inside:
- * by sharing blocks where the file system can, else only with room for them and more_bytes. */
-MUST_USE int utl_member_copy(struct env *env, const struct survivor_place *from, const char *to,
-                             uint64_t more_bytes, struct buf *reason);
+ * by sharing blocks where the file system can, else only with room for them and extra_bytes. */
+MUST_USE int utl_member_copy(struct env *env, const struct offline_member_dirs *from,
+                             const char *to, uint64_t extra_bytes, struct buf *reason);
 
 #endif

@@ -7,7 +7,7 @@
  * Design      All users and roles are in memory, in byte order of their names; a change writes its
  *             records through the backend, as all applied changes do. The permissions of a user are
  *             merged into intervals (auth/ranges) when he is asked for the first time after a
- *             change. Who asks is a struct auth_who: a name and the auth revision under which it
+ *             change. Who asks is a struct auth_info: a name and the auth revision under which it
  *             was found. auth_identify makes it of a token or a certificate's name; in an entry it
  *             stands in the header. Tokens (auth/token) are this member's memory, not state; the
  *             store tells them of logins, new passwords, deleted users, on and off.
@@ -36,7 +36,7 @@ void auth_store_destroy(struct auth_store *a);
 MUST_USE int auth_store_load(struct auth_store *a, struct bolt_tx *tx, const char **out_bucket);
 /* The store is in use from now on, in place of what was there: tokens of before are forgotten; a
  * file without a revision gets the first, which etcd's members have from the start. */
-void auth_store_begin(struct auth_store *a);
+void auth_store_activate(struct auth_store *a);
 
 bool auth_is_enabled(const struct auth_store *a);
 uint64_t auth_revision(const struct auth_store *a);
@@ -46,35 +46,35 @@ struct auth_tokens *auth_store_tokens(const struct auth_store *a);
 /* ---- who asks ---- */
 
 /* What a call brought.  data NULL: it did not. */
-struct auth_caller {
+struct auth_credentials {
     struct slice token; /* "Bearer " may stand before it */
     struct slice
         common_name; /* of the verified certificate, where that counts (2.6.3); may be "" */
     int64_t wall_ms; /* when it came */
 };
 
-struct auth_who {
-    struct slice user; /* borrowed of the caller or of the tokens */
-    uint64_t revision; /* 0: nobody */
-    bool is_known;     /* a token or a certificate named him */
+struct auth_info {
+    struct slice user;     /* borrowed of the caller or of the tokens */
+    uint64_t revision;     /* 0: nobody */
+    bool is_authenticated; /* a token or a certificate named him */
 };
 
 /* Without "Bearer "; data NULL: none. */
-struct slice auth_token_of(const struct auth_caller *caller);
+struct slice auth_bare_token(const struct auth_credentials *creds);
 /* ERR_RPC_INVALID_AUTH_TOKEN.  caller NULL: nobody. */
-MUST_USE int auth_identify(const struct auth_store *a, const struct auth_caller *caller,
-                           uint64_t now_ms, struct auth_who *out);
+MUST_USE int auth_identify(const struct auth_store *a, const struct auth_credentials *creds,
+                           uint64_t now_ms, struct auth_info *out);
 
 /* ---- may he?  0, or why not; everybody may while it is off ---- */
 
 /* Has the role root: ERR_RPC_USER_EMPTY, _USER_NOT_FOUND, _PERMISSION_DENIED. */
-MUST_USE int auth_check_root(const struct auth_store *a, const struct auth_who *who);
+MUST_USE int auth_check_root(const struct auth_store *a, const struct auth_info *info);
 /* Is somebody: ERR_RPC_USER_EMPTY. */
-MUST_USE int auth_check_known(const struct auth_store *a, const struct auth_who *who);
+MUST_USE int auth_check_authenticated(const struct auth_store *a, const struct auth_info *info);
 /* Keys, all of them: ERR_RPC_USER_EMPTY, _AUTH_OLD_REVISION, _PERMISSION_DENIED. */
-MUST_USE int auth_check_read(struct auth_store *a, const struct auth_who *who, struct slice key,
+MUST_USE int auth_check_read(struct auth_store *a, const struct auth_info *info, struct slice key,
                              struct slice range_end);
-MUST_USE int auth_check_write(struct auth_store *a, const struct auth_who *who, struct slice key,
+MUST_USE int auth_check_write(struct auth_store *a, const struct auth_info *info, struct slice key,
                               struct slice range_end);
 
 /* ---- users and roles, as they are ---- */
@@ -94,8 +94,8 @@ MUST_USE int auth_role_get(const struct auth_store *a, struct slice name, bool r
 
 /* What a login is checked against.  ERR_RPC_AUTH_NOT_ENABLED, _AUTH_FAILED (no such user),
  * _NO_PASSWORD_USER. */
-MUST_USE int auth_password_of(const struct auth_store *a, struct slice name,
-                              struct slice *out_hash);
+MUST_USE int auth_get_password_hash(const struct auth_store *a, struct slice name,
+                                    struct slice *out_hash);
 
 /* ---- replicated changes (applied entries); etcd's checks in etcd's order ---- */
 
@@ -129,7 +129,7 @@ MUST_USE int auth_role_revoke(struct auth_store *a, struct slice name, struct sl
                               struct slice range_end);
 
 /* An authpb.Permission in the form that etcd writes, appended. ERR_MALFORMED. */
-MUST_USE int auth_perm_plain(struct slice perm, struct buf *out);
+MUST_USE int auth_perm_canonicalize(struct slice perm, struct buf *out);
 
 void auth_store_check(const struct auth_store *a);
 

@@ -11,9 +11,9 @@
 
 /* ---- writing ---- */
 
-static void changed(struct auth_store *a)
+static void bump_revision(struct auth_store *a)
 {
-    a->changes++;
+    a->generation++;
     a->revision++;
     schema_put_auth_revision(a->backend, a->revision);
 }
@@ -62,14 +62,14 @@ void auth_disable(struct auth_store *a)
         return;
     }
     schema_put_auth_enabled(a->backend, false);
-    changed(a);
+    bump_revision(a);
     a->is_enabled = false;
     if (a->tokens != NULL) {
         auth_tokens_disable(a->tokens);
     }
 }
 
-int auth_password_of(const struct auth_store *a, struct slice name, struct slice *out_hash)
+int auth_get_password_hash(const struct auth_store *a, struct slice name, struct slice *out_hash)
 {
     if (!a->is_enabled) {
         return ERR_RPC_AUTH_NOT_ENABLED;
@@ -100,7 +100,7 @@ int auth_login(struct auth_store *a, struct slice name, struct slice prefix, uin
     return 0;
 }
 
-static void forget_tokens(const struct auth_store *a, struct slice user)
+static void invalidate_tokens(const struct auth_store *a, struct slice user)
 {
     if (a->tokens != NULL) {
         auth_tokens_invalidate_user(a->tokens, user);
@@ -111,7 +111,7 @@ static void forget_tokens(const struct auth_store *a, struct slice user)
 
 /* An entry of before 3.5 has the password itself, which each of its members hashed with a salt of
  * its own; here the salt comes of the password, so that our members agree. */
-static int hash_old(struct slice plain, struct buf *out)
+static int hash_legacy_password(struct slice plain, struct buf *out)
 {
     uint8_t digest[SHA256_BYTES];
     struct sha256 *s = sha256_create();
@@ -125,12 +125,12 @@ static int hash_old(struct slice plain, struct buf *out)
     return 0;
 }
 
-static int password_take(const struct auth_new_password *p, struct buf *out)
+static int resolve_password_hash(const struct auth_new_password *p, struct buf *out)
 {
     if (p->plain.len > 0 && p->hashed.len == 0) {
-        return hash_old(p->plain, out);
+        return hash_legacy_password(p->plain, out);
     }
-    return base64_take(out, p->hashed, BASE64_STD, NULL) == 0 ? 0 : ERR_RPC_NO_PASSWORD_USER;
+    return base64_decode(out, p->hashed, BASE64_STD, NULL) == 0 ? 0 : ERR_RPC_NO_PASSWORD_USER;
 }
 
 int auth_user_add(struct auth_store *a, struct slice name, bool no_password,
@@ -143,17 +143,17 @@ int auth_user_add(struct auth_store *a, struct slice name, bool no_password,
         return ERR_RPC_USER_EXISTS;
     }
     struct buf hash = BUF_INIT;
-    int err = no_password ? 0 : password_take(p, &hash);
+    int err = no_password ? 0 : resolve_password_hash(p, &hash);
     if (err == 0) {
         const struct auth_user u = {
-            .name = auth_text(name),
-            .password = auth_text(buf_slice(&hash)),
+            .name = auth_slice_dup(name),
+            .password = auth_slice_dup(buf_slice(&hash)),
             .has_options = true,
             .no_password = no_password,
         };
         put_user(a, &u);
         (void)auth_account_insert(a, &u);
-        changed(a);
+        bump_revision(a);
     }
     buf_deinit(&hash);
     return err;
@@ -170,8 +170,8 @@ int auth_user_delete(struct auth_store *a, struct slice name)
     }
     schema_delete_user(a->backend, name);
     auth_account_remove(a, account);
-    changed(a);
-    forget_tokens(a, name);
+    bump_revision(a);
+    invalidate_tokens(a, name);
     return 0;
 }
 
@@ -183,13 +183,13 @@ int auth_user_change_password(struct auth_store *a, struct slice name,
         return ERR_RPC_USER_NOT_FOUND;
     }
     struct buf hash = BUF_INIT;
-    int err = account->user.no_password ? 0 : password_take(p, &hash);
+    int err = account->user.no_password ? 0 : resolve_password_hash(p, &hash);
     if (err == 0) {
-        auth_text_free(&account->user.password);
-        account->user.password = auth_text(buf_slice(&hash));
+        auth_slice_free(&account->user.password);
+        account->user.password = auth_slice_dup(buf_slice(&hash));
         put_user(a, &account->user);
-        changed(a);
-        forget_tokens(a, name);
+        bump_revision(a);
+        invalidate_tokens(a, name);
     }
     buf_deinit(&hash);
     return err;
@@ -207,7 +207,7 @@ int auth_user_grant(struct auth_store *a, struct slice name, struct slice role)
     if (!auth_user_has_role(&account->user, role)) {
         auth_user_role_add(&account->user, role);
         put_user(a, &account->user);
-        changed(a);
+        bump_revision(a);
     }
     return 0;
 }
@@ -226,7 +226,7 @@ int auth_user_revoke(struct auth_store *a, struct slice name, struct slice role)
         return ERR_RPC_ROLE_NOT_GRANTED;
     }
     put_user(a, &account->user);
-    changed(a);
+    bump_revision(a);
     return 0;
 }
 
@@ -252,10 +252,10 @@ int auth_role_add(struct auth_store *a, struct slice name)
     if (auth_role_find(a, name) != NULL) {
         return ERR_RPC_ROLE_EXISTS;
     }
-    const struct auth_role r = {.name = auth_text(name)};
+    const struct auth_role r = {.name = auth_slice_dup(name)};
     put_role(a, &r);
     (void)auth_role_insert(a, &r);
-    changed(a);
+    bump_revision(a);
     return 0;
 }
 
@@ -276,7 +276,7 @@ int auth_role_delete(struct auth_store *a, struct slice name)
             put_user(a, u);
         }
     }
-    changed(a);
+    bump_revision(a);
     return 0;
 }
 
@@ -307,7 +307,7 @@ int auth_role_grant(struct auth_store *a, struct slice name, struct slice perm)
     }
     auth_role_perm_add(role, &p);
     put_role(a, role);
-    changed(a);
+    bump_revision(a);
     return 0;
 }
 
@@ -322,7 +322,7 @@ int auth_role_revoke(struct auth_store *a, struct slice name, struct slice key,
         return ERR_RPC_PERMISSION_NOT_GRANTED;
     }
     put_role(a, role);
-    changed(a);
+    bump_revision(a);
     return 0;
 }
 

@@ -4,15 +4,15 @@
  */
 #include "auth/internal.h"
 
-int auth_check_root(const struct auth_store *a, const struct auth_who *who)
+int auth_check_root(const struct auth_store *a, const struct auth_info *info)
 {
     if (!a->is_enabled) {
         return 0;
     }
-    if (who->user.len == 0) {
+    if (info->user.len == 0) {
         return ERR_RPC_USER_EMPTY;
     }
-    const struct auth_account *account = auth_account_find(a, who->user);
+    const struct auth_account *account = auth_account_find(a, info->user);
     if (account == NULL) {
         return ERR_RPC_USER_NOT_FOUND;
     }
@@ -20,9 +20,9 @@ int auth_check_root(const struct auth_store *a, const struct auth_who *who)
     return is_root ? 0 : ERR_RPC_PERMISSION_DENIED;
 }
 
-int auth_check_known(const struct auth_store *a, const struct auth_who *who)
+int auth_check_authenticated(const struct auth_store *a, const struct auth_info *info)
 {
-    return a->is_enabled && !who->is_known ? ERR_RPC_USER_EMPTY : 0;
+    return a->is_enabled && !info->is_authenticated ? ERR_RPC_USER_EMPTY : 0;
 }
 
 bool auth_has_role(const struct auth_store *a, struct slice user, struct slice role)
@@ -49,9 +49,9 @@ static void perm_add(struct auth_account *account, const struct auth_perm *p)
     }
 }
 
-static void make_ranges(const struct auth_store *a, struct auth_account *account)
+static void build_ranges(const struct auth_store *a, struct auth_account *account)
 {
-    ensure(account->made < a->changes);
+    ensure(account->ranges_generation < a->generation);
     auth_ranges_clear(&account->read);
     auth_ranges_clear(&account->write);
     for (size_t i = 0; i < account->user.role_count; i++) {
@@ -62,51 +62,51 @@ static void make_ranges(const struct auth_store *a, struct auth_account *account
     }
     auth_ranges_merge(&account->read);
     auth_ranges_merge(&account->write);
-    account->made = a->changes;
+    account->ranges_generation = a->generation;
 }
 
 /* 0: he may everything; 1: go by his ranges. */
-static int check_keys(struct auth_store *a, const struct auth_who *who, struct auth_account **out)
+static int check_keys(struct auth_store *a, const struct auth_info *info, struct auth_account **out)
 {
     if (!a->is_enabled) {
         return 0;
     }
-    if (who->revision == 0) {
+    if (info->revision == 0) {
         return ERR_RPC_USER_EMPTY;
     }
-    if (who->revision < a->revision) {
+    if (info->revision < a->revision) {
         return ERR_RPC_AUTH_OLD_REVISION;
     }
-    struct auth_account *account = auth_account_find(a, who->user);
+    struct auth_account *account = auth_account_find(a, info->user);
     if (account == NULL) {
         return ERR_RPC_PERMISSION_DENIED;
     }
     if (auth_user_has_role(&account->user, SLICE_LIT(AUTH_ROOT))) {
         return 0;
     }
-    if (account->made != a->changes) {
-        make_ranges(a, account);
+    if (account->ranges_generation != a->generation) {
+        build_ranges(a, account);
     }
     *out = account;
     return 1;
 }
 
-int auth_check_read(struct auth_store *a, const struct auth_who *who, struct slice key,
+int auth_check_read(struct auth_store *a, const struct auth_info *info, struct slice key,
                     struct slice range_end)
 {
     struct auth_account *account;
-    int err = check_keys(a, who, &account);
+    int err = check_keys(a, info, &account);
     if (err != 1) {
         return err;
     }
     return auth_ranges_covers(&account->read, key, range_end) ? 0 : ERR_RPC_PERMISSION_DENIED;
 }
 
-int auth_check_write(struct auth_store *a, const struct auth_who *who, struct slice key,
+int auth_check_write(struct auth_store *a, const struct auth_info *info, struct slice key,
                      struct slice range_end)
 {
     struct auth_account *account;
-    int err = check_keys(a, who, &account);
+    int err = check_keys(a, info, &account);
     if (err != 1) {
         return err;
     }

@@ -14,7 +14,7 @@ struct auth_account {
     struct auth_user user;
     struct auth_ranges read;
     struct auth_ranges write;
-    uint64_t made; /* 0: not made */
+    uint64_t ranges_generation; /* 0: not made */
 };
 
 struct auth_store {
@@ -24,7 +24,7 @@ struct auth_store {
     size_t account_count;
     struct auth_role **roles; /* by name */
     size_t role_count;
-    uint64_t changes; /* of users and roles, counted from 1 */
+    uint64_t generation; /* of users and roles, counted from 1 */
     uint64_t revision;
     bool is_enabled;
 };

@@ -18,16 +18,16 @@ struct jwt {
 
 /* ---- life ---- */
 
-static int refuse(struct buf *why, const char *text)
+static int reject(struct buf *error, const char *text)
 {
-    buf_append_cstr(why, text);
+    buf_append_cstr(error, text);
     return ERR_INVALID;
 }
 
-static int load_secret(struct jwt *j, const struct jwt_options *opts, struct buf *why)
+static int load_secret(struct jwt *j, const struct jwt_options *opts, struct buf *error)
 {
     if (opts->private_text.len == 0) {
-        return refuse(why, "auth: missing key data");
+        return reject(error, "auth: missing key data");
     }
     buf_append_slice(&j->secret, opts->private_text);
     j->key.secret = buf_slice(&j->secret);
@@ -35,22 +35,22 @@ static int load_secret(struct jwt *j, const struct jwt_options *opts, struct buf
 }
 
 /* Both keys are parsed before they are compared: the first refusal is etcd's. */
-static int load_pair(struct jwt *j, const struct jwt_options *opts, struct buf *why)
+static int load_pair(struct jwt *j, const struct jwt_options *opts, struct buf *error)
 {
     EVP_PKEY *priv = NULL, *pub = NULL;
     enum jwt_family family = opts->method->family;
     int err = 0;
     if (opts->private_text.len > 0) {
-        err = jwt_key_private(family, opts->private_text, why, &priv);
+        err = jwt_parse_private_key(family, opts->private_text, error, &priv);
     }
     if (err == 0 && opts->public_text.len > 0) {
-        err = jwt_key_public(family, opts->public_text, why, &pub);
+        err = jwt_parse_public_key(family, opts->public_text, error, &pub);
     }
     if (err == 0 && priv == NULL && pub == NULL) {
-        err = refuse(why, "auth: missing key data");
+        err = reject(error, "auth: missing key data");
     }
     if (err == 0 && priv != NULL && pub != NULL && EVP_PKEY_eq(priv, pub) != 1) {
-        err = refuse(why, "auth: public and private keys don't match");
+        err = reject(error, "auth: public and private keys don't match");
     }
     if (err != 0) {
         EVP_PKEY_free(priv);
@@ -65,20 +65,20 @@ static int load_pair(struct jwt *j, const struct jwt_options *opts, struct buf *
     return 0;
 }
 
-int jwt_create(const struct jwt_options *opts, struct buf *why, struct jwt **out)
+int jwt_create(const struct jwt_options *opts, struct buf *error, struct jwt **out)
 {
     struct jwt *j = mem_zalloc(sizeof(*j));
     j->key.method = opts->method;
     j->ttl_ns = opts->ttl_ns;
     int err = ERR_INVALID;
     switch (opts->method->family) {
-    case JWT_HMAC: err = load_secret(j, opts, why); break;
+    case JWT_HMAC: err = load_secret(j, opts, error); break;
     case JWT_RSA:
     case JWT_RSA_PSS:
     case JWT_ECDSA:
-    case JWT_EDDSA: err = load_pair(j, opts, why); break;
+    case JWT_EDDSA: err = load_pair(j, opts, error); break;
     case JWT_NO_FAMILY:
-        err = refuse(why, "unsupported signing method: *jwt.signingMethodNone");
+        err = reject(error, "unsupported signing method: *jwt.signingMethodNone");
         break;
     }
     if (err != 0) {
@@ -104,11 +104,11 @@ void jwt_destroy(struct jwt *j)
 
 /* ---- a token is made ---- */
 
-static void put_head(const struct jwt *j, struct buf *out)
+static void put_header(const struct jwt *j, struct buf *out)
 {
     struct buf json = BUF_INIT;
     buf_printf(&json, "{\"alg\":\"%s\",\"typ\":\"JWT\"}", j->key.method->name);
-    base64_put(out, buf_slice(&json), JWT_BASE64);
+    base64_encode(out, buf_slice(&json), JWT_BASE64);
     buf_deinit(&json);
 }
 
@@ -128,7 +128,7 @@ static void put_claims(const struct jwt *j, struct slice user, uint64_t revision
     buf_printf(&json, "{\"exp\":%" PRId64 ",\"revision\":%" PRIu64 ",\"username\":", exp, revision);
     json_put_go_string(&json, user);
     buf_append_byte(&json, '}');
-    base64_put(out, buf_slice(&json), JWT_BASE64);
+    base64_encode(out, buf_slice(&json), JWT_BASE64);
     buf_deinit(&json);
 }
 
@@ -139,13 +139,13 @@ int jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t 
         return ERR_RPC_VERIFY_ONLY;
     }
     struct buf text = BUF_INIT, signature = BUF_INIT;
-    put_head(j, &text);
+    put_header(j, &text);
     buf_append_byte(&text, '.');
     put_claims(j, user, revision, wall_ms, &text);
-    int err = jwt_signature_make(&j->key, buf_slice(&text), &signature);
+    int err = jwt_signature_create(&j->key, buf_slice(&text), &signature);
     if (err == 0) {
         buf_append_byte(&text, '.');
-        base64_put(&text, buf_slice(&signature), JWT_BASE64);
+        base64_encode(&text, buf_slice(&signature), JWT_BASE64);
         buf_append_slice(out, buf_slice(&text));
     }
     buf_deinit(&text);
@@ -156,7 +156,7 @@ int jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t 
 /* ---- a token is judged ---- */
 
 struct parts {
-    struct slice head, claims, signature;
+    struct slice header, claims, signature;
     struct slice signed_text;
 };
 
@@ -171,45 +171,45 @@ static bool split(struct slice token, struct parts *out)
     if (second == NULL) {
         return false;
     }
-    out->head = slice_make(token.data, (size_t)(first - token.data));
+    out->header = slice_make(token.data, (size_t)(first - token.data));
     out->claims = slice_make(rest.data, (size_t)(second - rest.data));
     out->signature = slice_skip(rest, (size_t)(second - rest.data) + 1);
     out->signed_text = slice_make(token.data, (size_t)(second - token.data));
     return out->signature.len == 0 || memchr(out->signature.data, '.', out->signature.len) == NULL;
 }
 
-static bool head_is_good(const struct jwt *j, struct slice part)
+static bool header_is_valid(const struct jwt *j, struct slice part)
 {
     struct buf json = BUF_INIT;
-    bool is_good = base64_take(&json, part, JWT_BASE64, NULL) == 0 &&
-                   jwt_header_names(buf_slice(&json), j->key.method->name);
+    bool is_valid = base64_decode(&json, part, JWT_BASE64, NULL) == 0 &&
+                    jwt_header_has_alg(buf_slice(&json), j->key.method->name);
     buf_deinit(&json);
-    return is_good;
+    return is_valid;
 }
 
-static bool signature_is_good(const struct jwt *j, const struct parts *p)
+static bool signature_is_valid(const struct jwt *j, const struct parts *p)
 {
     struct buf signature = BUF_INIT;
-    bool is_good = base64_take(&signature, p->signature, JWT_BASE64, NULL) == 0 &&
-                   jwt_signature_is_good(&j->key, p->signed_text, buf_slice(&signature));
+    bool is_valid = base64_decode(&signature, p->signature, JWT_BASE64, NULL) == 0 &&
+                    jwt_signature_verify(&j->key, p->signed_text, buf_slice(&signature));
     buf_deinit(&signature);
-    return is_good;
+    return is_valid;
 }
 
-static bool claims_are_good(struct slice part, struct jwt_claims *out)
+static bool decode_claims(struct slice part, struct jwt_claims *out)
 {
     struct buf json = BUF_INIT;
-    bool is_good = base64_take(&json, part, JWT_BASE64, NULL) == 0 &&
-                   jwt_claims_parse(buf_slice(&json), out) == 0;
+    bool is_valid = base64_decode(&json, part, JWT_BASE64, NULL) == 0 &&
+                    jwt_claims_parse(buf_slice(&json), out) == 0;
     buf_deinit(&json);
-    return is_good;
+    return is_valid;
 }
 
 int jwt_verify(const struct jwt *j, struct slice token, struct jwt_claims *out)
 {
     struct parts p;
-    if (!split(token, &p) || !head_is_good(j, p.head) || !signature_is_good(j, &p) ||
-        !claims_are_good(p.claims, out)) {
+    if (!split(token, &p) || !header_is_valid(j, p.header) || !signature_is_valid(j, &p) ||
+        !decode_claims(p.claims, out)) {
         return ERR_RPC_INVALID_AUTH_TOKEN;
     }
     return 0;

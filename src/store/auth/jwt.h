@@ -48,7 +48,7 @@ struct jwt_options {
 struct jwt;
 
 /* ERR_INVALID: why has etcd's text. */
-MUST_USE int jwt_create(const struct jwt_options *opts, struct buf *why, struct jwt **out);
+MUST_USE int jwt_create(const struct jwt_options *opts, struct buf *error, struct jwt **out);
 void jwt_destroy(struct jwt *j);
 
 MUST_USE int jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t wall_ms,
@@ -57,8 +57,8 @@ MUST_USE int jwt_sign(const struct jwt *j, struct slice user, uint64_t revision,
 struct jwt_claims {
     struct buf user;
     uint64_t revision;
-    uint64_t start_ms;  /* valid from, wall clock */
-    uint64_t expiry_ms; /* valid before; UINT64_MAX = for ever */
+    uint64_t not_before_ms; /* valid from, wall clock */
+    uint64_t expiry_ms;     /* valid before; UINT64_MAX = for ever */
 };
 
 /* The signature is good and the claims have etcd's types.  Whether it is time is the caller's
@@ -72,14 +72,14 @@ enum { JWT_BASE64 = BASE64_URL | BASE64_RAW | BASE64_ONE_LINE };
 /* Claims in JSON; ERR_MALFORMED for anything but numbers and a name where etcd wants them. */
 MUST_USE int jwt_claims_parse(struct slice json, struct jwt_claims *out);
 /* Whether the header names this algorithm. */
-bool jwt_header_names(struct slice json, const char *alg);
+bool jwt_header_has_alg(struct slice json, const char *alg);
 
 /* A key out of PEM text.  ERR_INVALID: why has Go's text, or one in its style where Go shows its
  * ASN.1 parser's inside. */
-MUST_USE int jwt_key_private(enum jwt_family family, struct slice pem, struct buf *why,
-                             EVP_PKEY **out);
-MUST_USE int jwt_key_public(enum jwt_family family, struct slice pem, struct buf *why,
-                            EVP_PKEY **out);
+MUST_USE int jwt_parse_private_key(enum jwt_family family, struct slice pem, struct buf *error,
+                                   EVP_PKEY **out);
+MUST_USE int jwt_parse_public_key(enum jwt_family family, struct slice pem, struct buf *error,
+                                  EVP_PKEY **out);
 
 /* Signatures over text.  key: of the method's family, NULL for HMAC, whose secret is bytes. */
 struct jwt_key {
@@ -89,7 +89,7 @@ struct jwt_key {
 };
 
 /* Appends the signature.  ERR_RPC_KEY_INVALID (a curve of another size), ERR_IO (OpenSSL). */
-MUST_USE int jwt_signature_make(const struct jwt_key *key, struct slice text, struct buf *out);
-bool jwt_signature_is_good(const struct jwt_key *key, struct slice text, struct slice signature);
+MUST_USE int jwt_signature_create(const struct jwt_key *key, struct slice text, struct buf *out);
+bool jwt_signature_verify(const struct jwt_key *key, struct slice text, struct slice signature);
 
 #endif

@@ -23,7 +23,7 @@ static void read_string(struct json_reader *r, struct buf *out, bool *out_is_set
     }
 }
 
-bool jwt_header_names(struct slice json, const char *alg)
+bool jwt_header_has_alg(struct slice json, const char *alg)
 {
     struct json_reader r;
     struct buf key = BUF_INIT, value = BUF_INIT;
@@ -49,14 +49,14 @@ bool jwt_header_names(struct slice json, const char *alg)
 enum { NUMBER_BYTES_MAX = 512 };
 
 struct number {
-    bool is_there; /* the key is, with whatever value */
+    bool is_present; /* the key is, with whatever value */
     bool is_number;
     double value;
 };
 
 static void read_number(struct json_reader *r, struct number *out)
 {
-    *out = (struct number){.is_there = true, .is_number = json_peek(r) == JSON_NUMBER};
+    *out = (struct number){.is_present = true, .is_number = json_peek(r) == JSON_NUMBER};
     const uint8_t *start = r->p;
     if (!json_skip(r) || !out->is_number) {
         return;
@@ -112,7 +112,7 @@ static int read_claims(struct slice json, struct numbers *out, struct buf *user,
 static bool date_ms(struct number n, uint64_t when_absent, uint64_t *out)
 {
     static const double SECONDS_MAX = 9e15; /* ms in an int64 */
-    if (n.is_there && !n.is_number) {
+    if (n.is_present && !n.is_number) {
         return false;
     }
     if (n.value == 0) {
@@ -140,11 +140,11 @@ int jwt_claims_parse(struct slice json, struct jwt_claims *out)
         return ERR_MALFORMED;
     }
     struct jwt_claims times = {0};
-    if (!date_ms(n.exp, UINT64_MAX, &times.expiry_ms) || !date_ms(n.nbf, 0, &times.start_ms)) {
+    if (!date_ms(n.exp, UINT64_MAX, &times.expiry_ms) || !date_ms(n.nbf, 0, &times.not_before_ms)) {
         return ERR_MALFORMED;
     }
     out->revision = (uint64_t)n.revision.value;
     out->expiry_ms = times.expiry_ms;
-    out->start_ms = times.start_ms;
+    out->not_before_ms = times.not_before_ms;
     return 0;
 }

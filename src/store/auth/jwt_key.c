@@ -25,9 +25,9 @@ static bool block_read(struct slice pem, struct block *out)
     ensure(pem.len <= INT32_MAX);
     BIO *b = BIO_new_mem_buf(pem.data, (int)pem.len);
     ensure(b != NULL);
-    bool is_good = PEM_read_bio(b, &out->name, &out->header, &out->data, &out->len) == 1;
+    bool is_valid = PEM_read_bio(b, &out->name, &out->header, &out->data, &out->len) == 1;
     BIO_free(b);
-    return is_good;
+    return is_valid;
 }
 
 static void block_free(struct block *b)
@@ -70,13 +70,13 @@ static bool is_known_curve(const EVP_PKEY *key)
 }
 
 /* Takes key: to *out, or freed with the reason in why. */
-static int accept(enum jwt_family family, const char *half, EVP_PKEY *key, struct buf *why,
-                  EVP_PKEY **out)
+static int validate_key(enum jwt_family family, const char *key_kind, EVP_PKEY *key,
+                        struct buf *error, EVP_PKEY **out)
 {
     if (EVP_PKEY_get_base_id(key) != family_id(family)) {
-        buf_printf(why, "key is not a valid %s %s key", family_name(family), half);
+        buf_printf(error, "key is not a valid %s %s key", family_name(family), key_kind);
     } else if (family == JWT_ECDSA && !is_known_curve(key)) {
-        buf_append_cstr(why, "x509: unsupported elliptic curve");
+        buf_append_cstr(error, "x509: unsupported elliptic curve");
     } else {
         *out = key;
         return 0;
@@ -97,30 +97,30 @@ static EVP_PKEY *from_pkcs8(const struct block *b)
 }
 
 /* PKCS1 or SEC 1. */
-static EVP_PKEY *from_own_form(int id, const struct block *b)
+static EVP_PKEY *from_traditional_format(int id, const struct block *b)
 {
     const unsigned char *at = b->data;
     return d2i_PrivateKey(id, NULL, &at, b->len);
 }
 
-static int private_of(enum jwt_family family, const struct block *b, struct buf *why,
-                      EVP_PKEY **out)
+static int parse_private(enum jwt_family family, const struct block *b, struct buf *error,
+                         EVP_PKEY **out)
 {
     EVP_PKEY *key = from_pkcs8(b);
     if (key != NULL) {
-        return accept(family, "private", key, why, out);
+        return validate_key(family, "private", key, error, out);
     }
-    EVP_PKEY *rsa = from_own_form(EVP_PKEY_RSA, b);
-    EVP_PKEY *ec = rsa == NULL ? from_own_form(EVP_PKEY_EC, b) : NULL;
+    EVP_PKEY *rsa = from_traditional_format(EVP_PKEY_RSA, b);
+    EVP_PKEY *ec = rsa == NULL ? from_traditional_format(EVP_PKEY_EC, b) : NULL;
     if (rsa != NULL && family_id(family) == EVP_PKEY_RSA) {
-        return accept(family, "private", rsa, why, out);
+        return validate_key(family, "private", rsa, error, out);
     }
     if (ec != NULL && family == JWT_ECDSA) {
-        return accept(family, "private", ec, why, out);
+        return validate_key(family, "private", ec, error, out);
     }
-    buf_append_cstr(why, "x509: failed to parse private key");
+    buf_append_cstr(error, "x509: failed to parse private key");
     if (rsa != NULL || ec != NULL) {
-        buf_printf(why, " (use %s instead for this key format)",
+        buf_printf(error, " (use %s instead for this key format)",
                    rsa != NULL ? "ParsePKCS1PrivateKey" : "ParseECPrivateKey");
     }
     EVP_PKEY_free(rsa);
@@ -128,14 +128,15 @@ static int private_of(enum jwt_family family, const struct block *b, struct buf 
     return ERR_INVALID;
 }
 
-int jwt_key_private(enum jwt_family family, struct slice pem, struct buf *why, EVP_PKEY **out)
+int jwt_parse_private_key(enum jwt_family family, struct slice pem, struct buf *error,
+                          EVP_PKEY **out)
 {
     struct block b;
     int err = ERR_INVALID;
     if (block_read(pem, &b)) {
-        err = private_of(family, &b, why, out);
+        err = parse_private(family, &b, error, out);
     } else {
-        buf_append_cstr(why, "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key");
+        buf_append_cstr(error, "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key");
     }
     block_free(&b);
     ERR_clear_error();
@@ -153,7 +154,7 @@ static EVP_PKEY *from_certificate(const struct block *b)
     return key;
 }
 
-static EVP_PKEY *public_key(enum jwt_family family, const struct block *b)
+static EVP_PKEY *parse_public(enum jwt_family family, const struct block *b)
 {
     const unsigned char *at = b->data;
     EVP_PKEY *key = d2i_PUBKEY(NULL, &at, b->len);
@@ -167,18 +168,19 @@ static EVP_PKEY *public_key(enum jwt_family family, const struct block *b)
     return key;
 }
 
-int jwt_key_public(enum jwt_family family, struct slice pem, struct buf *why, EVP_PKEY **out)
+int jwt_parse_public_key(enum jwt_family family, struct slice pem, struct buf *error,
+                         EVP_PKEY **out)
 {
     struct block b;
     int err = ERR_INVALID;
     if (!block_read(pem, &b)) {
-        buf_append_cstr(why, "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key");
+        buf_append_cstr(error, "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key");
     } else {
-        EVP_PKEY *key = public_key(family, &b);
+        EVP_PKEY *key = parse_public(family, &b);
         if (key == NULL) {
-            buf_append_cstr(why, "x509: failed to parse public key");
+            buf_append_cstr(error, "x509: failed to parse public key");
         } else {
-            err = accept(family, "public", key, why, out);
+            err = validate_key(family, "public", key, error, out);
         }
     }
     block_free(&b);

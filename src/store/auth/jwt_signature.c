@@ -44,7 +44,7 @@ static size_t hmac(const struct jwt_key *key, struct slice text, uint8_t out[EVP
     return len;
 }
 
-static bool hmac_is_good(const struct jwt_key *key, struct slice text, struct slice signature)
+static bool hmac_verify(const struct jwt_key *key, struct slice text, struct slice signature)
 {
     uint8_t want[EVP_MAX_MD_SIZE];
     size_t len = hmac(key, text, want);
@@ -62,10 +62,10 @@ static bool ecdsa_from_der(const struct jwt_method *m, const uint8_t *der, size_
     }
     uint8_t *at = buf_extend(out, 2 * m->part_bytes);
     int n = (int)m->part_bytes;
-    bool is_good = BN_bn2binpad(ECDSA_SIG_get0_r(sig), at, n) == n &&
-                   BN_bn2binpad(ECDSA_SIG_get0_s(sig), at + n, n) == n;
+    bool is_ok = BN_bn2binpad(ECDSA_SIG_get0_r(sig), at, n) == n &&
+                 BN_bn2binpad(ECDSA_SIG_get0_s(sig), at + n, n) == n;
     ECDSA_SIG_free(sig);
-    return is_good;
+    return is_ok;
 }
 
 /* The length in *out; 0 when the signature has not the method's length. */
@@ -109,11 +109,11 @@ static size_t pkey_sign(const struct jwt_key *key, struct slice text, uint8_t ou
     EVP_PKEY_CTX *params = NULL; /* belongs to ctx */
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
     ensure(ctx != NULL);
-    bool is_good = EVP_DigestSignInit(ctx, &params, digest_of(key->method), NULL, key->pkey) == 1 &&
-                   set_padding(key->method, params, RSA_PSS_SALTLEN_DIGEST) &&
-                   EVP_DigestSign(ctx, out, &len, text.data, text.len) == 1;
+    bool is_ok = EVP_DigestSignInit(ctx, &params, digest_of(key->method), NULL, key->pkey) == 1 &&
+                 set_padding(key->method, params, RSA_PSS_SALTLEN_DIGEST) &&
+                 EVP_DigestSign(ctx, out, &len, text.data, text.len) == 1;
     EVP_MD_CTX_free(ctx);
-    return is_good ? len : 0;
+    return is_ok ? len : 0;
 }
 
 static bool pkey_verify(const struct jwt_key *key, struct slice text, const uint8_t *signature,
@@ -122,15 +122,14 @@ static bool pkey_verify(const struct jwt_key *key, struct slice text, const uint
     EVP_PKEY_CTX *params = NULL;
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
     ensure(ctx != NULL);
-    bool is_good =
-        EVP_DigestVerifyInit(ctx, &params, digest_of(key->method), NULL, key->pkey) == 1 &&
-        set_padding(key->method, params, RSA_PSS_SALTLEN_AUTO) &&
-        EVP_DigestVerify(ctx, signature, len, text.data, text.len) == 1;
+    bool is_ok = EVP_DigestVerifyInit(ctx, &params, digest_of(key->method), NULL, key->pkey) == 1 &&
+                 set_padding(key->method, params, RSA_PSS_SALTLEN_AUTO) &&
+                 EVP_DigestVerify(ctx, signature, len, text.data, text.len) == 1;
     EVP_MD_CTX_free(ctx);
-    return is_good;
+    return is_ok;
 }
 
-int jwt_signature_make(const struct jwt_key *key, struct slice text, struct buf *out)
+int jwt_signature_create(const struct jwt_key *key, struct slice text, struct buf *out)
 {
     const struct jwt_method *m = key->method;
     uint8_t bytes[SIGNATURE_MAX];
@@ -142,21 +141,21 @@ int jwt_signature_make(const struct jwt_key *key, struct slice text, struct buf 
         return ERR_RPC_KEY_INVALID;
     }
     size_t len = EVP_PKEY_get_size(key->pkey) <= SIGNATURE_MAX ? pkey_sign(key, text, bytes) : 0;
-    bool is_good = len > 0;
-    if (is_good && m->family == JWT_ECDSA) {
-        is_good = ecdsa_from_der(m, bytes, len, out);
-    } else if (is_good) {
+    bool is_ok = len > 0;
+    if (is_ok && m->family == JWT_ECDSA) {
+        is_ok = ecdsa_from_der(m, bytes, len, out);
+    } else if (is_ok) {
         buf_append(out, bytes, len);
     }
     ERR_clear_error();
-    return is_good ? 0 : ERR_IO;
+    return is_ok ? 0 : ERR_IO;
 }
 
-bool jwt_signature_is_good(const struct jwt_key *key, struct slice text, struct slice signature)
+bool jwt_signature_verify(const struct jwt_key *key, struct slice text, struct slice signature)
 {
     const struct jwt_method *m = key->method;
     if (m->family == JWT_HMAC) {
-        return hmac_is_good(key, text, signature);
+        return hmac_verify(key, text, signature);
     }
     uint8_t der[SIGNATURE_MAX];
     const uint8_t *bytes = signature.data;
@@ -165,7 +164,7 @@ bool jwt_signature_is_good(const struct jwt_key *key, struct slice text, struct 
         bytes = der;
         len = ecdsa_to_der(m, signature, der);
     }
-    bool is_good = len > 0 && pkey_verify(key, text, bytes, len);
+    bool is_ok = len > 0 && pkey_verify(key, text, bytes, len);
     ERR_clear_error(); /* what a client sent must not be found by the next user of TLS */
-    return is_good;
+    return is_ok;
 }

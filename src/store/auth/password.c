@@ -18,13 +18,13 @@
 
 enum {
     SETTING_LEN = 29, /* "$2y$10$" and the salt */
-    SALT_AT = 7,
+    SALT_OFFSET = 7,
     SALT_LEN = 22,
     DIGEST_LEN = 31,
 };
 
 static_assert(SETTING_LEN + DIGEST_LEN == AUTH_HASH_LEN, "parts of a hash");
-static_assert(SALT_AT + SALT_LEN == SETTING_LEN, "parts of a setting");
+static_assert(SALT_OFFSET + SALT_LEN == SETTING_LEN, "parts of a setting");
 
 static const char DIGITS[] = "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
@@ -52,7 +52,7 @@ static void encode_salt(const uint8_t salt[AUTH_SALT_BYTES], char out[SALT_LEN])
 
 static void write_setting(unsigned cost, char out[SETTING_LEN + 1])
 {
-    memcpy(out, "$2y$00$", SALT_AT);
+    memcpy(out, "$2y$00$", SALT_OFFSET);
     out[4] = (char)('0' + cost / 10);
     out[5] = (char)('0' + cost % 10);
     out[SETTING_LEN] = '\0';
@@ -69,14 +69,14 @@ static bool digest(const char *setting, struct slice password, char out[DIGEST_L
     phrase[password.len] = '\0';
     struct crypt_data *work = mem_zalloc(sizeof(*work));
     const char *text = crypt_r(phrase, setting, work);
-    bool is_good = text != NULL && strlen(text) == AUTH_HASH_LEN && text[0] == '$';
-    if (is_good) {
+    bool is_ok = text != NULL && strlen(text) == AUTH_HASH_LEN && text[0] == '$';
+    if (is_ok) {
         memcpy(out, text + SETTING_LEN, DIGEST_LEN);
     }
     OPENSSL_cleanse(work, sizeof(*work));
     mem_free(work);
     OPENSSL_cleanse(phrase, sizeof(phrase));
-    return is_good;
+    return is_ok;
 }
 
 static bool has_nul(struct slice s)
@@ -97,7 +97,7 @@ int auth_password_hash(struct slice password, unsigned cost, const uint8_t salt[
     }
     char setting[SETTING_LEN + 1], text[DIGEST_LEN];
     write_setting(cost, setting);
-    encode_salt(salt, setting + SALT_AT);
+    encode_salt(salt, setting + SALT_OFFSET);
     ensure(digest(setting, password, text));
     setting[2] = 'a';
     memcpy(out, setting, SETTING_LEN);
@@ -124,7 +124,7 @@ static bool parse_hash(struct slice h, char setting[SETTING_LEN + 1], char out_d
         if (!is_digit64(salt[i])) {
             return false;
         }
-        setting[SALT_AT + i] = (char)salt[i];
+        setting[SALT_OFFSET + i] = (char)salt[i];
     }
     memcpy(out_digest, salt + SALT_LEN, DIGEST_LEN);
     return true;

@@ -30,7 +30,7 @@ void auth_ranges_add(struct auth_ranges *r, struct slice key, struct slice range
     if (key.len == 0 || (!i.is_open && slice_compare(key, i.hi) >= 0)) {
         return; /* an empty key stands behind all others, as in etcd */
     }
-    ARRAY_ROOM(r->items, r->count, r->cap, 8);
+    ARRAY_RESERVE(r->items, r->count, r->cap, 8);
     r->items[r->count++] = i;
 }
 

@@ -8,7 +8,7 @@
  * Design      Adjacent permissions become one interval when the list is made: then one search
  *             finds the only interval that may cover a request.
  * Invariants  I1 after merge: lo < hi in each, hi < lo of the next; only the last may be open.
- * Ownership   Keys are borrowed: they must have a zero byte behind their end (auth_text), which is
+ * Ownership   Keys are borrowed: they must have a zero byte behind their end (auth_slice_dup), which is
  *             the end of a single key's interval.
  * Thread      main loop.
  * See         client-api 2.6.4; test/unit/auth/ranges_test.c.

@@ -10,7 +10,7 @@ enum { OPTIONS_NO_PASSWORD = 1 };
 enum { ROLE_NAME = 1, ROLE_PERMS = 2 };
 enum { PERM_TYPE = 1, PERM_KEY = 2, PERM_RANGE_END = 3 };
 
-struct slice auth_text(struct slice s)
+struct slice auth_slice_dup(struct slice s)
 {
     uint8_t *p = mem_alloc(s.len + 1);
     if (s.len > 0) {
@@ -20,7 +20,7 @@ struct slice auth_text(struct slice s)
     return slice_make(p, s.len);
 }
 
-void auth_text_free(struct slice *s)
+void auth_slice_free(struct slice *s)
 {
     mem_free((void *)(uintptr_t)s->data);
     *s = SLICE_NULL;
@@ -28,12 +28,12 @@ void auth_text_free(struct slice *s)
 
 static void text_set(struct slice *s, struct slice value)
 {
-    auth_text_free(s);
-    *s = auth_text(value);
+    auth_slice_free(s);
+    *s = auth_slice_dup(value);
 }
 
 /* Room for one more; the capacity is always the next power of two. */
-static void *grown(void *items, size_t count, size_t item)
+static void *reserve_one(void *items, size_t count, size_t item)
 {
     bool is_full = (count & (count - 1)) == 0;
     return is_full ? mem_realloc(items, (count == 0 ? 1 : count * 2) * item) : items;
@@ -58,11 +58,11 @@ void auth_user_encode(const struct auth_user *u, struct buf *out)
 
 static void role_push(struct auth_user *u, struct slice role)
 {
-    u->roles = grown(u->roles, u->role_count, sizeof(*u->roles));
-    u->roles[u->role_count++] = auth_text(role);
+    u->roles = reserve_one(u->roles, u->role_count, sizeof(*u->roles));
+    u->roles[u->role_count++] = auth_slice_dup(role);
 }
 
-static int options_take(struct auth_user *u, struct slice in)
+static int decode_options(struct auth_user *u, struct slice in)
 {
     struct wire_scan s;
     u->has_options = true;
@@ -80,14 +80,15 @@ static int user_field(struct auth_user *u, uint32_t field, struct slice bytes)
     case USER_NAME: text_set(&u->name, bytes); return 0;
     case USER_PASSWORD: text_set(&u->password, bytes); return 0;
     case USER_ROLES: role_push(u, bytes); return 0;
-    case USER_OPTIONS: return options_take(u, bytes);
+    case USER_OPTIONS: return decode_options(u, bytes);
     default: return 0;
     }
 }
 
 int auth_user_decode(struct slice in, struct auth_user *out)
 {
-    struct auth_user u = {.name = auth_text(SLICE_NULL), .password = auth_text(SLICE_NULL)};
+    struct auth_user u = {.name = auth_slice_dup(SLICE_NULL),
+                          .password = auth_slice_dup(SLICE_NULL)};
     struct wire_scan s;
     int err = 0;
     for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
@@ -104,16 +105,16 @@ int auth_user_decode(struct slice in, struct auth_user *out)
 
 void auth_user_deinit(struct auth_user *u)
 {
-    auth_text_free(&u->name);
-    auth_text_free(&u->password);
+    auth_slice_free(&u->name);
+    auth_slice_free(&u->password);
     for (size_t i = 0; i < u->role_count; i++) {
-        auth_text_free(&u->roles[i]);
+        auth_slice_free(&u->roles[i]);
     }
     mem_free(u->roles);
     *u = (struct auth_user){.role_count = 0};
 }
 
-size_t auth_user_role_at(const struct auth_user *u, struct slice role)
+size_t auth_user_role_position(const struct auth_user *u, struct slice role)
 {
     size_t lo = 0, hi = u->role_count;
     while (lo < hi) {
@@ -129,13 +130,13 @@ size_t auth_user_role_at(const struct auth_user *u, struct slice role)
 
 bool auth_user_has_role(const struct auth_user *u, struct slice role)
 {
-    size_t i = auth_user_role_at(u, role);
+    size_t i = auth_user_role_position(u, role);
     return i < u->role_count && slice_equal(u->roles[i], role);
 }
 
 void auth_user_role_add(struct auth_user *u, struct slice role)
 {
-    size_t at = auth_user_role_at(u, role);
+    size_t at = auth_user_role_position(u, role);
     role_push(u, role);
     struct slice added = u->roles[u->role_count - 1];
     memmove(&u->roles[at + 1], &u->roles[at], (u->role_count - 1 - at) * sizeof(*u->roles));
@@ -147,7 +148,7 @@ size_t auth_user_role_remove(struct auth_user *u, struct slice role)
     size_t kept = 0, count = u->role_count;
     for (size_t i = 0; i < count; i++) {
         if (slice_equal(u->roles[i], role)) {
-            auth_text_free(&u->roles[i]);
+            auth_slice_free(&u->roles[i]);
         } else {
             u->roles[kept++] = u->roles[i];
         }
@@ -157,7 +158,7 @@ size_t auth_user_role_remove(struct auth_user *u, struct slice role)
     struct slice *all = u->roles;
     u->roles = NULL;
     for (size_t i = 0; i < kept; i++) {
-        u->roles = grown(u->roles, u->role_count, sizeof(*u->roles));
+        u->roles = reserve_one(u->roles, u->role_count, sizeof(*u->roles));
         u->roles[u->role_count++] = all[i];
     }
     mem_free(all);
@@ -192,7 +193,7 @@ int auth_perm_decode(struct slice in, struct auth_perm *out)
     return s.err;
 }
 
-int auth_perm_plain(struct slice perm, struct buf *out)
+int auth_perm_canonicalize(struct slice perm, struct buf *out)
 {
     struct auth_perm p;
     int err = auth_perm_decode(perm, &p);
@@ -204,8 +205,8 @@ int auth_perm_plain(struct slice perm, struct buf *out)
 
 static void perm_free(struct auth_perm *p)
 {
-    auth_text_free(&p->key);
-    auth_text_free(&p->range_end);
+    auth_slice_free(&p->key);
+    auth_slice_free(&p->range_end);
 }
 
 /* ---- roles ---- */
@@ -224,12 +225,12 @@ void auth_role_encode(const struct auth_role *r, struct buf *out)
 
 static void perm_push(struct auth_role *r, const struct auth_perm *p)
 {
-    r->perms = grown(r->perms, r->perm_count, sizeof(*r->perms));
+    r->perms = reserve_one(r->perms, r->perm_count, sizeof(*r->perms));
     r->perms[r->perm_count++] = (struct auth_perm){
-        .type = p->type, .key = auth_text(p->key), .range_end = auth_text(p->range_end)};
+        .type = p->type, .key = auth_slice_dup(p->key), .range_end = auth_slice_dup(p->range_end)};
 }
 
-static int perm_take(struct auth_role *r, struct slice in)
+static int decode_and_push_perm(struct auth_role *r, struct slice in)
 {
     struct auth_perm p;
     int err = auth_perm_decode(in, &p);
@@ -241,14 +242,14 @@ static int perm_take(struct auth_role *r, struct slice in)
 
 int auth_role_decode(struct slice in, struct auth_role *out)
 {
-    struct auth_role r = {.name = auth_text(SLICE_NULL)};
+    struct auth_role r = {.name = auth_slice_dup(SLICE_NULL)};
     struct wire_scan s;
     int err = 0;
     for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
         if (s.type == WIRE_LEN && s.field == ROLE_NAME) {
             text_set(&r.name, s.bytes);
         } else if (s.type == WIRE_LEN && s.field == ROLE_PERMS) {
-            err = perm_take(&r, s.bytes);
+            err = decode_and_push_perm(&r, s.bytes);
         }
     }
     err = err != 0 ? err : s.err;
@@ -262,7 +263,7 @@ int auth_role_decode(struct slice in, struct auth_role *out)
 
 void auth_role_deinit(struct auth_role *r)
 {
-    auth_text_free(&r->name);
+    auth_slice_free(&r->name);
     for (size_t i = 0; i < r->perm_count; i++) {
         perm_free(&r->perms[i]);
     }
@@ -271,7 +272,7 @@ void auth_role_deinit(struct auth_role *r)
 }
 
 /* The first permission whose key is not below this one. */
-static size_t perm_at(const struct auth_role *r, struct slice key)
+static size_t perm_lower_bound(const struct auth_role *r, struct slice key)
 {
     size_t lo = 0, hi = r->perm_count;
     while (lo < hi) {
@@ -287,7 +288,7 @@ static size_t perm_at(const struct auth_role *r, struct slice key)
 
 void auth_role_perm_add(struct auth_role *r, const struct auth_perm *p)
 {
-    size_t at = perm_at(r, p->key);
+    size_t at = perm_lower_bound(r, p->key);
     bool is_same = at < r->perm_count && slice_equal(r->perms[at].key, p->key) &&
                    slice_equal(r->perms[at].range_end, p->range_end);
     if (is_same) {
@@ -313,7 +314,7 @@ size_t auth_role_perm_remove(struct auth_role *r, struct slice key, struct slice
         if (slice_equal(all[i].key, key) && slice_equal(all[i].range_end, range_end)) {
             perm_free(&all[i]);
         } else {
-            r->perms = grown(r->perms, r->perm_count, sizeof(*r->perms));
+            r->perms = reserve_one(r->perms, r->perm_count, sizeof(*r->perms));
             r->perms[r->perm_count++] = all[i];
         }
     }

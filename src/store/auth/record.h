@@ -48,14 +48,14 @@ struct auth_user {
 };
 
 /* A copy of our own, a zero byte behind it. */
-struct slice auth_text(struct slice s);
-void auth_text_free(struct slice *s);
+struct slice auth_slice_dup(struct slice s);
+void auth_slice_free(struct slice *s);
 
 void auth_user_encode(const struct auth_user *u, struct buf *out);
 MUST_USE int auth_user_decode(struct slice in, struct auth_user *out);
 void auth_user_deinit(struct auth_user *u);
 /* Where the role stands, or where it would stand. */
-size_t auth_user_role_at(const struct auth_user *u, struct slice role);
+size_t auth_user_role_position(const struct auth_user *u, struct slice role);
 bool auth_user_has_role(const struct auth_user *u, struct slice role);
 void auth_user_role_add(struct auth_user *u, struct slice role);
 /* All that have this name; how many they were. */

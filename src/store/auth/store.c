@@ -5,14 +5,14 @@
 #include "auth/internal.h"
 
 #include "auth/token.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 
 struct auth_store *auth_store_create(struct backend *backend, struct auth_tokens *tokens)
 {
     struct auth_store *a = mem_zalloc(sizeof(*a));
     a->backend = backend;
     a->tokens = tokens;
-    a->changes = 1;
+    a->generation = 1;
     return a;
 }
 
@@ -45,7 +45,7 @@ void auth_store_destroy(struct auth_store *a)
 
 /* ---- tables, by name ---- */
 
-static size_t account_at(const struct auth_store *a, struct slice name)
+static size_t account_lower_bound(const struct auth_store *a, struct slice name)
 {
     size_t lo = 0, hi = a->account_count;
     while (lo < hi) {
@@ -59,7 +59,7 @@ static size_t account_at(const struct auth_store *a, struct slice name)
     return lo;
 }
 
-static size_t role_at(const struct auth_store *a, struct slice name)
+static size_t role_lower_bound(const struct auth_store *a, struct slice name)
 {
     size_t lo = 0, hi = a->role_count;
     while (lo < hi) {
@@ -75,19 +75,19 @@ static size_t role_at(const struct auth_store *a, struct slice name)
 
 struct auth_account *auth_account_find(const struct auth_store *a, struct slice name)
 {
-    size_t at = account_at(a, name);
-    bool is_there = at < a->account_count && slice_equal(a->accounts[at]->user.name, name);
-    return is_there ? a->accounts[at] : NULL;
+    size_t at = account_lower_bound(a, name);
+    bool exists = at < a->account_count && slice_equal(a->accounts[at]->user.name, name);
+    return exists ? a->accounts[at] : NULL;
 }
 
 struct auth_role *auth_role_find(const struct auth_store *a, struct slice name)
 {
-    size_t at = role_at(a, name);
+    size_t at = role_lower_bound(a, name);
     return at < a->role_count && slice_equal(a->roles[at]->name, name) ? a->roles[at] : NULL;
 }
 
 /* An array of pointers with one more at `at`; its capacity is the next power of two. */
-static void *table_open(void *items, size_t count, size_t at)
+static void *table_insert_slot(void *items, size_t count, size_t at)
 {
     ensure(at <= count);
     void **table = items;
@@ -99,7 +99,7 @@ static void *table_open(void *items, size_t count, size_t at)
 }
 
 /* Without the one at `at`; the array keeps a power of two above the count. */
-static void *table_close(void *items, size_t count, size_t at)
+static void *table_remove_slot(void *items, size_t count, size_t at)
 {
     ensure(at < count);
     void **table = items;
@@ -113,12 +113,12 @@ static void *table_close(void *items, size_t count, size_t at)
 
 struct auth_account *auth_account_insert(struct auth_store *a, const struct auth_user *u)
 {
-    size_t at = account_at(a, u->name);
+    size_t at = account_lower_bound(a, u->name);
     struct auth_account *account = mem_zalloc(sizeof(*account));
     ensure(u->name.len > 0);
     ensure(auth_account_find(a, u->name) == NULL);
     account->user = *u;
-    a->accounts = table_open(a->accounts, a->account_count, at);
+    a->accounts = table_insert_slot(a->accounts, a->account_count, at);
     a->accounts[at] = account;
     a->account_count++;
     return account;
@@ -126,11 +126,11 @@ struct auth_account *auth_account_insert(struct auth_store *a, const struct auth
 
 struct auth_role *auth_role_insert(struct auth_store *a, const struct auth_role *r)
 {
-    size_t at = role_at(a, r->name);
+    size_t at = role_lower_bound(a, r->name);
     struct auth_role *role = mem_zalloc(sizeof(*role));
     ensure(auth_role_find(a, r->name) == NULL);
     *role = *r;
-    a->roles = table_open(a->roles, a->role_count, at);
+    a->roles = table_insert_slot(a->roles, a->role_count, at);
     a->roles[at] = role;
     a->role_count++;
     return role;
@@ -138,20 +138,20 @@ struct auth_role *auth_role_insert(struct auth_store *a, const struct auth_role 
 
 void auth_account_remove(struct auth_store *a, struct auth_account *account)
 {
-    size_t at = account_at(a, account->user.name);
+    size_t at = account_lower_bound(a, account->user.name);
     ensure(at < a->account_count);
     ensure(a->accounts[at] == account);
-    a->accounts = table_close(a->accounts, a->account_count, at);
+    a->accounts = table_remove_slot(a->accounts, a->account_count, at);
     a->account_count--;
     account_free(account);
 }
 
 void auth_role_remove(struct auth_store *a, struct auth_role *role)
 {
-    size_t at = role_at(a, role->name);
+    size_t at = role_lower_bound(a, role->name);
     ensure(at < a->role_count);
     ensure(a->roles[at] == role);
-    a->roles = table_close(a->roles, a->role_count, at);
+    a->roles = table_remove_slot(a->roles, a->role_count, at);
     a->role_count--;
     role_free(role);
 }
@@ -212,9 +212,9 @@ int auth_store_load(struct auth_store *a, struct bolt_tx *tx, const char **out_b
     return 0;
 }
 
-void auth_store_begin(struct auth_store *a)
+void auth_store_activate(struct auth_store *a)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (a->revision == 0) {
         a->revision = SCHEMA_AUTH_REVISION_FIRST;
         schema_put_auth_revision(a->backend, a->revision);
@@ -269,38 +269,39 @@ struct slice auth_role_name_at(const struct auth_store *a, size_t i)
 
 /* ---- who asks ---- */
 
-struct slice auth_token_of(const struct auth_caller *caller)
+struct slice auth_bare_token(const struct auth_credentials *creds)
 {
-    struct slice token = caller->token, bearer = SLICE_LIT("Bearer ");
+    struct slice token = creds->token, bearer = SLICE_LIT("Bearer ");
     return slice_has_prefix(token, bearer) ? slice_skip(token, bearer.len) : token;
 }
 
-static int identify_token(const struct auth_store *a, const struct auth_caller *caller,
-                          uint64_t now_ms, struct auth_who *out)
+static int identify_token(const struct auth_store *a, const struct auth_credentials *creds,
+                          uint64_t now_ms, struct auth_info *out)
 {
     if (a->tokens == NULL) {
         return ERR_RPC_INVALID_AUTH_TOKEN;
     }
     struct auth_identity id;
-    const struct auth_now now = {.mono_ms = now_ms, .wall_ms = caller->wall_ms};
-    int err = auth_tokens_lookup(a->tokens, auth_token_of(caller), a->revision, now, &id);
+    const struct auth_now now = {.mono_ms = now_ms, .wall_ms = creds->wall_ms};
+    int err = auth_tokens_lookup(a->tokens, auth_bare_token(creds), a->revision, now, &id);
     if (err == 0) {
-        *out = (struct auth_who){.user = id.user, .revision = id.revision, .is_known = true};
+        *out =
+            (struct auth_info){.user = id.user, .revision = id.revision, .is_authenticated = true};
     }
     return err;
 }
 
-int auth_identify(const struct auth_store *a, const struct auth_caller *caller, uint64_t now_ms,
-                  struct auth_who *out)
+int auth_identify(const struct auth_store *a, const struct auth_credentials *creds, uint64_t now_ms,
+                  struct auth_info *out)
 {
-    ensure_lane(LANE_LOOP);
-    if (caller != NULL && a->is_enabled && caller->token.data != NULL) {
-        return identify_token(a, caller, now_ms, out);
+    assert_thread(THREAD_MAIN);
+    if (creds != NULL && a->is_enabled && creds->token.data != NULL) {
+        return identify_token(a, creds, now_ms, out);
     }
-    *out = (struct auth_who){.user = SLICE_NULL};
-    if (caller != NULL && caller->common_name.data != NULL) {
-        *out = (struct auth_who){
-            .user = caller->common_name, .revision = a->revision, .is_known = true};
+    *out = (struct auth_info){.user = SLICE_NULL};
+    if (creds != NULL && creds->common_name.data != NULL) {
+        *out = (struct auth_info){
+            .user = creds->common_name, .revision = a->revision, .is_authenticated = true};
     }
     return 0;
 }
@@ -311,8 +312,8 @@ void auth_store_check(const struct auth_store *a)
     for (size_t i = 0; i < a->account_count; i++) {
         const struct auth_account *at = a->accounts[i];
         ensure(i == 0 || slice_compare(a->accounts[i - 1]->user.name, at->user.name) < 0);
-        ensure(at->made <= a->changes);
-        if (at->made == a->changes) {
+        ensure(at->ranges_generation <= a->generation);
+        if (at->ranges_generation == a->generation) {
             auth_ranges_check(&at->read);
             auth_ranges_check(&at->write);
         }

@@ -9,8 +9,8 @@
 #include "auth/jwt.h"
 #include "auth/token_spec.h"
 #include "auth/token_table.h"
-#include "base/gotext.h"
-#include "base/lane.h"
+#include "base/gocompat.h"
+#include "base/thread_role.h"
 
 enum { TTL_DEFAULT_S = 300, MS = 1000 };
 
@@ -18,7 +18,7 @@ struct auth_tokens {
     enum auth_token_kind kind;
     bool is_enabled;
     uint64_t ttl_ms;          /* simple */
-    struct token_table known; /* simple: all there are; JWT: verified ones */
+    struct token_table table; /* simple: all there are; JWT: verified ones */
     struct jwt *jwt;
     struct jwt_claims claims; /* of the token that is looked at; keeps its memory */
 };
@@ -33,12 +33,12 @@ static uint64_t ttl_ms_of(uint64_t ttl_s)
     return (s < TTL_S_MAX ? s : TTL_S_MAX) * MS;
 }
 
-int auth_tokens_create(const struct auth_tokens_options *opts, struct buf *why,
+int auth_tokens_create(const struct auth_tokens_options *opts, struct buf *error,
                        struct auth_tokens **out)
 {
     enum auth_token_kind kind = AUTH_TOKEN_NONE;
     struct jwt *jwt = NULL;
-    int err = token_spec_open(opts->spec, opts->disk, why, &kind, &jwt);
+    int err = token_spec_open(opts->spec, opts->disk, error, &kind, &jwt);
     if (err != 0) {
         return err;
     }
@@ -46,7 +46,7 @@ int auth_tokens_create(const struct auth_tokens_options *opts, struct buf *why,
     t->kind = kind;
     t->jwt = jwt;
     t->ttl_ms = ttl_ms_of(opts->ttl_s);
-    token_table_init(&t->known, kind == AUTH_TOKEN_JWT ? AUTH_JWT_KNOWN_MAX : AUTH_TOKENS_MAX,
+    token_table_init(&t->table, kind == AUTH_TOKEN_JWT ? AUTH_JWT_KNOWN_MAX : AUTH_TOKENS_MAX,
                      opts->hash_seed);
     *out = t;
     return 0;
@@ -57,7 +57,7 @@ void auth_tokens_destroy(struct auth_tokens *t)
     if (t == NULL) {
         return;
     }
-    token_table_deinit(&t->known);
+    token_table_deinit(&t->table);
     jwt_destroy(t->jwt);
     buf_deinit(&t->claims.user);
     mem_free(t);
@@ -76,7 +76,7 @@ void auth_tokens_enable(struct auth_tokens *t)
 void auth_tokens_disable(struct auth_tokens *t)
 {
     t->is_enabled = false;
-    token_table_clear(&t->known);
+    token_table_clear(&t->table);
 }
 
 /* ---- a login ---- */
@@ -84,7 +84,7 @@ void auth_tokens_disable(struct auth_tokens *t)
 void auth_tokens_prefix(struct auth_tokens *t, struct env_rand *rand, struct buf *out)
 {
     static const char LETTERS[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-    enum { LETTER_COUNT = sizeof(LETTERS) - 1, FAIR_END = 256 / LETTER_COUNT * LETTER_COUNT };
+    enum { LETTER_COUNT = sizeof(LETTERS) - 1, UNBIASED_END = 256 / LETTER_COUNT * LETTER_COUNT };
     if (t->kind != AUTH_TOKEN_SIMPLE) {
         return;
     }
@@ -93,7 +93,7 @@ void auth_tokens_prefix(struct auth_tokens *t, struct env_rand *rand, struct buf
         uint8_t bytes[2 * AUTH_TOKEN_PREFIX_LEN];
         rand->ops->fill(rand, bytes, sizeof(bytes));
         for (size_t i = 0; i < sizeof(bytes) && out->len < end; i++) {
-            if (bytes[i] < FAIR_END) { /* the rest would make some letters more likely */
+            if (bytes[i] < UNBIASED_END) { /* the rest would make some letters more likely */
                 buf_append_byte(out, (uint8_t)LETTERS[bytes[i] % LETTER_COUNT]);
             }
         }
@@ -111,7 +111,7 @@ void auth_tokens_assign(struct auth_tokens *t, struct slice prefix, uint64_t ind
     buf_printf(out, ".%" PRIu64, index);
     if (t->is_enabled) {
         struct slice text = slice_skip(buf_slice(out), start);
-        token_table_put(&t->known, text, user)->expiry_ms = now_ms + t->ttl_ms;
+        token_table_put(&t->table, text, user)->expiry_ms = now_ms + t->ttl_ms;
     }
 }
 
@@ -131,20 +131,20 @@ bool auth_tokens_index(const struct auth_tokens *t, struct slice token, uint64_t
         return false;
     }
     const uint8_t *dot = memchr(token.data, '.', token.len);
-    return dot != NULL && gotext_parse_uint(slice_skip(token, (size_t)(dot - token.data) + 1), 10,
-                                            64, out_index) == 0;
+    return dot != NULL && gocompat_parse_uint(slice_skip(token, (size_t)(dot - token.data) + 1), 10,
+                                              64, out_index) == 0;
 }
 
 static int lookup_simple(struct auth_tokens *t, struct slice token, uint64_t revision,
                          uint64_t now_ms, struct auth_identity *out)
 {
-    struct token_entry *e = token_table_find(&t->known, token);
-    ensure(t->is_enabled || t->known.count == 0); /* I1 */
+    struct token_entry *e = token_table_find(&t->table, token);
+    ensure(t->is_enabled || t->table.count == 0); /* I1 */
     if (e == NULL || e->expiry_ms < now_ms) {
         return ERR_RPC_INVALID_AUTH_TOKEN;
     }
     e->expiry_ms = now_ms + t->ttl_ms;
-    token_table_touch(&t->known, e);
+    token_table_touch(&t->table, e);
     *out = (struct auth_identity){e->user, revision};
     return 0;
 }
@@ -154,21 +154,23 @@ static uint64_t wall_of(struct auth_now now)
     return now.wall_ms < 0 ? 0 : (uint64_t)now.wall_ms;
 }
 
-static bool is_its_time(uint64_t start_ms, uint64_t expiry_ms, struct auth_now now)
+static bool is_within_validity(uint64_t not_before_ms, uint64_t expiry_ms, struct auth_now now)
 {
-    return start_ms <= wall_of(now) && wall_of(now) < expiry_ms;
+    return not_before_ms <= wall_of(now) && wall_of(now) < expiry_ms;
 }
 
 /* Verifies and remembers; NULL when it is not good or it is not its time. */
-static struct token_entry *learn(struct auth_tokens *t, struct slice token, struct auth_now now)
+static struct token_entry *verify_and_cache(struct auth_tokens *t, struct slice token,
+                                            struct auth_now now)
 {
     struct jwt_claims *c = &t->claims;
     ensure(t->kind == AUTH_TOKEN_JWT);
-    if (jwt_verify(t->jwt, token, c) != 0 || !is_its_time(c->start_ms, c->expiry_ms, now)) {
+    if (jwt_verify(t->jwt, token, c) != 0 ||
+        !is_within_validity(c->not_before_ms, c->expiry_ms, now)) {
         return NULL;
     }
-    struct token_entry *e = token_table_put(&t->known, token, buf_slice(&c->user));
-    e->start_ms = c->start_ms;
+    struct token_entry *e = token_table_put(&t->table, token, buf_slice(&c->user));
+    e->not_before_ms = c->not_before_ms;
     e->expiry_ms = c->expiry_ms;
     e->revision = c->revision;
     return e;
@@ -177,14 +179,14 @@ static struct token_entry *learn(struct auth_tokens *t, struct slice token, stru
 static int lookup_jwt(struct auth_tokens *t, struct slice token, struct auth_now now,
                       struct auth_identity *out)
 {
-    struct token_entry *e = token_table_find(&t->known, token);
+    struct token_entry *e = token_table_find(&t->table, token);
     ensure(t->kind == AUTH_TOKEN_JWT);
     if (e == NULL) {
-        e = learn(t, token, now);
+        e = verify_and_cache(t, token, now);
     } else {
-        token_table_touch(&t->known, e);
+        token_table_touch(&t->table, e);
     }
-    if (e == NULL || !is_its_time(e->start_ms, e->expiry_ms, now)) {
+    if (e == NULL || !is_within_validity(e->not_before_ms, e->expiry_ms, now)) {
         return ERR_RPC_INVALID_AUTH_TOKEN;
     }
     *out = (struct auth_identity){e->user, e->revision};
@@ -194,7 +196,7 @@ static int lookup_jwt(struct auth_tokens *t, struct slice token, struct auth_now
 int auth_tokens_lookup(struct auth_tokens *t, struct slice token, uint64_t revision,
                        struct auth_now now, struct auth_identity *out)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (token.len > AUTH_TOKEN_BYTES_MAX) {
         return ERR_RPC_INVALID_AUTH_TOKEN;
     }
@@ -213,10 +215,10 @@ void auth_tokens_invalidate_user(struct auth_tokens *t, struct slice user)
     if (t->kind != AUTH_TOKEN_SIMPLE) {
         return;
     }
-    LIST_FOREACH (&t->known.order, n) {
+    LIST_FOREACH (&t->table.lru, n) {
         struct token_entry *e = LIST_ENTRY(n, struct token_entry, node);
         if (slice_equal(e->user, user)) {
-            token_table_remove(&t->known, e);
+            token_table_remove(&t->table, e);
         }
     }
 }
@@ -225,10 +227,10 @@ void auth_tokens_tick(struct auth_tokens *t, struct auth_now now)
 {
     bool is_simple = t->kind == AUTH_TOKEN_SIMPLE;
     uint64_t now_ms = is_simple ? now.mono_ms : wall_of(now);
-    LIST_FOREACH (&t->known.order, n) {
+    LIST_FOREACH (&t->table.lru, n) {
         struct token_entry *e = LIST_ENTRY(n, struct token_entry, node);
         if (e->expiry_ms < now_ms) {
-            token_table_remove(&t->known, e);
+            token_table_remove(&t->table, e);
         } else if (is_simple) {
             break; /* the others were used later */
         }
@@ -237,17 +239,17 @@ void auth_tokens_tick(struct auth_tokens *t, struct auth_now now)
 
 size_t auth_tokens_count(const struct auth_tokens *t)
 {
-    return t->known.count;
+    return t->table.count;
 }
 
 void auth_tokens_check(const struct auth_tokens *t)
 {
-    token_table_check(&t->known);
-    ensure(t->kind != AUTH_TOKEN_SIMPLE || t->is_enabled || t->known.count == 0);
-    ensure(t->kind != AUTH_TOKEN_NONE || t->known.count == 0);
+    token_table_check(&t->table);
+    ensure(t->kind != AUTH_TOKEN_SIMPLE || t->is_enabled || t->table.count == 0);
+    ensure(t->kind != AUTH_TOKEN_NONE || t->table.count == 0);
     uint64_t last = 0;
     if (t->kind == AUTH_TOKEN_SIMPLE) {
-        LIST_FOREACH (&t->known.order, n) {
+        LIST_FOREACH (&t->table.lru, n) {
             const struct token_entry *e = LIST_ENTRY(n, struct token_entry, node);
             ensure(e->expiry_ms >= last);
             last = e->expiry_ms;

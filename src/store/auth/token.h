@@ -58,7 +58,7 @@ struct auth_tokens_options {
 
 /* ERR_INVALID (spec, as etcd's "auth: invalid auth options" and its like) or an error of the disk;
  * why gets a sentence that names the option or file. */
-MUST_USE int auth_tokens_create(const struct auth_tokens_options *opts, struct buf *why,
+MUST_USE int auth_tokens_create(const struct auth_tokens_options *opts, struct buf *error,
                                 struct auth_tokens **out);
 void auth_tokens_destroy(struct auth_tokens *t);
 enum auth_token_kind auth_tokens_kind(const struct auth_tokens *t);

@@ -6,15 +6,15 @@
 
 #include <openssl/crypto.h>
 
-#include "base/gotext.h"
+#include "base/gocompat.h"
 #include "base/limits.h"
 #include "base/log.h"
 
 static const int64_t TTL_DEFAULT_NS = 300LL * 1000000000;
 
-static int invalid_options(struct buf *why)
+static int invalid_options(struct buf *error)
 {
-    buf_append_cstr(why, "auth: invalid auth options");
+    buf_append_cstr(error, "auth: invalid auth options");
     return ERR_INVALID;
 }
 
@@ -51,7 +51,7 @@ static struct slice param_get(const struct params *p, const char *name)
     return SLICE_NULL;
 }
 
-static bool param_is_known(const struct params *p, struct slice name)
+static bool param_is_set(const struct params *p, struct slice name)
 {
     for (size_t i = 0; i < p->count; i++) {
         if (slice_equal(p->list[i].name, name)) {
@@ -70,7 +70,7 @@ static bool param_add(struct params *p, struct slice text, const char *spec)
         log_error("invalid token option", LOG_STR("option", spec));
         return false;
     }
-    if (param_is_known(p, one.name)) {
+    if (param_is_set(p, one.name)) {
         log_error("invalid token option", LOG_STR("option", spec),
                   LOG_SLICE("duplicate-parameter", one.name));
         return false;
@@ -80,7 +80,7 @@ static bool param_add(struct params *p, struct slice text, const char *spec)
 }
 
 static int params_parse(const char *spec, struct slice *out_kind, struct params *out,
-                        struct buf *why)
+                        struct buf *error)
 {
     struct slice rest;
     bool has_more = cut(slice_cstr(spec), ',', out_kind, &rest);
@@ -88,7 +88,7 @@ static int params_parse(const char *spec, struct slice *out_kind, struct params 
         struct slice one;
         has_more = cut(rest, ',', &one, &rest);
         if (!param_add(out, one, spec)) {
-            return invalid_options(why);
+            return invalid_options(error);
         }
     }
     return 0;
@@ -96,7 +96,7 @@ static int params_parse(const char *spec, struct slice *out_kind, struct params 
 
 /* ---- jwt ---- */
 
-static void problem(const char *text)
+static void log_option_error(const char *text)
 {
     log_error("problem loading JWT options", LOG_STR("error", text));
 }
@@ -118,12 +118,12 @@ static void warn_unknown(const struct params *p)
 static int read_ttl(struct slice text, int64_t *out)
 {
     *out = TTL_DEFAULT_NS;
-    int err = text.len == 0 ? 0 : gotext_parse_duration(text, out);
+    int err = text.len == 0 ? 0 : gocompat_parse_duration(text, out);
     if (err != 0) {
-        struct buf why = BUF_INIT;
-        gotext_duration_error(&why, text);
-        problem(buf_cstr(&why));
-        buf_deinit(&why);
+        struct buf error = BUF_INIT;
+        gocompat_duration_error(&error, text);
+        log_option_error(buf_cstr(&error));
+        buf_deinit(&error);
     }
     return err;
 }
@@ -137,12 +137,12 @@ static int read_key(struct env_disk *d, struct slice path, struct buf *out)
     char *name = mem_strndup(path.data, path.len);
     int err = env_read_file(d, name, LIMIT_TLS_FILE_BYTES, out);
     if (err != 0) {
-        const char *text = d->ops->last_text == NULL ? "" : d->ops->last_text(d);
-        struct buf why = BUF_INIT;
-        buf_printf(&why, "open %s: %s", name,
+        const char *text = d->ops->last_error_text == NULL ? "" : d->ops->last_error_text(d);
+        struct buf error = BUF_INIT;
+        buf_printf(&error, "open %s: %s", name,
                    err == ERR_TOO_LARGE || text[0] == '\0' ? err_text(err) : text);
-        problem(buf_cstr(&why));
-        buf_deinit(&why);
+        log_option_error(buf_cstr(&error));
+        buf_deinit(&error);
     }
     mem_free(name);
     return err;
@@ -177,23 +177,23 @@ static int load_options(const struct params *p, struct env_disk *disk, struct ke
     out->private_text = buf_slice(&files->priv);
     out->method = jwt_method_find(param_get(p, "sign-method"));
     if (out->method == NULL) {
-        problem("auth: invalid auth signature method");
+        log_option_error("auth: invalid auth signature method");
         return ERR_INVALID;
     }
     return 0;
 }
 
-static int open_jwt(const struct params *p, struct env_disk *disk, struct buf *why,
+static int open_jwt(const struct params *p, struct env_disk *disk, struct buf *error,
                     struct jwt **out)
 {
     struct key_files files = {BUF_INIT, BUF_INIT};
     struct jwt_options opts = {0};
     int err = load_options(p, disk, &files, &opts);
     if (err != 0) {
-        err = invalid_options(why);
+        err = invalid_options(error);
     } else {
         warn_unknown(p);
-        err = jwt_create(&opts, why, out);
+        err = jwt_create(&opts, error, out);
     }
     wipe(&files.pub);
     wipe(&files.priv);
@@ -202,12 +202,12 @@ static int open_jwt(const struct params *p, struct env_disk *disk, struct buf *w
 
 /* ---- all kinds ---- */
 
-int token_spec_open(const char *spec, struct env_disk *disk, struct buf *why,
+int token_spec_open(const char *spec, struct env_disk *disk, struct buf *error,
                     enum auth_token_kind *out_kind, struct jwt **out_jwt)
 {
     struct params p = {.count = 0};
     struct slice kind;
-    int err = params_parse(spec, &kind, &p, why);
+    int err = params_parse(spec, &kind, &p, error);
     if (err != 0) {
         return err;
     }
@@ -215,14 +215,14 @@ int token_spec_open(const char *spec, struct env_disk *disk, struct buf *why,
         log_warn("simple token is not cryptographically signed");
         *out_kind = AUTH_TOKEN_SIMPLE;
     } else if (slice_equal_cstr(kind, "jwt")) {
-        err = open_jwt(&p, disk, why, out_jwt);
+        err = open_jwt(&p, disk, error, out_jwt);
         *out_kind = err == 0 ? AUTH_TOKEN_JWT : *out_kind;
     } else if (kind.len == 0) {
         *out_kind = AUTH_TOKEN_NONE;
     } else {
         log_warn("unknown token type", LOG_SLICE("type", kind),
                  LOG_STR("error", "auth: invalid auth options"));
-        err = invalid_options(why);
+        err = invalid_options(error);
     }
     return err;
 }

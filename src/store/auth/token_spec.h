@@ -12,7 +12,7 @@
 
 /* *out_jwt is set for AUTH_TOKEN_JWT only.  ERR_INVALID: why has etcd's text; what is behind
  * "invalid auth options" goes to the log, as etcd's does. */
-MUST_USE int token_spec_open(const char *spec, struct env_disk *disk, struct buf *why,
+MUST_USE int token_spec_open(const char *spec, struct env_disk *disk, struct buf *error,
                              enum auth_token_kind *out_kind, struct jwt **out_jwt);
 
 #endif

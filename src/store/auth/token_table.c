@@ -32,7 +32,7 @@ void token_table_init(struct token_table *t, size_t count_max, uint64_t seed)
 {
     ensure(count_max > 0);
     *t = (struct token_table){.count_max = count_max, .seed = seed};
-    list_init(&t->order);
+    list_init(&t->lru);
     allocate(t, BUCKETS_FIRST);
 }
 
@@ -48,7 +48,7 @@ static void grow(struct token_table *t)
     ensure(t->count >= t->bucket_count);
     mem_free(t->buckets);
     allocate(t, t->bucket_count * 2);
-    LIST_FOREACH (&t->order, n) {
+    LIST_FOREACH (&t->lru, n) {
         struct token_entry *e = LIST_ENTRY(n, struct token_entry, node);
         struct token_entry **at = bucket_of(t, e->hash);
         e->next = *at;
@@ -83,8 +83,8 @@ void token_table_remove(struct token_table *t, struct token_entry *e)
 
 void token_table_clear(struct token_table *t)
 {
-    while (!list_is_empty(&t->order)) {
-        token_table_remove(t, LIST_ENTRY(list_first(&t->order), struct token_entry, node));
+    while (!list_is_empty(&t->lru)) {
+        token_table_remove(t, LIST_ENTRY(list_first(&t->lru), struct token_entry, node));
     }
 }
 
@@ -106,7 +106,7 @@ struct token_entry *token_table_put(struct token_table *t, struct slice text, st
     if (old != NULL) {
         token_table_remove(t, old);
     } else if (t->count == t->count_max) {
-        token_table_remove(t, LIST_ENTRY(list_first(&t->order), struct token_entry, node));
+        token_table_remove(t, LIST_ENTRY(list_first(&t->lru), struct token_entry, node));
     }
     if (t->count >= t->bucket_count) {
         grow(t);
@@ -114,7 +114,7 @@ struct token_entry *token_table_put(struct token_table *t, struct slice text, st
     struct token_entry **at = bucket_of(t, e->hash);
     e->next = *at;
     *at = e;
-    list_push_back(&t->order, &e->node);
+    list_push_back(&t->lru, &e->node);
     ensure(t->count < t->count_max);
     t->count++;
     return e;
@@ -123,13 +123,13 @@ struct token_entry *token_table_put(struct token_table *t, struct slice text, st
 void token_table_touch(struct token_table *t, struct token_entry *e)
 {
     list_remove(&e->node);
-    list_push_back(&t->order, &e->node);
+    list_push_back(&t->lru, &e->node);
 }
 
 void token_table_check(const struct token_table *t)
 {
     size_t listed = 0, chained = 0;
-    LIST_FOREACH (&t->order, n) {
+    LIST_FOREACH (&t->lru, n) {
         const struct token_entry *e = LIST_ENTRY(n, struct token_entry, node);
         ensure(token_table_find(t, e->text) == e);
         listed++;

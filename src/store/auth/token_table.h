@@ -30,9 +30,9 @@ struct token_entry {
     struct slice text;        /* both behind this struct */
     struct slice user;
     uint64_t hash;
-    uint64_t expiry_ms; /* monotonic for simple tokens, wall for JWTs */
-    uint64_t start_ms;  /* of a JWT: its nbf */
-    uint64_t revision;  /* of a JWT */
+    uint64_t expiry_ms;     /* monotonic for simple tokens, wall for JWTs */
+    uint64_t not_before_ms; /* of a JWT: its nbf */
+    uint64_t revision;      /* of a JWT */
 };
 
 struct token_table {
@@ -41,7 +41,7 @@ struct token_table {
     size_t count;
     size_t count_max;
     uint64_t seed;
-    struct list order;
+    struct list lru;
 };
 
 void token_table_init(struct token_table *t, size_t count_max, uint64_t seed);

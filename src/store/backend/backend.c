@@ -6,7 +6,7 @@
 #include "backend/internal.h"
 #include "base/bytes.h"
 #include "base/failpoint.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
 
 static int open_file(const struct backend_options *o, struct backend_file **out)
@@ -20,13 +20,13 @@ static int open_file(const struct backend_options *o, struct backend_file **out)
         .on_lock_wait = o->on_lock_wait,
         .on_lock_wait_arg = o->on_lock_wait_arg,
         .items = o->items,
-        .finds_free = o->finds_free,
-        .counted = o->bucket_names[BACKEND_BUCKET_KEY],
+        .force_freelist_scan = o->force_freelist_scan,
+        .record_bucket = o->bucket_names[BACKEND_BUCKET_KEY],
         .error_text = o->error_text,
         .error_text_size = o->error_text_size,
     };
     struct bolt_db *db;
-    ensure_lane(LANE_BACKEND | LANE_WORK | LANE_LOG);
+    assert_thread(THREAD_BACKEND | THREAD_WORKER | THREAD_WAL);
     int err = bolt_db_open(&file, &db);
     if (err != 0) {
         return err;
@@ -83,13 +83,13 @@ static int create_buckets(struct backend *b)
     return bolt_tx_commit(tx);
 }
 
-static void options_take(struct backend *b, const struct backend_options *o)
+static void apply_options(struct backend *b, const struct backend_options *o)
 {
     b->bucket_names = o->bucket_names;
     b->bucket_count = o->bucket_count;
     b->batch_interval_ms = o->batch_interval_ms ? o->batch_interval_ms : LIMIT_BATCH_INTERVAL_MS;
     b->batch_ops = o->batch_ops ? o->batch_ops : LIMIT_BATCH_OPS;
-    b->pace = o->pace;
+    b->rate_limiter = o->rate_limiter;
     b->compaction_end_key = o->compaction_end_key;
     b->on_batch = o->on_batch;
     b->on_batch_arg = o->on_batch_arg;
@@ -100,8 +100,8 @@ int backend_open(const struct backend_options *opts, struct backend **out)
     ensure(opts->bucket_count > 0);
     ensure(opts->bucket_count <= BACKEND_BUCKETS_MAX);
     struct backend *b = mem_zalloc(sizeof(*b));
-    options_take(b, opts);
-    tail_init(&b->tail);
+    apply_options(b, opts);
+    write_buffer_init(&b->write_buffer);
     int err = open_file(opts, &b->file);
     if (err != 0) {
         goto free_backend;
@@ -114,116 +114,118 @@ int backend_open(const struct backend_options *opts, struct backend **out)
     if (err != 0) {
         goto close_file;
     }
-    space_init(b, opts);
-    b->names.commits = 1; /* none: as the next batch will say, whatever the file does */
+    online_defrag_init(b, opts);
+    b->index_refs.commits = 1; /* none: as the next batch will say, whatever the file does */
     *out = b;
     return 0;
 
 close_file:
     backend_file_unref(b->file);
 free_backend:
-    tail_deinit(&b->tail);
+    write_buffer_deinit(&b->write_buffer);
     mem_free(b);
     return err;
 }
 
 void backend_close(struct backend *b)
 {
-    ensure(b->running == NULL);
-    ensure_lane(LANE_LOOP);
+    ensure(b->in_flight == NULL);
+    assert_thread(THREAD_MAIN);
     backend_view_unpin(b->view);
     ensure(atomic_load(&b->open_views) == 0);
-    space_deinit(b);
+    online_defrag_deinit(b);
     deferred_deinit(&b->deferred);
     backend_file_unref(b->file);
-    tail_deinit(&b->tail);
+    write_buffer_deinit(&b->write_buffer);
     mem_free(b);
 }
 
 uint8_t *backend_record_add(struct backend *b, struct backend_rev rev, size_t len)
 {
-    struct tail *t = &b->tail;
+    struct write_buffer *t = &b->write_buffer;
     ensure(rev.main > 0);
     ensure(rev.sub >= 0);
     if (t->records.end > t->records.first) {
-        const struct tail_record *last = tail_ring_at(&t->records, t->records.end - 1);
+        const struct write_buffer_record *last = seq_ring_at(&t->records, t->records.end - 1);
         ensure(last->rev.main < rev.main ||
                (last->rev.main == rev.main && last->rev.sub < rev.sub));
     }
-    uint8_t *p = tail_bytes(t, len);
-    struct tail_record *r = tail_ring_push(&t->records);
-    *r = (struct tail_record){rev, slice_make(p, len)};
+    uint8_t *p = write_buffer_alloc(t, len);
+    struct write_buffer_record *r = seq_ring_push(&t->records);
+    *r = (struct write_buffer_record){rev, slice_make(p, len)};
     return p;
 }
 
 void backend_record_remove(struct backend *b, struct backend_rev rev, uint64_t leaf_bytes)
 {
-    struct tail_op *op = tail_ring_push(&b->tail.ops);
-    const struct index_names *n = &b->names;
+    struct write_buffer_op *op = seq_ring_push(&b->write_buffer.ops);
+    const struct index_refs *n = &b->index_refs;
     /* Or it would be in the index still, and nowhere else. */
-    ensure(n->now.rev == 0 || rev.main <= n->now.rev || (n->has_next && n->next.rev == 0));
+    ensure(n->current.rev == 0 || rev.main <= n->current.rev || (n->has_next && n->next.rev == 0));
     ensure(rev.main >= 0); /* 0: no etcd writes it, but a file may hold it, and be compacted */
-    *op = (struct tail_op){.kind = TAIL_REMOVE_RECORD, .bucket = BACKEND_BUCKET_KEY, .rev = rev};
-    b->tail.leaves += leaf_bytes;
+    *op = (struct write_buffer_op){
+        .kind = WRITE_BUFFER_REMOVE_RECORD, .bucket = BACKEND_BUCKET_KEY, .rev = rev};
+    b->write_buffer.leaf_bytes += leaf_bytes;
 }
 
 void backend_put(struct backend *b, unsigned bucket, struct slice key, struct slice value)
 {
     ensure(bucket < b->bucket_count);
     ensure(bucket != BACKEND_BUCKET_KEY);
-    struct slice k = tail_copy(&b->tail, key);
-    struct slice v = tail_copy(&b->tail, value);
-    struct tail_op *op = tail_ring_push(&b->tail.ops);
-    *op = (struct tail_op){.kind = TAIL_PUT, .bucket = bucket, .key = k, .value = v};
+    struct slice k = write_buffer_copy(&b->write_buffer, key);
+    struct slice v = write_buffer_copy(&b->write_buffer, value);
+    struct write_buffer_op *op = seq_ring_push(&b->write_buffer.ops);
+    *op =
+        (struct write_buffer_op){.kind = WRITE_BUFFER_PUT, .bucket = bucket, .key = k, .value = v};
 }
 
 void backend_delete(struct backend *b, unsigned bucket, struct slice key)
 {
     ensure(bucket < b->bucket_count);
     ensure(bucket != BACKEND_BUCKET_KEY);
-    struct slice k = tail_copy(&b->tail, key);
-    struct tail_op *op = tail_ring_push(&b->tail.ops);
-    *op = (struct tail_op){.kind = TAIL_DELETE, .bucket = bucket, .key = k};
+    struct slice k = write_buffer_copy(&b->write_buffer, key);
+    struct write_buffer_op *op = seq_ring_push(&b->write_buffer.ops);
+    *op = (struct write_buffer_op){.kind = WRITE_BUFFER_DELETE, .bucket = bucket, .key = k};
 }
 
 /* The last mark if it waits and only moves the index. A mark with changes keeps its own index: were
  * it moved along with each empty step, a WAL that lags behind would never reach it. */
-static struct tail_mark *empty_mark(const struct backend *b, struct tail_mark *last)
+static struct write_buffer_mark *empty_mark(const struct backend *b, struct write_buffer_mark *last)
 {
-    const struct tail_ring *marks = &b->tail.marks;
-    if (last == NULL || last->index <= b->taken_index) {
+    const struct seq_ring *marks = &b->write_buffer.marks;
+    if (last == NULL || last->index <= b->batched_index) {
         return NULL;
     }
-    uint64_t records = b->taken_records, ops = b->taken_ops;
+    uint64_t records = b->batched_records, ops = b->batched_ops;
     if (marks->end - marks->first > 1) {
-        const struct tail_mark *before = tail_ring_at(marks, marks->end - 2);
+        const struct write_buffer_mark *before = seq_ring_at(marks, marks->end - 2);
         records = before->record_end;
         ops = before->op_end;
     }
     return last->record_end == records && last->op_end == ops ? last : NULL;
 }
 
-static struct tail_mark tail_end(const struct tail *t)
+static struct write_buffer_mark current_mark(const struct write_buffer *t)
 {
-    return (struct tail_mark){.record_end = t->records.end,
-                              .op_end = t->ops.end,
-                              .slab_end = t->slabs.end,
-                              .byte_end = t->written,
-                              .leaf_end = t->leaves};
+    return (struct write_buffer_mark){.record_end = t->records.end,
+                                      .op_end = t->ops.end,
+                                      .slab_end = t->slabs.end,
+                                      .byte_end = t->written,
+                                      .leaf_end = t->leaf_bytes};
 }
 
-void backend_part_begin(struct backend *b)
+void backend_multistep_begin(struct backend *b)
 {
-    ensure(!b->has_part);
-    b->has_part = true;
-    b->part = tail_end(&b->tail);
+    ensure(!b->in_multistep);
+    b->in_multistep = true;
+    b->multistep_start = current_mark(&b->write_buffer);
 }
 
-void backend_part_end(struct backend *b)
+void backend_multistep_end(struct backend *b)
 {
-    ensure(b->has_part);
-    b->has_part = false;
-    b->part_end = tail_end(&b->tail);
+    ensure(b->in_multistep);
+    b->in_multistep = false;
+    b->multistep_end = current_mark(&b->write_buffer);
 }
 
 static uint64_t overlap(uint64_t first, uint64_t from, uint64_t to)
@@ -234,28 +236,28 @@ static uint64_t overlap(uint64_t first, uint64_t from, uint64_t to)
 
 void backend_seal(struct backend *b, uint64_t index, uint64_t term, uint64_t now_ms)
 {
-    struct tail *t = &b->tail;
-    struct tail_mark end = b->has_part ? b->part : tail_end(t);
+    struct write_buffer *t = &b->write_buffer;
+    struct write_buffer_mark end = b->in_multistep ? b->multistep_start : current_mark(t);
     ensure(index >= b->sealed_index);
-    ensure_lane(LANE_LOOP);
-    struct tail_mark *last = NULL;
+    assert_thread(THREAD_MAIN);
+    struct write_buffer_mark *last = NULL;
     if (t->marks.end > t->marks.first) {
-        last = tail_ring_at(&t->marks, t->marks.end - 1);
+        last = seq_ring_at(&t->marks, t->marks.end - 1);
     }
-    bool is_change = end.record_end > (last ? last->record_end : b->taken_records) ||
-                     end.op_end > (last ? last->op_end : b->taken_ops);
+    bool is_change = end.record_end > (last ? last->record_end : b->batched_records) ||
+                     end.op_end > (last ? last->op_end : b->batched_ops);
     b->sealed_index = index;
     b->sealed_term = term;
-    struct tail_mark *empty = is_change ? NULL : empty_mark(b, last);
+    struct write_buffer_mark *empty = is_change ? NULL : empty_mark(b, last);
     if (empty != NULL) {
         empty->index = index;
         empty->term = term;
         return;
     }
-    if (!is_change && index == (last != NULL ? last->index : b->taken_index)) {
+    if (!is_change && index == (last != NULL ? last->index : b->batched_index)) {
         return;
     }
-    struct tail_mark *m = tail_ring_push(&t->marks);
+    struct write_buffer_mark *m = seq_ring_push(&t->marks);
     FAILPOINT(beforeWritebackBuf);
     end.index = index;
     end.term = term;
@@ -266,78 +268,83 @@ void backend_seal(struct backend *b, uint64_t index, uint64_t term, uint64_t now
     }
 }
 
-void backend_shrink(struct backend *b)
+void backend_shrink_cache(struct backend *b)
 {
-    bolt_db_shrink(b->file->db);
+    bolt_db_shrink_cache(b->file->db);
 }
 
 bool backend_is_full(const struct backend *b)
 {
-    const struct tail *t = &b->tail;
-    uint64_t waiting = (t->records.end - t->records.first) + (t->ops.end - t->ops.first);
+    const struct write_buffer *t = &b->write_buffer;
+    uint64_t buffered = (t->records.end - t->records.first) + (t->ops.end - t->ops.first);
     uint64_t bytes = t->bytes;
-    if (b->part_end.record_end > t->records.first) { /* others do not wait for one that is large */
-        waiting -= overlap(t->records.first, b->part.record_end, b->part_end.record_end);
-        uint64_t part = overlap(t->dropped, b->part.byte_end, b->part_end.byte_end);
-        bytes -= part < bytes ? part : bytes;
+    if (b->multistep_end.record_end >
+        t->records.first) { /* others do not wait for one that is large */
+        buffered -=
+            overlap(t->records.first, b->multistep_start.record_end, b->multistep_end.record_end);
+        uint64_t multistep_bytes =
+            overlap(t->dropped, b->multistep_start.byte_end, b->multistep_end.byte_end);
+        bytes -= multistep_bytes < bytes ? multistep_bytes : bytes;
     }
-    return bytes > LIMIT_TAIL_BYTES || waiting > (uint64_t)b->batch_ops * LIMIT_TAIL_BATCHES;
+    return bytes > LIMIT_WRITE_BUFFER_BYTES ||
+           buffered > (uint64_t)b->batch_ops * LIMIT_WRITE_BUFFER_BATCHES;
 }
 
 /* Records of clients do not count: who writes much would keep from the compaction that he needs most. */
-bool backend_upkeep_waits(const struct backend *b)
+bool backend_compaction_must_wait(const struct backend *b)
 {
-    const struct tail *t = &b->tail;
-    uint64_t ops_max = (uint64_t)b->batch_ops * LIMIT_TAIL_BATCHES / LIMIT_TAIL_UPKEEP_PART;
+    const struct write_buffer *t = &b->write_buffer;
+    uint64_t ops_max =
+        (uint64_t)b->batch_ops * LIMIT_WRITE_BUFFER_BATCHES / LIMIT_BACKGROUND_OPS_DIVISOR;
     return b->has_deferred || t->ops.end - t->ops.first > ops_max ||
-           t->leaves - t->leaves_dropped >= b->space.leaves_bytes_max;
+           t->leaf_bytes - t->leaf_bytes_dropped >= b->defrag.leaf_bytes_max;
 }
 
-size_t backend_tail_bytes(const struct backend *b)
+size_t backend_buffer_bytes(const struct backend *b)
 {
-    return b->tail.bytes;
+    return b->write_buffer.bytes;
 }
 
 bool backend_is_dirty(const struct backend *b)
 {
-    const struct tail_ring *marks = &b->tail.marks;
-    ensure(b->sealed_index >= b->taken_index);
-    if (b->has_part) {
+    const struct seq_ring *marks = &b->write_buffer.marks;
+    ensure(b->sealed_index >= b->batched_index);
+    if (b->in_multistep) {
         return true;
     }
     if (marks->end == marks->first) {
-        return b->sealed_index > b->taken_index;
+        return b->sealed_index > b->batched_index;
     }
-    const struct tail_mark *last = tail_ring_at(marks, marks->end - 1);
-    return last->record_end > b->taken_records || last->op_end > b->taken_ops ||
-           b->sealed_index > b->taken_index;
+    const struct write_buffer_mark *last = seq_ring_at(marks, marks->end - 1);
+    return last->record_end > b->batched_records || last->op_end > b->batched_ops ||
+           b->sealed_index > b->batched_index;
 }
 
 bool backend_is_busy(const struct backend *b)
 {
-    return b->running != NULL;
+    return b->in_flight != NULL;
 }
 
 uint64_t backend_position(const struct backend *b)
 {
-    return b->tail.records.end + b->tail.ops.end;
+    return b->write_buffer.records.end + b->write_buffer.ops.end;
 }
 
 uint64_t backend_committed_position(const struct backend *b)
 {
-    ensure(b->tail.records.first <= b->taken_records);
-    return b->tail.records.first + b->tail.ops.first;
+    ensure(b->write_buffer.records.first <= b->batched_records);
+    return b->write_buffer.records.first + b->write_buffer.ops.first;
 }
 
 uint64_t backend_due_ms(const struct backend *b)
 {
     uint64_t due = b->first_seal_ms == 0 ? UINT64_MAX : b->first_seal_ms - 1 + b->batch_interval_ms;
-    return u64_min(due, space_due_ms(b));
+    return u64_min(due, online_defrag_due_ms(b));
 }
 
 uint64_t backend_committed_index(const struct backend *b)
 {
-    ensure(b->committed_index <= b->taken_index);
+    ensure(b->committed_index <= b->batched_index);
     return b->committed_index;
 }
 
@@ -345,7 +352,7 @@ void backend_committed_index_init(struct backend *b, uint64_t index, uint64_t te
 {
     ensure(b->committed_index == 0);
     ensure(b->sealed_index == 0);
-    b->committed_index = b->sealed_index = b->taken_index = index;
+    b->committed_index = b->sealed_index = b->batched_index = index;
     b->sealed_term = term;
     b->view->index = index;
 }
@@ -364,7 +371,7 @@ uint64_t backend_reported_size_bytes(const struct backend *b)
 
 int backend_check_file(struct backend *b)
 {
-    ensure_lane(LANE_BACKEND);
+    assert_thread(THREAD_BACKEND);
     return bolt_db_check_file(b->file->db);
 }
 
@@ -373,25 +380,25 @@ uint64_t backend_size_in_use_bytes(const struct backend *b)
     return bolt_db_in_use_bytes(b->file->db);
 }
 
-bool backend_has_lost_records(const struct backend *b)
+bool backend_has_record_mismatch(const struct backend *b)
 {
-    return b->space.now.has_lost_records;
+    return b->defrag.stats.has_record_mismatch;
 }
 
-struct bolt_damage backend_damage(const struct backend *b)
+struct bolt_corruption backend_corruption(const struct backend *b)
 {
-    return bolt_db_damage(b->file->db);
+    return bolt_db_corruption(b->file->db);
 }
 
-enum bolt_free backend_free(const struct backend *b)
+enum bolt_freelist_state backend_freelist_state(const struct backend *b)
 {
-    return bolt_db_free(b->file->db);
+    return bolt_db_freelist_state(b->file->db);
 }
 
-int backend_lost_mend(struct backend *b, const struct bolt_lost *l, const struct bolt_item *items,
-                      size_t count)
+int backend_page_repair(struct backend *b, const struct bolt_missing_page *missing,
+                        const struct bolt_item *items, size_t count)
 {
-    return bolt_lost_mend(b->file->db, l, items, count);
+    return bolt_page_repair(b->file->db, missing, items, count);
 }
 
 bool backend_has_deferred_removals(const struct backend *b)
@@ -404,7 +411,7 @@ uint32_t backend_open_views(const struct backend *b)
     return atomic_load(&b->open_views);
 }
 
-bool backend_is_read(const struct backend *b)
+bool backend_has_readers(const struct backend *b)
 {
     /* It holds the newest one itself. */
     return atomic_load(&b->open_views) > 1 || atomic_load(&b->view->refs) > 1;
@@ -417,9 +424,9 @@ void backend_error_text(struct backend *b, char *out, size_t size)
 
 void backend_check(const struct backend *b)
 {
-    tail_check(&b->tail);
-    ensure(b->committed_index <= b->taken_index);
-    ensure(b->taken_index <= b->sealed_index);
-    ensure(b->taken_records <= b->tail.records.end);
-    ensure(b->taken_ops <= b->tail.ops.end);
+    write_buffer_check(&b->write_buffer);
+    ensure(b->committed_index <= b->batched_index);
+    ensure(b->batched_index <= b->sealed_index);
+    ensure(b->batched_records <= b->write_buffer.records.end);
+    ensure(b->batched_ops <= b->write_buffer.ops.end);
 }

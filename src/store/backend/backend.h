@@ -22,11 +22,11 @@
  *             I2 one batch is being committed at a time; its segments stay readable until done.
  *             I3 all effects of one entry are in one segment; index is in the same transaction.
  * Ownership   Records and values are copied in; slices handed out by record_get live until
- *             backend_record_release (view) or the next backend_batch_done (tail): a caller that
+ *             backend_record_release (view) or the next backend_batch_finish (tail): a caller that
  *             keeps bytes over a turn of the loop copies them.
  * Thread      main loop, but for backend_batch_commit (backend lane) and the view reads (any);
  *             asserted.
- * Limits      LIMIT_TAIL_BYTES, LIMIT_TAIL_BATCHES, LIMIT_BATCH_OPS, LIMIT_BATCH_INTERVAL_MS.
+ * Limits      LIMIT_WRITE_BUFFER_BYTES, LIMIT_WRITE_BUFFER_BATCHES, LIMIT_BATCH_OPS, LIMIT_BATCH_INTERVAL_MS.
  * Failure     A failed commit is final: the member stops. ERR_COLD: the page is not in the cache,
  *             read it on a work thread with backend_view_record_get.
  * See         architecture.md, Storage; storage-formats 1, 2.
@@ -70,14 +70,15 @@ struct backend_options {
     bool no_sync; /* --unsafe-no-fsync */
     /* The file keeps room for the most that was in use in that time, and so much more; 0: default.
      */
-    uint64_t space_memory_ms;
-    uint64_t space_spare_bytes;
-    struct pace *pace; /* of pages that move; outlives it; NULL: as fast as it goes */
+    uint64_t defrag_window_ms;
+    uint64_t defrag_spare_bytes;
+    struct rate_limiter
+        *rate_limiter; /* of pages that move; outlives it; NULL: as fast as it goes */
     /* As bolt_options. */
     int (*on_lock_wait)(void *arg, unsigned attempt);
     void *on_lock_wait_arg;
-    const struct bolt_items *items;
-    bool finds_free;
+    const struct bolt_item_visitor *items;
+    bool force_freelist_scan;
     char *error_text;
     size_t error_text_size;
     /* Called on the main loop when a batch is taken: adds the operations that must be in every
@@ -105,19 +106,19 @@ void backend_batch_put(struct backend_batch *batch, unsigned bucket, struct slic
 /* Ends the step: everything since the last seal belongs to entries up to index (of term). An empty
  * step only moves the index. now_ms: env_mono_ms, starts the interval of a batch. */
 void backend_seal(struct backend *b, uint64_t index, uint64_t term, uint64_t now_ms);
-/* What is changed until part_end belongs to one entry, which is applied over several steps: no seal
+/* What is changed until multistep_end belongs to one entry, which is applied over several steps: no seal
  * takes any of it before. */
-void backend_part_begin(struct backend *b);
-void backend_part_end(struct backend *b);
+void backend_multistep_begin(struct backend *b);
+void backend_multistep_end(struct backend *b);
 
-/* True when apply must wait: LIMIT_TAIL_BYTES or LIMIT_TAIL_BATCHES reached. */
+/* True when apply must wait: LIMIT_WRITE_BUFFER_BYTES or LIMIT_WRITE_BUFFER_BATCHES reached. */
 bool backend_is_full(const struct backend *b);
 /* True when a compaction must wait: the rest is for clients, who would wait for its commits; or
- * LIMIT_TAIL_LEAVES_BYTES are reached; or removals are deferred at a corrupt page. */
-bool backend_upkeep_waits(const struct backend *b);
+ * LIMIT_COMMIT_LEAVES_BYTES are reached; or removals are deferred at a corrupt page. */
+bool backend_compaction_must_wait(const struct backend *b);
 /* Memory is short: the page cache gives way. */
-void backend_shrink(struct backend *b);
-size_t backend_tail_bytes(const struct backend *b);
+void backend_shrink_cache(struct backend *b);
+size_t backend_buffer_bytes(const struct backend *b);
 /* Counts everything sealed or being sealed; what was there at position p is durable in the file
  * when backend_committed_position() >= p. */
 uint64_t backend_position(const struct backend *b);
@@ -134,15 +135,15 @@ bool backend_is_busy(const struct backend *b);
 /* A batch of the sealed segments with index <= durable_index, or NULL: one is under way, nothing to
  * do, or neither interval nor operations are reached and not force.  force makes a batch even if
  * only the index moved. */
-struct backend_batch *backend_batch_take(struct backend *b, uint64_t durable_index, uint64_t now_ms,
-                                         bool force);
+struct backend_batch *backend_batch_prepare(struct backend *b, uint64_t durable_index,
+                                            uint64_t now_ms, bool force);
 /* Backend lane: one bolt transaction, two syncs; then the view of the new state is opened.  ERR_AGAIN:
- * the disk has no room for the file; call it again later, or end with backend_batch_done, which fails
+ * the disk has no room for the file; call it again later, or end with backend_batch_finish, which fails
  * then. */
 MUST_USE int backend_batch_commit(struct backend_batch *batch);
 /* Main loop, after commit returned err; 0 publishes it, an error is final.  Frees the batch; returns
  * err. */
-int backend_batch_done(struct backend *b, struct backend_batch *batch, int err);
+int backend_batch_finish(struct backend *b, struct backend_batch *batch, int err);
 /* Highest index whose effects are durable in the file. */
 uint64_t backend_committed_index(const struct backend *b);
 /* To be set once after opening, from meta/consistent_index. */
@@ -159,10 +160,10 @@ struct backend_record {
  */
 MUST_USE int backend_record_get(struct backend *b, struct backend_rev rev,
                                 struct backend_record *out);
-/* What is in memory of up to BOLT_WARM_MAX of them; value.data NULL: record_get says why it is not.  All
+/* What is in memory of up to BOLT_MULTI_GET_MAX of them; value.data NULL: record_get says why it is not.  All
  * are to be released, in their order. */
-void backend_records_warm(struct backend *b, const struct backend_rev *revs, size_t count,
-                          struct backend_record *out);
+void backend_record_multi_get(struct backend *b, const struct backend_rev *revs, size_t count,
+                              struct backend_record *out);
 void backend_record_release(struct backend_record *r);
 
 /* The newest view: a reference for the caller.  It shows the state of backend_committed_index(). */
@@ -190,64 +191,64 @@ size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_
 /* ---- history: all records that were not removed, by revision: the newest view, then the tail ---- */
 
 /* Revision of the first record that is not in the newest view; INT64_MAX: there is none. */
-int64_t backend_tail_first(const struct backend *b);
+int64_t backend_buffer_first_rev(const struct backend *b);
 /* The first record of the tail at or above from; false: none. The value lives as of record_get. */
-bool backend_tail_next(const struct backend *b, struct backend_rev from, struct backend_rev *out,
-                       struct slice *value);
+bool backend_buffer_next(const struct backend *b, struct backend_rev from, struct backend_rev *out,
+                         struct slice *value);
 /* The records of the view with main >= from, in order, until each returns what is not 0, which is
  * returned; ERR_END: no more.  Slices live for the call.  Any thread, one at a time a view. */
 MUST_USE int backend_view_scan(struct backend_view *v, int64_t from,
                                int (*each)(void *arg, struct backend_rev rev, struct slice value),
                                void *arg);
 
-/* ---- the size of the file (space.c) ---- */
+/* ---- the size of the file (online_defrag.c) ---- */
 
-/* A batch that changes nothing but where pages lie, when that is due and backend_batch_take had
+/* A batch that changes nothing but where pages lie, when that is due and backend_batch_prepare had
  * nothing; NULL: not now.  Committed and done like any other. */
-struct backend_batch *backend_batch_move(struct backend *b, uint64_t now_ms);
+struct backend_batch *backend_batch_prepare_maintenance(struct backend *b, uint64_t now_ms);
 /* From now on batches make the file as small as its contents allow; returns the number to ask
  * for.  is_alone: nobody else waits for this disk, so it takes no turns with them, and
- * backend_batch_move has a batch until it is done. */
-uint64_t backend_squeeze(struct backend *b, bool is_alone);
-/* ERR_AGAIN: it goes on, with backend_batch_move; 0; or why it could not be done. */
-int backend_squeezed(const struct backend *b, uint64_t number);
-bool backend_is_squeezing(const struct backend *b);
+ * backend_batch_prepare_maintenance has a batch until it is done. */
+uint64_t backend_defrag_request(struct backend *b, bool is_exclusive);
+/* ERR_AGAIN: it goes on, with backend_batch_prepare_maintenance; 0; or why it could not be done. */
+int backend_defrag_result(const struct backend *b, uint64_t request_id);
+bool backend_is_defragmenting(const struct backend *b);
 
 /* What was done for it. */
-struct backend_sweeps {
+struct backend_defrag_stats {
     uint64_t moved_bytes; /* of pages, ever */
     uint64_t count;       /* that have ended */
     /* The last one. */
-    int err;        /* a page that could not be read: it was given up */
-    bool was_asked; /* a squeeze */
+    int err;            /* a page that could not be read: it was given up */
+    bool was_requested; /* a squeeze */
     uint64_t last_moved_bytes;
     uint64_t from_bytes; /* backend_size_bytes, before and after */
     uint64_t to_bytes;
     uint64_t held_bytes; /* not in use, but for those who read an older state */
-    uint64_t took_ms;
+    uint64_t duration_ms;
 };
-const struct backend_sweeps *backend_sweeps(const struct backend *b);
+const struct backend_defrag_stats *backend_defrag_stats(const struct backend *b);
 
-/* ---- the file with an index of the records that belongs to the state (bolt_index) ---- */
+/* ---- the file with an index of the records that belongs to the state (bolt_index_ref) ---- */
 
 /* Batches name it from the first one on that holds everything applied until now; rev 0: none, from
  * the next one on.  While one is named, no record above its revision is removed. */
-void backend_index_set(struct backend *b, const struct bolt_index *index);
+void backend_index_set(struct backend *b, const struct bolt_index_ref *index);
 /* What batches name. */
-struct bolt_index backend_index(const struct backend *b);
+struct bolt_index_ref backend_index(const struct backend *b);
 /* How many commits do; 0: what was set last is not named yet. */
 uint64_t backend_index_commits(const struct backend *b);
 
 /* ---- numbers ---- */
 
 /* The file was opened with other records than its last commit had, though no page is damaged. */
-bool backend_has_lost_records(const struct backend *b);
-struct bolt_damage backend_damage(const struct backend *b);
-/* As bolt_db_free. */
-enum bolt_free backend_free(const struct backend *b);
-/* As bolt_lost_mend. */
-MUST_USE int backend_lost_mend(struct backend *b, const struct bolt_lost *l,
-                               const struct bolt_item *items, size_t count);
+bool backend_has_record_mismatch(const struct backend *b);
+struct bolt_corruption backend_corruption(const struct backend *b);
+/* As bolt_db_freelist_state. */
+enum bolt_freelist_state backend_freelist_state(const struct backend *b);
+/* As bolt_page_repair. */
+MUST_USE int backend_page_repair(struct backend *b, const struct bolt_missing_page *missing,
+                                 const struct bolt_item *items, size_t count);
 /* Returns true while a compaction is blocked by a corrupt page (deferred.c). Thread: main loop. */
 bool backend_has_deferred_removals(const struct backend *b);
 /* hwm * page size, and the part of it that is in use. */
@@ -268,7 +269,7 @@ uint64_t backend_size_in_use_bytes(const struct backend *b);
 uint64_t backend_used_bytes(const struct backend *b);
 uint32_t backend_open_views(const struct backend *b);
 /* Somebody has pinned a view, the newest included: it cannot be closed yet. */
-bool backend_is_read(const struct backend *b);
+bool backend_has_readers(const struct backend *b);
 /* Why the last batch or read failed, for the log. */
 void backend_error_text(struct backend *b, char *out, size_t size);
 /* Invariants of the tail; aborts on a broken one. */

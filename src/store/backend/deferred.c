@@ -7,7 +7,7 @@
  * Design      The failed removal, all later ones and the put that marks the compaction as finished are kept in
  *             order. Every batch retries them. Meanwhile the file looks like one whose compaction was
  *             interrupted, which the next start resumes. Other writes are not affected.
- * Limits      The compaction requests no more removals while some are deferred (backend_upkeep_waits), so the
+ * Limits      The compaction requests no more removals while some are deferred (backend_compaction_must_wait), so the
  *             list is bounded by its share of the write buffer.
  * Thread      backend lane.
  */
@@ -27,12 +27,12 @@ int deferred_remove(struct backend *b, struct bolt_bucket *records, struct backe
     if (err != ERR_CORRUPT) {
         return err;
     }
-    ARRAY_ROOM(d->revs, d->count, d->cap, 64);
+    ARRAY_RESERVE(d->revs, d->count, d->cap, 64);
     d->revs[d->count++] = rev;
     return 0;
 }
 
-bool deferred_hold_put(struct backend *b, const struct tail_op *op)
+bool deferred_hold_put(struct backend *b, const struct write_buffer_op *op)
 {
     struct deferred *d = &b->deferred;
     if (d->count == 0 || b->compaction_end_key == NULL ||

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "backend/internal.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 
 int backend_view_open(struct backend *b, struct backend_file *file, uint64_t index,
                       struct backend_view **out)
@@ -43,7 +43,7 @@ int backend_view_open(struct backend *b, struct backend_file *file, uint64_t ind
 
 struct backend_view *backend_view_pin(struct backend *b)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     atomic_fetch_add(&b->view->refs, 1);
     return b->view;
 }
@@ -69,37 +69,37 @@ uint64_t backend_view_index(const struct backend_view *v)
     return v->index;
 }
 
-void backend_records_warm(struct backend *b, const struct backend_rev *revs, size_t count,
-                          struct backend_record *out)
+void backend_record_multi_get(struct backend *b, const struct backend_rev *revs, size_t count,
+                              struct backend_record *out)
 {
-    uint8_t bytes[BOLT_WARM_MAX][BACKEND_TOMBSTONE_BYTES];
-    struct slice keys[BOLT_WARM_MAX];
-    struct bolt_value values[BOLT_WARM_MAX];
-    size_t filed[BOLT_WARM_MAX], filed_count = 0;
-    ensure_lane(LANE_LOOP); /* the tail */
-    ensure(count <= BOLT_WARM_MAX);
+    uint8_t bytes[BOLT_MULTI_GET_MAX][BACKEND_TOMBSTONE_BYTES];
+    struct slice keys[BOLT_MULTI_GET_MAX];
+    struct bolt_value values[BOLT_MULTI_GET_MAX];
+    size_t file_slots[BOLT_MULTI_GET_MAX], file_count = 0;
+    assert_thread(THREAD_MAIN); /* the tail */
+    ensure(count <= BOLT_MULTI_GET_MAX);
     for (size_t i = 0; i < count; i++) {
-        const struct tail_record *r = tail_find(&b->tail, revs[i]);
+        const struct write_buffer_record *r = write_buffer_find(&b->write_buffer, revs[i]);
         out[i] = (struct backend_record){.value = r != NULL ? r->value : SLICE_NULL};
         if (r == NULL) {
-            uint8_t *key = bytes[filed_count];
-            keys[filed_count] = slice_make(key, backend_rev_encode(revs[i], key));
-            filed[filed_count++] = i;
+            uint8_t *key = bytes[file_count];
+            keys[file_count] = slice_make(key, backend_rev_encode(revs[i], key));
+            file_slots[file_count++] = i;
         }
     }
-    if (filed_count == 0) {
+    if (file_count == 0) {
         return;
     }
-    bolt_bucket_warm(b->view->buckets[BACKEND_BUCKET_KEY], keys, filed_count, values);
-    for (size_t i = 0; i < filed_count; i++) {
-        out[filed[i]] = (struct backend_record){.value = values[i].value, .pin = values[i]};
+    bolt_bucket_multi_get(b->view->buckets[BACKEND_BUCKET_KEY], keys, file_count, values);
+    for (size_t i = 0; i < file_count; i++) {
+        out[file_slots[i]] = (struct backend_record){.value = values[i].value, .pin = values[i]};
     }
 }
 
 int backend_record_get(struct backend *b, struct backend_rev rev, struct backend_record *out)
 {
-    const struct tail_record *r = tail_find(&b->tail, rev);
-    ensure_lane(LANE_LOOP);
+    const struct write_buffer_record *r = write_buffer_find(&b->write_buffer, rev);
+    assert_thread(THREAD_MAIN);
     if (r != NULL) {
         *out = (struct backend_record){.value = r->value};
         return 0;
@@ -108,7 +108,7 @@ int backend_record_get(struct backend *b, struct backend_rev rev, struct backend
     struct slice key = slice_make(bytes, backend_rev_encode(rev, bytes));
     struct bolt_bucket *bucket = b->view->buckets[BACKEND_BUCKET_KEY];
     struct bolt_value value;
-    bolt_bucket_warm(bucket, &key, 1, &value);
+    bolt_bucket_multi_get(bucket, &key, 1, &value);
     int err = 0;
     if (value.value.data == NULL) {
         bolt_value_release(&value);
@@ -150,15 +150,15 @@ void backend_record_release(struct backend_record *r)
 size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_leaf *out,
                       size_t max)
 {
-    enum { AT_ONCE = 64 };
+    enum { LEAVES_MAX = 64 };
     uint8_t key[BACKEND_TOMBSTONE_BYTES];
-    struct bolt_leaf leaves[AT_ONCE];
+    struct bolt_leaf leaves[LEAVES_MAX];
     struct bolt_cursor c;
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     bolt_cursor_init(&c, b->view->tx, b->view->buckets[BACKEND_BUCKET_KEY],
-                     BOLT_READ_CACHED | BOLT_READ_GENTLE);
+                     BOLT_READ_CACHED | BOLT_READ_LOW_PRIORITY);
     size_t n = bolt_cursor_leaves(&c, slice_make(key, backend_rev_encode(rev, key)), leaves,
-                                  max < AT_ONCE ? max : AT_ONCE);
+                                  max < LEAVES_MAX ? max : LEAVES_MAX);
     for (size_t i = 0; i < n; i++) {
         struct backend_rev end = {.main = INT64_MAX};
         if (leaves[i].end.len > 0 && backend_rev_decode(leaves[i].end, &end) != 0) {
@@ -172,18 +172,19 @@ size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_
 
 /* ---- history ---- */
 
-int64_t backend_tail_first(const struct backend *b)
+int64_t backend_buffer_first_rev(const struct backend *b)
 {
-    const struct tail_ring *r = &b->tail.records;
-    return r->first == r->end ? INT64_MAX
-                              : ((const struct tail_record *)tail_ring_at(r, r->first))->rev.main;
+    const struct seq_ring *r = &b->write_buffer.records;
+    return r->first == r->end
+               ? INT64_MAX
+               : ((const struct write_buffer_record *)seq_ring_at(r, r->first))->rev.main;
 }
 
-bool backend_tail_next(const struct backend *b, struct backend_rev from, struct backend_rev *out,
-                       struct slice *value)
+bool backend_buffer_next(const struct backend *b, struct backend_rev from, struct backend_rev *out,
+                         struct slice *value)
 {
-    const struct tail_record *r = tail_from(&b->tail, from);
-    ensure_lane(LANE_LOOP);
+    const struct write_buffer_record *r = write_buffer_lower_bound(&b->write_buffer, from);
+    assert_thread(THREAD_MAIN);
     if (r != NULL) {
         *out = r->rev;
         *value = r->value;

@@ -84,12 +84,12 @@ struct bolt_item {
 };
 
 /* The items of one bucket, in order: slices live for the call. */
-struct bolt_index;
-struct bolt_items {
+struct bolt_index_ref;
+struct bolt_item_visitor {
     const char *bucket;
     /* Asked first, with the index that the state names: false, there is another way to know them.
      * May be NULL: they are wanted. */
-    bool (*are_wanted)(void *arg, const struct bolt_index *named);
+    bool (*wants_items)(void *arg, const struct bolt_index_ref *named);
     void (*on_item)(void *arg, const struct bolt_item *item);
     void *arg;
 };
@@ -108,12 +108,12 @@ struct bolt_options {
     void *on_lock_wait_arg;
     /* Opening for writing reads every page: who needs all items of a bucket next gets them on the
      * way. Before open has returned 0 they are not proven to be a database's. May be NULL. */
-    const struct bolt_items *items;
-    /* The bucket whose records are counted in each commit (bolt_records), that of items if there are
+    const struct bolt_item_visitor *items;
+    /* The bucket whose records are counted in each commit (bolt_rolling_checksum), that of items if there are
      * both; NULL: none, and what others counted is forgotten. */
-    const char *counted;
-    /* Free pages are known when it is open, whatever that takes. Else not always (bolt_db_free). */
-    bool finds_free;
+    const char *record_bucket;
+    /* Free pages are known when it is open, whatever that takes. Else not always (bolt_db_freelist_state). */
+    bool force_freelist_scan;
     /* Filled when open fails: what is wrong with which page of which file.  May be NULL. */
     char *error_text;
     size_t error_text_size;
@@ -125,17 +125,17 @@ MUST_USE int bolt_db_open(const struct bolt_options *opts, struct bolt_db **out)
 void bolt_db_close(struct bolt_db *db);
 
 /* Which pages are free is not known of a large file whose items nobody wanted: meanwhile it grows. */
-enum bolt_free {
-    BOLT_FREE_KNOWN,
-    BOLT_FREE_WANTED, /* the next bolt_scrub finds them */
-    BOLT_FREE_FOUND,  /* and the next write tx has them */
-    BOLT_FREE_FAILED, /* damage hides them; another bolt_scrub tries again */
-    BOLT_FREE_WRONG,  /* there are more or fewer than were written: none of them is taken */
+enum bolt_freelist_state {
+    BOLT_FREELIST_KNOWN,
+    BOLT_FREELIST_SCAN_NEEDED, /* the next bolt_scrub finds them */
+    BOLT_FREELIST_SCAN_DONE,   /* and the next write tx has them */
+    BOLT_FREELIST_SCAN_FAILED, /* damage hides them; another bolt_scrub tries again */
+    BOLT_FREELIST_MISMATCH, /* there are more or fewer than were written: none of them is taken */
 };
 /* Any thread, without a lock. */
-enum bolt_free bolt_db_free(const struct bolt_db *db);
+enum bolt_freelist_state bolt_db_freelist_state(const struct bolt_db *db);
 
-struct bolt_numbers {
+struct bolt_stats {
     uint32_t page_size;
     uint64_t txid;         /* last commit */
     uint64_t hwm;          /* pages, free ones included */
@@ -147,16 +147,16 @@ struct bolt_numbers {
     uint64_t file_bytes;
     /* Opened with other records than its last commit had (bolt_options.counted), though no page is
      * damaged: whoever wrote it had an error. */
-    bool has_lost_records;
+    bool has_record_mismatch;
     uint32_t open_readers;
     size_t cache_bytes;
     uint64_t cache_hits;
     uint64_t cache_misses;
 };
 
-void bolt_db_numbers(struct bolt_db *db, struct bolt_numbers *out);
+void bolt_db_stats(struct bolt_db *db, struct bolt_stats *out);
 /* Memory is short: pages that nobody uses go, some thousands a call.  Any thread. */
-void bolt_db_shrink(struct bolt_db *db);
+void bolt_db_shrink_cache(struct bolt_db *db);
 uint64_t bolt_db_size_bytes(struct bolt_db *db);
 /* The length of the file, which includes unused space after the last page. Any thread. */
 uint64_t bolt_db_file_bytes(struct bolt_db *db);
@@ -165,19 +165,19 @@ uint64_t bolt_db_file_bytes(struct bolt_db *db);
 MUST_USE int bolt_db_check_file(struct bolt_db *db);
 
 /* Page runs that the disk did not give back as they were written, since opening. */
-struct bolt_damage {
-    uint64_t found;    /* ever */
-    uint64_t mendable; /* their contents are known, and wait for a sweep */
-    uint64_t lost;     /* their contents are not: somebody else may have them (bolt_lost) */
-    bool is_crowded;   /* not many more can be remembered before some are written anew */
+struct bolt_corruption {
+    uint64_t detected;   /* ever */
+    uint64_t repairable; /* their contents are known, and wait for a sweep */
+    uint64_t missing; /* their contents are not: somebody else may have them (bolt_missing_page) */
+    bool is_nearly_full; /* not many more can be remembered before some are written anew */
 };
 /* Some of it is still in the file: a copy of that is given to nobody. */
-static inline bool bolt_damage_is_in_file(struct bolt_damage d)
+static inline bool bolt_corruption_is_on_disk(struct bolt_corruption d)
 {
-    return d.lost > 0 || d.mendable > 0;
+    return d.missing > 0 || d.repairable > 0;
 }
 /* Any thread, without a lock. */
-struct bolt_damage bolt_db_damage(const struct bolt_db *db);
+struct bolt_corruption bolt_db_corruption(const struct bolt_db *db);
 uint64_t bolt_db_in_use_bytes(struct bolt_db *db);
 uint32_t bolt_db_page_size(const struct bolt_db *db);
 /* 0, or the error that ended writing. */
@@ -188,21 +188,23 @@ void bolt_db_error(struct bolt_db *db, char *out, size_t size);
 /* ---- what our commits say of a state, beside its trees; those of other programs do not ---- */
 
 /* The file with an index of the records that belongs to a state. */
-struct bolt_index {
+struct bolt_index_ref {
     uint8_t id[BOLT_INDEX_ID_BYTES]; /* zeros: none */
     int64_t rev;
 };
 
 /* All records of one bucket: the sum is of a hash of each, so it depends on no order, and two files
  * that hold the same records have the same. */
-struct bolt_records {
+struct bolt_rolling_checksum {
     bool is_known;
     uint64_t count;
     uint64_t sum;
 };
 
-void bolt_records_add(struct bolt_records *r, struct slice key, struct slice value);
-void bolt_records_remove(struct bolt_records *r, struct slice key, struct slice value);
+void bolt_rolling_checksum_add(struct bolt_rolling_checksum *r, struct slice key,
+                               struct slice value);
+void bolt_rolling_checksum_remove(struct bolt_rolling_checksum *r, struct slice key,
+                                  struct slice value);
 
 /* ---- transactions ---- */
 
@@ -213,10 +215,10 @@ MUST_USE int bolt_tx_begin(struct bolt_db *db, bool is_writable, struct bolt_tx 
 MUST_USE int bolt_tx_commit(struct bolt_tx *tx);
 /* The same, but a disk that has no room for the pages does not end it: ERR_AGAIN, the tx stays as it
  * is, and the same call later goes on.  What was written until then are pages that no state names, and
- * no sync has failed, so the same bytes may be written again.  Else bolt_tx_give_up. */
-MUST_USE int bolt_tx_commit_patiently(struct bolt_tx *tx);
+ * no sync has failed, so the same bytes may be written again.  Else bolt_tx_abort_commit. */
+MUST_USE int bolt_tx_try_commit(struct bolt_tx *tx);
 /* After ERR_AGAIN: it ends as a commit whose write has failed. */
-void bolt_tx_give_up(struct bolt_tx *tx);
+void bolt_tx_abort_commit(struct bolt_tx *tx);
 /* And an empty one behind it: whichever meta page is lost later, what was there before this tx does
  * not come back.  For a file that was something else: half a copy, another cluster's or
  * version's. */
@@ -225,24 +227,24 @@ MUST_USE int bolt_tx_commit_twice(struct bolt_tx *tx);
 void bolt_tx_rollback(struct bolt_tx *tx);
 uint64_t bolt_tx_id(const struct bolt_tx *tx);
 /* What the last commit said, if it was one of ours, and of a write tx: what it will say. */
-struct bolt_index bolt_tx_index(const struct bolt_tx *tx);
-struct bolt_records bolt_tx_records(const struct bolt_tx *tx);
+struct bolt_index_ref bolt_tx_index(const struct bolt_tx *tx);
+struct bolt_rolling_checksum bolt_tx_rolling_checksum(const struct bolt_tx *tx);
 /* Write tx: its state names this file.  One that does not say so names none: who changes records
  * without knowing of the index takes it away. */
-void bolt_tx_index_set(struct bolt_tx *tx, const struct bolt_index *index);
+void bolt_tx_index_set(struct bolt_tx *tx, const struct bolt_index_ref *index);
 /* hwm * page size of the state that the tx shows. */
 uint64_t bolt_tx_size_bytes(const struct bolt_tx *tx);
 /* Of its file. */
-struct bolt_damage bolt_tx_damage(const struct bolt_tx *tx);
+struct bolt_corruption bolt_tx_corruption(const struct bolt_tx *tx);
 /* As bolt_db_error, of this tx. */
 void bolt_tx_error(struct bolt_tx *tx, char *out, size_t size);
 
 /* A look into a file that nobody serves: opens it for reading and begins a transaction. error_text:
  * as of bolt_options, or NULL. */
-MUST_USE int bolt_look_begin(struct env_disk *disk, const char *path,
-                             char error_text[BOLT_ERROR_TEXT_BYTES], struct bolt_tx **out);
+MUST_USE int bolt_open_readonly(struct env_disk *disk, const char *path,
+                                char error_text[BOLT_ERROR_TEXT_BYTES], struct bolt_tx **out);
 /* Both end. */
-void bolt_look_end(struct bolt_tx *tx);
+void bolt_close_readonly(struct bolt_tx *tx);
 
 /* ---- buckets ---- */
 
@@ -250,7 +252,7 @@ void bolt_look_end(struct bolt_tx *tx);
 enum bolt_read_flag {
     BOLT_READ_CACHED = 1, /* ERR_COLD instead of waiting for the disk */
     BOLT_READ_SCAN = 2,   /* a long walk: pages read fill free room of the cache, evict nothing */
-    BOLT_READ_GENTLE = 4, /* for upkeep (env_expect_only); so is all that a gentle tx reads */
+    BOLT_READ_LOW_PRIORITY = 4, /* for upkeep (env_prefetch); so is all that a gentle tx reads */
 };
 
 /* A value borrowed from a pinned frame; {0} holds nothing. */
@@ -278,9 +280,9 @@ MUST_USE int bolt_bucket_get(struct bolt_bucket *b, unsigned read_flags, struct 
 /* What the cache has of several keys, in a read tx and without waiting for anybody; value.data NULL:
  * whoever wants to know why asks bolt_bucket_get.  Much faster than one after the other.  All are to be
  * released, in their order: the last of those that share a page holds it. */
-enum { BOLT_WARM_MAX = 16 };
-void bolt_bucket_warm(const struct bolt_bucket *b, const struct slice *keys, size_t count,
-                      struct bolt_value *out);
+enum { BOLT_MULTI_GET_MAX = 16 };
+void bolt_bucket_multi_get(const struct bolt_bucket *b, const struct slice *keys, size_t count,
+                           struct bolt_value *out);
 /* ERR_INVALID for an empty key or a key that is a bucket, ERR_TOO_LARGE. */
 MUST_USE int bolt_bucket_put(struct bolt_bucket *b, struct slice key, struct slice value);
 /* The same without a copy: key and value must live until the tx ends. */
@@ -297,7 +299,7 @@ MUST_USE int bolt_bucket_sequence_set(struct bolt_bucket *b, uint64_t sequence);
 /* ---- cursors ---- */
 
 /* One page or node on the way down; index is the element taken. */
-struct bolt_level {
+struct bolt_cursor_level {
     const uint8_t *page;
     struct bolt_frame *frame; /* pinned, or NULL: inline bucket or node */
     struct bolt_node *node;   /* write tx: in place of page */
@@ -316,7 +318,7 @@ struct bolt_cursor {
     unsigned depth; /* levels in use; 0: not positioned */
     uint64_t generation;
     struct slice key; /* where it stands */
-    struct bolt_level levels[BOLT_DEPTH_MAX];
+    struct bolt_cursor_level levels[BOLT_DEPTH_MAX];
 };
 
 /* bucket NULL: the root, whose items are the buckets. */
@@ -344,52 +346,54 @@ size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_l
 
 /* So much of the file goes with one commit: the next one waits for it, a millisecond where the file system
  * tells the disk what is free (discard). */
-#define BOLT_CUT_STEP_BYTES (UINT64_C(512) << 10)
+#define BOLT_TRUNCATE_STEP_BYTES (UINT64_C(512) << 10)
 
-/* Free pages at the end leave the state with each commit (bolt_numbers.size_bytes falls).  The file
+/* Free pages at the end leave the state with each commit (bolt_stats.size_bytes falls).  The file
  * itself gets shorter only when a write tx allows it, never below keep_bytes: who grows back to a
  * size again and again should keep it. */
-void bolt_tx_may_cut(struct bolt_tx *tx, uint64_t keep_bytes);
+void bolt_tx_allow_truncate(struct bolt_tx *tx, uint64_t keep_bytes);
 /* Its commit is to be over soon, whoever waits for the disk meanwhile. */
-void bolt_tx_hurry(struct bolt_tx *tx);
-/* Nobody waits for it: whoever is ready on this core goes first, at each page.  many_steps: so does whoever
+void bolt_tx_set_urgent(struct bolt_tx *tx);
+/* Nobody waits for it: whoever is ready on this core goes first, at each page.  sync_often: so does whoever
  * syncs, as its commit takes longer, in more steps; not where a sync takes long. */
-void bolt_tx_gentle(struct bolt_tx *tx, bool many_steps);
+void bolt_tx_set_low_priority(struct bolt_tx *tx, bool sync_often);
 
 /* Where a way over all buckets has come to.  Private. */
-struct bolt_tour {
+struct bolt_bucket_iter {
     struct buf bucket;
     struct buf key;
 };
 
 /* One way over all buckets that moves what lies at pages >= target into holes before them, so that
- * the file can end there; and what the disk has damaged to anywhere (bolt_damage.mendable).  Buckets in
+ * the file can end there; and what the disk has damaged to anywhere (bolt_corruption.mendable).  Buckets in
  * buckets stay where they are.  Private inside, but for moved. */
-struct bolt_sweep {
+struct bolt_relocation {
     uint64_t target;
     uint64_t moved; /* pages */
-    struct bolt_tour at;
+    struct bolt_bucket_iter iter;
 };
 
-void bolt_sweep_init(struct bolt_sweep *s, uint64_t target);
-void bolt_sweep_deinit(struct bolt_sweep *s);
+void bolt_relocation_init(struct bolt_relocation *s, uint64_t target);
+void bolt_relocation_deinit(struct bolt_relocation *s);
 /* Goes on in a write tx, last before its commit, for about pages_max pages.  ERR_END: it is
  * through. Another error: a page could not be read; what the tx had before can still be committed.
  */
-MUST_USE int bolt_sweep_step(struct bolt_tx *tx, struct bolt_sweep *s, uint64_t pages_max);
+MUST_USE int bolt_relocation_step(struct bolt_tx *tx, struct bolt_relocation *s,
+                                  uint64_t pages_max);
 
 /* ---- looking after the disk ---- */
 
 /* One way over all pages that a state reaches, as the disk has them: what it has damaged is known then
- * (bolt_damage), before somebody needs it.  Each step may read another, newer state: what was written
+ * (bolt_corruption), before somebody needs it.  Each step may read another, newer state: what was written
  * meanwhile lies before or behind.  Private inside, but for the numbers. */
 struct bolt_scrub {
-    uint64_t bytes;   /* read so far */
-    uint64_t damaged; /* runs, whose contents are not known */
-    bool finds_free;  /* it is the first one (bolt_db_free), and reads what memory has, too */
+    uint64_t bytes;         /* read so far */
+    uint64_t corrupt_count; /* runs, whose contents are not known */
+    bool
+        rebuilds_freelist; /* it is the first one (bolt_db_freelist_state), and reads what memory has, too */
     bool is_for_copy; /* private, as is_complete: used by bolt_copy_read_verified */
     bool is_complete;
-    struct bolt_tour at;
+    struct bolt_bucket_iter iter;
 };
 
 void bolt_scrub_init(struct bolt_scrub *s);
@@ -400,24 +404,24 @@ MUST_USE int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t 
 MUST_USE int bolt_scrub_all(struct bolt_tx *tx);
 
 /* A leaf of the counted bucket whose contents are lost: it held what there was in a range of keys. */
-struct bolt_lost {
+struct bolt_missing_page {
     uint64_t page;
-    uint32_t sum; /* private, as pages */
+    uint32_t checksum; /* private, as pages */
     uint8_t pages;
     struct buf from;
     struct buf to; /* empty: no end */
 };
 
-void bolt_lost_deinit(struct bolt_lost *l);
+void bolt_missing_page_deinit(struct bolt_missing_page *missing);
 /* The first ones, at most max; reads all branches.  Any thread that may wait. */
-size_t bolt_lost_find(struct bolt_tx *tx, struct bolt_lost *out, size_t max);
+size_t bolt_missing_pages_find(struct bolt_tx *tx, struct bolt_missing_page *out, size_t max);
 /* Rebuilds a corrupt leaf from `items`: all records of its range, in key order (copied). On success reads
  * are served from the rebuilt page, and the next sweep writes it to a new place.
  *
  * ERR_MISMATCH: the page does not match the checksum recorded when it was written. ERR_MALFORMED,
  * ERR_TOO_LARGE: the items cannot have been in this leaf. ERR_NOMEM. Thread: any. */
-MUST_USE int bolt_lost_mend(struct bolt_db *db, const struct bolt_lost *l,
-                            const struct bolt_item *items, size_t count);
+MUST_USE int bolt_page_repair(struct bolt_db *db, const struct bolt_missing_page *missing,
+                              const struct bolt_item *items, size_t count);
 
 /* ---- whole file ---- */
 
@@ -436,7 +440,7 @@ MUST_USE int bolt_copy_read(struct bolt_tx *tx, uint64_t off, void *dst, size_t 
  *
  * progress  from bolt_scrub_init; the same for all calls of one copy.
  *
- * ERR_CORRUPT, ERR_IO: the page is recorded in bolt_damage and named by bolt_tx_error. Thread: work lane. */
+ * ERR_CORRUPT, ERR_IO: the page is recorded in bolt_corruption and named by bolt_tx_error. Thread: work lane. */
 MUST_USE int bolt_copy_read_verified(struct bolt_tx *tx, struct bolt_scrub *progress, uint64_t off,
                                      void *dst, size_t len);
 /* Pushes it in chunks; a non-zero result of write ends it with that result. */

@@ -47,25 +47,25 @@ static struct bolt_bucket *handle_find(struct bolt_tx *tx, const struct bolt_buc
     return NULL;
 }
 
-static bool is_counted(const struct bolt_bucket *parent, struct slice name)
+static bool is_record_bucket(const struct bolt_bucket *parent, struct slice name)
 {
-    const char *counted = parent->tx->db->counted;
-    return counted != NULL && parent->nest == 0 && slice_equal_cstr(name, counted);
+    const char *record_bucket = parent->tx->db->record_bucket;
+    return record_bucket != NULL && parent->nesting == 0 && slice_equal_cstr(name, record_bucket);
 }
 
 /* Takes the reference to frame. */
 static struct bolt_bucket *handle_create(struct bolt_bucket *parent, struct slice name,
                                          struct slice value, struct bolt_frame *frame)
 {
-    ensure(parent->nest < BOLT_NEST_MAX);
+    ensure(parent->nesting < BOLT_NEST_MAX);
     struct bolt_bucket *b = mem_alloc(sizeof(*b) + name.len);
     uint8_t *copy = (uint8_t *)(b + 1);
     tx_bucket_init(parent->tx, b);
     memcpy(copy, name.data, name.len);
     b->name = slice_make(copy, name.len);
     b->parent = parent;
-    b->nest = parent->nest + 1;
-    b->is_counted = is_counted(parent, name);
+    b->nesting = parent->nesting + 1;
+    b->is_record_bucket = is_record_bucket(parent, name);
     bucket_from_value(b, value, frame);
     return b;
 }
@@ -83,14 +83,14 @@ static struct bolt_bucket *handle_publish(struct bolt_tx *tx, struct bolt_bucket
     ensure(b->tx == tx);
     ensure(!b->is_deleted);
     (void)pthread_mutex_lock(&tx->mutex);
-    struct bolt_bucket *there = handle_find(tx, b->parent, b->name);
-    if (there == NULL) {
+    struct bolt_bucket *existing = handle_find(tx, b->parent, b->name);
+    if (existing == NULL) {
         list_push_back(&tx->buckets, &b->node);
     }
     (void)pthread_mutex_unlock(&tx->mutex);
-    if (there != NULL) {
+    if (existing != NULL) {
         handle_destroy(b);
-        return there;
+        return existing;
     }
     return b;
 }
@@ -106,10 +106,10 @@ int bolt_bucket_open(struct bolt_tx *tx, struct bolt_bucket *parent, unsigned re
         *out = b;
         return 0;
     }
-    if (parent->nest >= BOLT_NEST_MAX) {
+    if (parent->nesting >= BOLT_NEST_MAX) {
         return ERR_LIMIT;
     }
-    struct found found;
+    struct tree_entry found;
     int err = tree_find(parent, read_flags, name, &found);
     if (err != 0) {
         return err;
@@ -133,7 +133,7 @@ int bolt_bucket_create(struct bolt_tx *tx, struct bolt_bucket *parent, struct sl
     if (name.len > BOLT_KEY_BYTES_MAX) {
         return ERR_TOO_LARGE;
     }
-    if (parent->nest >= BOLT_NEST_MAX) {
+    if (parent->nesting >= BOLT_NEST_MAX) {
         return ERR_LIMIT;
     }
     struct bolt_node *n;
@@ -153,8 +153,8 @@ int bolt_bucket_create(struct bolt_tx *tx, struct bolt_bucket *parent, struct sl
     list_push_back(&tx->buckets, &b->node);
     err = bucket_header_put(parent, b->name, slice_make(value, len));
     if (err == 0) {
-        if (b->is_counted) {
-            tx->meta.words.records = (struct bolt_records){.is_known = true};
+        if (b->is_record_bucket) {
+            tx->meta.ext.records = (struct bolt_rolling_checksum){.is_known = true};
         }
         *out = b;
     }
@@ -172,32 +172,32 @@ int bolt_bucket_create_if_missing(struct bolt_tx *tx, struct bolt_bucket *parent
 
 /* The page runs of the bucket, gathered before the first one is freed: an error on the way must
  * leave the tx as it was. */
-struct doomed {
+struct extents_to_free {
     struct bolt_tx *tx;
-    struct page_run *runs;
+    struct page_extent *extents;
     size_t len;
     size_t cap;
 };
 
-static int doom_run(void *arg, const struct bolt_frame *frame)
+static int collect_extent(void *arg, const struct bolt_frame *frame)
 {
-    struct doomed *d = arg;
+    struct extents_to_free *d = arg;
     ensure(d->tx->is_writable);
     /* A bucket inside that this tx deleted before: the tree in the file still has it. */
-    if (bits_get(&d->tx->db->freelist.pending_bits, frame->id)) {
+    if (bitmap_get(&d->tx->db->freelist.pending_bits, frame->id)) {
         return 0;
     }
-    ARRAY_ROOM(d->runs, d->len, d->cap, 16);
-    d->runs[d->len++] = (struct page_run){.id = frame->id, .count = frame->page_count};
+    ARRAY_RESERVE(d->extents, d->len, d->cap, 16);
+    d->extents[d->len++] = (struct page_extent){.id = frame->id, .count = frame->page_count};
     return 0;
 }
 
-static int free_doomed(struct doomed *d)
+static int free_collected(struct extents_to_free *d)
 {
     int err = 0;
     ensure(d->tx->is_writable);
     for (size_t i = 0; err == 0 && i < d->len; i++) {
-        err = tx_free_run(d->tx, d->runs[i].id, d->runs[i].count);
+        err = tx_free_extent(d->tx, d->extents[i].id, d->extents[i].count);
     }
     return err;
 }
@@ -223,15 +223,15 @@ int bolt_bucket_delete(struct bolt_tx *tx, struct bolt_bucket *parent, struct sl
     struct bolt_node *n;
     err = bucket_leaf_node(b->parent, name, &n);
     /* Until the commit the tree in the file is whole, whatever nodes there are: free that. */
-    struct doomed doomed = {.tx = tx};
+    struct extents_to_free to_free = {.tx = tx};
     if (err == 0 && b->root != 0) {
-        const struct walk walk = {.tx = tx, .on_run = doom_run, .arg = &doomed};
+        const struct walk walk = {.tx = tx, .on_extent = collect_extent, .arg = &to_free};
         err = walk_tree(&walk, bucket_root(b));
     }
     if (err == 0) {
-        err = free_doomed(&doomed);
+        err = free_collected(&to_free);
     }
-    mem_free(doomed.runs);
+    mem_free(to_free.extents);
     if (err != 0) {
         return err;
     }
@@ -240,8 +240,8 @@ int bolt_bucket_delete(struct bolt_tx *tx, struct bolt_bucket *parent, struct sl
     ensure(is_exact);
     node_remove(n, i);
     b->parent->generation++;
-    if (b->is_counted) {
-        tx->meta.words.records = (struct bolt_records){0};
+    if (b->is_record_bucket) {
+        tx->meta.ext.records = (struct bolt_rolling_checksum){0};
     }
     LIST_FOREACH (&tx->buckets, node) {
         struct bolt_bucket *inner = LIST_ENTRY(node, struct bolt_bucket, node);
@@ -257,7 +257,7 @@ int bolt_bucket_delete(struct bolt_tx *tx, struct bolt_bucket *parent, struct sl
 int bolt_bucket_get(struct bolt_bucket *b, unsigned read_flags, struct slice key,
                     struct bolt_value *out)
 {
-    struct found found;
+    struct tree_entry found;
     ensure(b->tx != NULL);
     int err = tree_find(b, read_flags, key, &found);
     if (err != 0) {
@@ -271,7 +271,7 @@ int bolt_bucket_get(struct bolt_bucket *b, unsigned read_flags, struct slice key
     return 0;
 }
 
-static struct slice keep(struct bolt_tx *tx, struct slice s)
+static struct slice copy_to_arena(struct bolt_tx *tx, struct slice s)
 {
     ensure(tx->is_writable);
     if (s.len == 0) {
@@ -282,23 +282,23 @@ static struct slice keep(struct bolt_tx *tx, struct slice s)
     return slice_make(copy, s.len);
 }
 
-static void count(struct bolt_bucket *b, struct slice key, struct slice value)
+static void checksum_add(struct bolt_bucket *b, struct slice key, struct slice value)
 {
-    if (b->is_counted && b->tx->meta.words.records.is_known) {
-        bolt_records_add(&b->tx->meta.words.records, key, value);
+    if (b->is_record_bucket && b->tx->meta.ext.records.is_known) {
+        bolt_rolling_checksum_add(&b->tx->meta.ext.records, key, value);
     }
 }
 
-static void uncount(struct bolt_bucket *b, const struct element *e)
+static void checksum_remove(struct bolt_bucket *b, const struct element *e)
 {
-    if (b->is_counted && b->tx->meta.words.records.is_known) {
-        bolt_records_remove(&b->tx->meta.words.records, e->key, e->value);
+    if (b->is_record_bucket && b->tx->meta.ext.records.is_known) {
+        bolt_rolling_checksum_remove(&b->tx->meta.ext.records, e->key, e->value);
     }
 }
 
 static int put(struct bolt_bucket *b, struct slice key, struct slice value, bool is_ref)
 {
-    ensure(b->nest > 0);
+    ensure(b->nesting > 0);
     ensure(b->tx->is_writable);
     if (key.len == 0) {
         return ERR_INVALID;
@@ -317,14 +317,14 @@ static int put(struct bolt_bucket *b, struct slice key, struct slice value, bool
         return ERR_INVALID;
     }
     if (!is_ref) {
-        value = keep(b->tx, value);
+        value = copy_to_arena(b->tx, value);
     }
-    count(b, key, value);
+    checksum_add(b, key, value);
     if (is_exact) {
-        uncount(b, &n->elements[i]);
+        checksum_remove(b, &n->elements[i]);
         n->elements[i].value = value;
     } else {
-        key = is_ref ? key : keep(b->tx, key);
+        key = is_ref ? key : copy_to_arena(b->tx, key);
         node_insert(n, i, (struct element){.key = key, .value = value});
     }
     b->generation++;
@@ -344,9 +344,9 @@ int bolt_bucket_put_ref(struct bolt_bucket *b, struct slice key, struct slice va
 int bolt_bucket_delete_key(struct bolt_bucket *b, struct slice key)
 {
     ensure(b->tx->is_writable);
-    ensure(b->nest > 0);
+    ensure(b->nesting > 0);
     /* Look first: a key that is not there must not make nodes, which would be written. */
-    struct found found;
+    struct tree_entry found;
     int err = tree_find(b, 0, key, &found);
     if (err != 0) {
         return err == ERR_NOT_FOUND ? 0 : err;
@@ -363,10 +363,10 @@ int bolt_bucket_delete_key(struct bolt_bucket *b, struct slice key)
             return err;
         }
     }
-    uncount(b, &found.node->elements[found.index]);
+    checksum_remove(b, &found.node->elements[found.index]);
     node_remove(found.node, found.index);
     b->generation++;
-    tx_worked(b->tx, TX_WORK_LITTLE);
+    tx_maybe_yield(b->tx, TX_WORK_ELEMENT);
     return 0;
 }
 
@@ -385,7 +385,7 @@ uint64_t bolt_bucket_sequence(const struct bolt_bucket *b)
 int bolt_bucket_sequence_set(struct bolt_bucket *b, uint64_t sequence)
 {
     ensure(b->tx->is_writable);
-    ensure(b->nest > 0);
+    ensure(b->nesting > 0);
     /* Nodes of its own, so that the commit writes the header. */
     struct bolt_node *n;
     int err = bucket_leaf_node(b, SLICE_NULL, &n);

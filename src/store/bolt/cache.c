@@ -5,12 +5,12 @@
 
 #include "base/buf.h"
 #include "base/bytes.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 
-enum { USAGE_MAX = 2, CLOCK_STEPS_MAX = 128, SHRINK_STEPS = 4096, SETTLE_STEPS = 64 };
+enum { USAGE_MAX = 2, CLOCK_STEPS_MAX = 128, SHRINK_STEPS = 4096, RELEASE_STEPS = 64 };
 /* Steps for a frame that are well spent; and the least, enough to overtake whoever inserts: what
  * nobody pins goes at its third meeting. */
-enum { CLOCK_STEPS_WORTH = 8, CLOCK_STEPS_MIN = USAGE_MAX + 2 };
+enum { CLOCK_STEPS_PER_VICTIM = 8, CLOCK_STEPS_MIN = USAGE_MAX + 2 };
 
 /* Reading what the kernel has in memory costs 2 us, waiting for a disk a hundred: one raises the
  * bound by this much less than the other. */
@@ -31,7 +31,7 @@ struct bolt_frame *frame_create(uint64_t id, uint64_t page_count, size_t len)
     }
     atomic_init(&f->refs, 1);
     atomic_init(&f->usage, 1);
-    f->is_cached = f->is_held = false;
+    f->is_cached = f->is_resident = false;
     f->id = id;
     f->page_count = page_count;
     f->len = len;
@@ -63,11 +63,11 @@ void cache_init(struct cache *c, size_t budget_bytes)
 {
     ensure(budget_bytes > 0);
     *c = (struct cache){.budget = budget_bytes, .steps = CLOCK_STEPS_MAX};
-    c->bound = budget_bytes < CACHE_BOUND_FIRST_BYTES ? budget_bytes : CACHE_BOUND_FIRST_BYTES;
+    c->limit = budget_bytes < CACHE_INITIAL_LIMIT_BYTES ? budget_bytes : CACHE_INITIAL_LIMIT_BYTES;
     ensure(pthread_mutex_init(&c->mutex, NULL) == 0);
     map_init(&c->frames);
     list_init(&c->clock);
-    list_init(&c->held);
+    list_init(&c->resident);
 }
 
 /* Takes f out; the caller gets the cache's reference and drops it outside of the mutex. */
@@ -76,36 +76,36 @@ static void detach(struct cache *c, struct bolt_frame *f)
     ensure(f->is_cached);
     ensure(map_remove(&c->frames, f->id) == f);
     list_remove(&f->node);
-    size_t *bytes = f->is_held ? &c->held_bytes : &c->bytes;
+    size_t *bytes = f->is_resident ? &c->resident_bytes : &c->bytes;
     ensure(*bytes >= frame_cost(f));
     *bytes -= frame_cost(f);
-    f->is_cached = f->is_held = false;
+    f->is_cached = f->is_resident = false;
 }
 
-static bool can_hold(const struct cache *c, const struct bolt_frame *f)
+static bool can_be_resident(const struct cache *c, const struct bolt_frame *f)
 {
-    return c->held_bytes + frame_cost(f) <= c->budget / CACHE_HELD_PART;
+    return c->resident_bytes + frame_cost(f) <= c->budget / CACHE_RESIDENT_DIVISOR;
 }
 
 static void attach(struct cache *c, struct bolt_frame *f)
 {
     ensure(!f->is_cached);
     ensure(map_put(&c->frames, f->id, f) == NULL);
-    f->is_held = f->is_held && can_hold(c, f);
-    list_push_back(f->is_held ? &c->held : &c->clock, &f->node);
-    *(f->is_held ? &c->held_bytes : &c->bytes) += frame_cost(f);
+    f->is_resident = f->is_resident && can_be_resident(c, f);
+    list_push_back(f->is_resident ? &c->resident : &c->clock, &f->node);
+    *(f->is_resident ? &c->resident_bytes : &c->bytes) += frame_cost(f);
     f->is_cached = true;
 }
 
 void cache_deinit(struct cache *c)
 {
-    list_splice_back(&c->clock, &c->held);
+    list_splice_back(&c->clock, &c->resident);
     while (!list_is_empty(&c->clock)) {
         struct bolt_frame *f = LIST_ENTRY(list_first(&c->clock), struct bolt_frame, node);
         detach(c, f);
         frame_unpin(f);
     }
-    ensure(c->bytes == 0 && c->held_bytes == 0);
+    ensure(c->bytes == 0 && c->resident_bytes == 0);
     map_deinit(&c->frames);
     (void)pthread_mutex_destroy(&c->mutex);
 }
@@ -130,23 +130,23 @@ static struct bolt_frame *clock_step(struct cache *c)
 }
 
 /* For what is not held. */
-static size_t room_of(const struct cache *c)
+static size_t clock_capacity(const struct cache *c)
 {
-    return (size_t)u64_min(c->bound, c->budget - c->held_bytes);
+    return (size_t)u64_min(c->limit, c->budget - c->resident_bytes);
 }
 
 /* Makes room for `need` bytes as far as pins allow; collects victims for freeing later.  A write tx
  * pins all that it touches, possibly more than the bound: then a whole round of the hand for each
  * page would be the square of that, under the mutex.  So the hand goes a little way at each call,
  * and less far as long as most of what it meets is pinned. */
-static void make_room(struct cache *c, size_t need, struct list *victims)
+static void evict(struct cache *c, size_t need, struct list *victims)
 {
-    size_t most = c->frames.len * (USAGE_MAX + 1);
+    size_t steps_max = c->frames.len * (USAGE_MAX + 1);
     size_t steps = 0;
     size_t found = 0;
-    ensure(c->bound <= c->budget);
-    most = most < c->steps ? most : c->steps;
-    while (c->bytes + need > room_of(c) && steps < most && c->bytes > 0) {
+    ensure(c->limit <= c->budget);
+    steps_max = steps_max < c->steps ? steps_max : c->steps;
+    while (c->bytes + need > clock_capacity(c) && steps < steps_max && c->bytes > 0) {
         struct bolt_frame *f = clock_step(c);
         if (f != NULL) {
             list_push_back(victims, &f->node);
@@ -154,7 +154,7 @@ static void make_room(struct cache *c, size_t need, struct list *victims)
         }
         steps++;
     }
-    if (steps > found * CLOCK_STEPS_WORTH) {
+    if (steps > found * CLOCK_STEPS_PER_VICTIM) {
         c->steps = c->steps / 2 < CLOCK_STEPS_MIN ? CLOCK_STEPS_MIN : c->steps / 2;
     } else if (found > 0 && c->steps < CLOCK_STEPS_MAX) {
         c->steps *= 2;
@@ -162,15 +162,15 @@ static void make_room(struct cache *c, size_t need, struct list *victims)
 }
 
 /* There is no room for a page of this size: more would have saved the reading. */
-static void bound_raise(struct cache *c, size_t size, enum cache_use use)
+static void limit_raise(struct cache *c, size_t size, enum cache_use use)
 {
-    size_t left = c->budget - c->bound;
-    size_t more = use == CACHE_KEEP ? size / CHEAP_READ_DIVISOR : size;
-    ensure(c->bound <= c->budget);
-    if (c->bytes + size > c->bound) {
+    size_t left = c->budget - c->limit;
+    size_t more = use == CACHE_CHEAP_READ ? size / CHEAP_READ_DIVISOR : size;
+    ensure(c->limit <= c->budget);
+    if (c->bytes + size > c->limit) {
         more = more < left ? more : left;
-        c->bound += more;
-        c->lent += use == CACHE_LENT ? more : 0;
+        c->limit += more;
+        c->temporary_bytes += use == CACHE_TEMPORARY ? more : 0;
     }
 }
 
@@ -182,22 +182,22 @@ static void victims_free(struct list *victims)
     }
 }
 
-bool cache_try_enter(struct cache *c)
+bool cache_try_lock(struct cache *c)
 {
     return pthread_mutex_trylock(&c->mutex) == 0;
 }
 
-void cache_leave(struct cache *c)
+void cache_unlock(struct cache *c)
 {
     (void)pthread_mutex_unlock(&c->mutex);
 }
 
-struct bolt_frame *cache_look(const struct cache *c, uint64_t id)
+struct bolt_frame *cache_lookup_locked(const struct cache *c, uint64_t id)
 {
     return map_get(&c->frames, id);
 }
 
-struct bolt_frame *cache_take(struct cache *c, struct bolt_frame *f)
+struct bolt_frame *cache_pin_locked(struct cache *c, struct bolt_frame *f)
 {
     ensure(f->is_cached);
     c->hits++;
@@ -206,31 +206,31 @@ struct bolt_frame *cache_take(struct cache *c, struct bolt_frame *f)
 }
 
 /* The mutex is held, and let go. */
-static struct bolt_frame *pin(struct cache *c, uint64_t id)
+static struct bolt_frame *pin_and_unlock(struct cache *c, uint64_t id)
 {
-    struct bolt_frame *f = cache_look(c, id);
+    struct bolt_frame *f = cache_lookup_locked(c, id);
     if (f != NULL) {
         ensure(f->id == id);
-        (void)cache_take(c, f);
+        (void)cache_pin_locked(c, f);
     } else {
         c->misses++;
     }
-    cache_leave(c);
+    cache_unlock(c);
     return f;
 }
 
 struct bolt_frame *cache_pin(struct cache *c, uint64_t id)
 {
     (void)pthread_mutex_lock(&c->mutex);
-    return pin(c, id);
+    return pin_and_unlock(c, id);
 }
 
 bool cache_try_pin(struct cache *c, uint64_t id, struct bolt_frame **out)
 {
-    if (!cache_try_enter(c)) {
+    if (!cache_try_lock(c)) {
         return false;
     }
-    *out = pin(c, id);
+    *out = pin_and_unlock(c, id);
     return true;
 }
 
@@ -239,31 +239,31 @@ struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cach
     struct list victims;
     ensure(!f->is_cached);
     list_init(&victims);
-    if (use != CACHE_KEEP) {
+    if (use != CACHE_CHEAP_READ) {
         (void)pthread_mutex_lock(&c->mutex);
     } else if (pthread_mutex_trylock(&c->mutex) != 0) {
         return f;
     }
-    struct bolt_frame *there = map_get(&c->frames, f->id);
-    if (there != NULL) {
-        frame_pin(there);
-    } else if (use != CACHE_SCAN || c->bytes + frame_cost(f) <= room_of(c)) {
+    struct bolt_frame *existing = map_get(&c->frames, f->id);
+    if (existing != NULL) {
+        frame_pin(existing);
+    } else if (use != CACHE_SCAN || c->bytes + frame_cost(f) <= clock_capacity(c)) {
         if (use != CACHE_SCAN) {
-            bound_raise(c, frame_cost(f), use);
+            limit_raise(c, frame_cost(f), use);
         }
-        make_room(c, frame_cost(f), &victims);
+        evict(c, frame_cost(f), &victims);
         attach(c, f);
-        there = frame_pin(f);
+        existing = frame_pin(f);
     }
     (void)pthread_mutex_unlock(&c->mutex);
     victims_free(&victims);
-    if (there == NULL) {
+    if (existing == NULL) {
         return f; /* not kept: the caller's pin is the only one */
     }
-    if (there != f) {
+    if (existing != f) {
         frame_unpin(f);
     }
-    return there;
+    return existing;
 }
 
 void cache_replace(struct cache *c, struct bolt_frame *f)
@@ -277,34 +277,34 @@ void cache_replace(struct cache *c, struct bolt_frame *f)
         detach(c, old);
         list_push_back(&victims, &old->node);
     }
-    make_room(c, frame_cost(f), &victims);
+    evict(c, frame_cost(f), &victims);
     attach(c, f);
     (void)pthread_mutex_unlock(&c->mutex);
     victims_free(&victims);
 }
 
-void cache_hold(struct cache *c, struct bolt_frame *f)
+void cache_set_resident(struct cache *c, struct bolt_frame *f)
 {
     (void)pthread_mutex_lock(&c->mutex);
-    struct bolt_frame *there = map_get(&c->frames, f->id);
-    f = there != NULL ? there : f;
-    if (!f->is_held && can_hold(c, f)) {
-        if (there != NULL) {
-            detach(c, there);
+    struct bolt_frame *existing = map_get(&c->frames, f->id);
+    f = existing != NULL ? existing : f;
+    if (!f->is_resident && can_be_resident(c, f)) {
+        if (existing != NULL) {
+            detach(c, existing);
         } else {
             frame_pin(f);
         }
-        f->is_held = true;
+        f->is_resident = true;
         attach(c, f);
     }
     (void)pthread_mutex_unlock(&c->mutex);
 }
 
-void cache_let_go(struct cache *c, uint64_t id)
+void cache_clear_resident(struct cache *c, uint64_t id)
 {
     (void)pthread_mutex_lock(&c->mutex);
     struct bolt_frame *f = map_get(&c->frames, id);
-    if (f != NULL && f->is_held) {
+    if (f != NULL && f->is_resident) {
         detach(c, f);
         attach(c, f);
     }
@@ -313,48 +313,48 @@ void cache_let_go(struct cache *c, uint64_t id)
 
 /* The mutex is held, and let go.  What nobody uses goes until so much is left (true), as far as so many
  * steps go: the rest with the next pages that come. */
-static bool bound_lower(struct cache *c, size_t bound, size_t left, unsigned steps)
+static bool limit_lower(struct cache *c, size_t limit, size_t target_bytes, unsigned steps)
 {
     struct list victims;
-    ensure(bound <= c->bound);
+    ensure(limit <= c->limit);
     list_init(&victims);
-    c->bound = bound;
-    c->lent = 0;
-    for (unsigned i = 0; i < steps && c->bytes > left; i++) {
+    c->limit = limit;
+    c->temporary_bytes = 0;
+    for (unsigned i = 0; i < steps && c->bytes > target_bytes; i++) {
         struct bolt_frame *f = clock_step(c);
         if (f != NULL) {
             list_push_back(&victims, &f->node);
         }
     }
-    bool is_through = c->bytes <= left;
+    bool is_done = c->bytes <= target_bytes;
     (void)pthread_mutex_unlock(&c->mutex);
     victims_free(&victims);
-    return is_through;
+    return is_done;
 }
 
 void cache_shrink(struct cache *c)
 {
     (void)pthread_mutex_lock(&c->mutex);
-    (void)bound_lower(c, (size_t)u64_min(c->budget, CACHE_BOUND_FIRST_BYTES), 0, SHRINK_STEPS);
+    (void)limit_lower(c, (size_t)u64_min(c->budget, CACHE_INITIAL_LIMIT_BYTES), 0, SHRINK_STEPS);
 }
 
-void cache_settle(struct cache *c)
+void cache_release_temporary(struct cache *c)
 {
-    for (unsigned steps = 0; steps < SHRINK_STEPS; steps += SETTLE_STEPS) {
+    for (unsigned steps = 0; steps < SHRINK_STEPS; steps += RELEASE_STEPS) {
         (void)pthread_mutex_lock(&c->mutex);
-        ensure(c->lent < c->bound);
-        size_t bound = c->bound - c->lent;
-        if (bound_lower(c, bound, bound, SETTLE_STEPS)) {
+        ensure(c->temporary_bytes < c->limit);
+        size_t limit = c->limit - c->temporary_bytes;
+        if (limit_lower(c, limit, limit, RELEASE_STEPS)) {
             return;
         }
-        lane_give_way();
+        thread_yield();
     }
 }
 
 void cache_stats(struct cache *c, size_t *out_bytes, uint64_t *out_hits, uint64_t *out_misses)
 {
     (void)pthread_mutex_lock(&c->mutex);
-    *out_bytes = c->bytes + c->held_bytes;
+    *out_bytes = c->bytes + c->resident_bytes;
     *out_hits = c->hits;
     *out_misses = c->misses;
     (void)pthread_mutex_unlock(&c->mutex);
@@ -368,7 +368,7 @@ static size_t list_check_frames(struct cache *c, const struct list *l, size_t wa
     LIST_FOREACH (l, n) {
         struct bolt_frame *f = LIST_ENTRY(n, struct bolt_frame, node);
         ensure(f->is_cached);
-        ensure(f->is_held == (l == &c->held));
+        ensure(f->is_resident == (l == &c->resident));
         ensure(atomic_load(&f->refs) >= 1);
         ensure(map_get(&c->frames, f->id) == f);
         bytes += frame_cost(f);
@@ -382,6 +382,6 @@ void cache_check(struct cache *c)
 {
     (void)pthread_mutex_lock(&c->mutex);
     size_t count = list_check_frames(c, &c->clock, c->bytes);
-    ensure(count + list_check_frames(c, &c->held, c->held_bytes) == c->frames.len);
+    ensure(count + list_check_frames(c, &c->resident, c->resident_bytes) == c->frames.len);
     (void)pthread_mutex_unlock(&c->mutex);
 }

@@ -18,8 +18,8 @@
  * Invariants  C1 bytes is the sum over the frames of the clock, held_bytes over the others. C2 every cached
  *             frame has refs >= 1.
  * Ownership   frame_create gives one reference; cache_insert and cache_pin give the caller one.
- * Thread      any. Limits CACHE_BOUND_FIRST_BYTES, budget; exceeded while the hand meets only
- *             pinned or used frames.  One part in CACHE_HELD_PART may be held; more goes to the clock.
+ * Thread      any. Limits CACHE_INITIAL_LIMIT_BYTES, budget; exceeded while the hand meets only
+ *             pinned or used frames.  One part in CACHE_RESIDENT_DIVISOR may be held; more goes to the clock.
  */
 #ifndef BOLT_CACHE_H
 #define BOLT_CACHE_H
@@ -35,7 +35,7 @@ struct bolt_frame {
     atomic_uint refs;
     atomic_uchar usage;
     bool is_cached;        /* cache's, under its mutex */
-    bool is_held;          /* the same; before it is cached: it is to be */
+    bool is_resident;      /* the same; before it is cached: it is to be */
     uint64_t id;           /* first page */
     uint64_t page_count;   /* of the run */
     size_t len;            /* bytes of the run */
@@ -45,25 +45,25 @@ struct bolt_frame {
 
 enum cache_use {
     CACHE_SCAN, /* kept only while there is room */
-    CACHE_LENT, /* asked for again soon, then never: the bound rises until cache_settle */
-    CACHE_KEEP, /* the kernel had it: if there is no room, the bound rises a little; not kept when
+    CACHE_TEMPORARY, /* asked for again soon, then never: the bound rises until cache_release_temporary */
+    CACHE_CHEAP_READ, /* the kernel had it: if there is no room, the bound rises a little; not kept when
                       * another thread is in the cache, which is not waited for */
-    CACHE_KEEP_MORE, /* it was waited for: the bound rises by as much */
+    CACHE_DISK_READ, /* it was waited for: the bound rises by as much */
 };
 
-enum { CACHE_BOUND_FIRST_BYTES = 2 << 20, CACHE_HELD_PART = 4 };
+enum { CACHE_INITIAL_LIMIT_BYTES = 2 << 20, CACHE_RESIDENT_DIVISOR = 4 };
 
 struct cache {
     pthread_mutex_t mutex;
     struct map frames;
     struct list clock; /* first: under the hand next */
-    struct list held;
-    size_t held_bytes;
+    struct list resident;
+    size_t resident_bytes;
     size_t bytes;
-    size_t bound;  /* what bytes is kept below now */
-    size_t lent;   /* so much of it until cache_settle */
-    size_t budget; /* greatest bound */
-    size_t steps;  /* of the hand, at most, in the next call */
+    size_t limit;           /* what bytes is kept below now */
+    size_t temporary_bytes; /* so much of it until cache_release_temporary */
+    size_t budget;          /* greatest bound */
+    size_t steps;           /* of the hand, at most, in the next call */
     uint64_t hits;
     uint64_t misses;
 };
@@ -90,21 +90,22 @@ struct bolt_frame *cache_pin(struct cache *c, uint64_t id);
 bool cache_try_pin(struct cache *c, uint64_t id, struct bolt_frame **out);
 /* Many pages at once, for the same: from enter (false: it is busy) to leave no frame goes, so that only
  * what is kept needs a pin. */
-bool cache_try_enter(struct cache *c);
-void cache_leave(struct cache *c);
-struct bolt_frame *cache_look(const struct cache *c, uint64_t id);    /* not pinned, or NULL */
-struct bolt_frame *cache_take(struct cache *c, struct bolt_frame *f); /* pinned now */
+bool cache_try_lock(struct cache *c);
+void cache_unlock(struct cache *c);
+struct bolt_frame *cache_lookup_locked(const struct cache *c,
+                                       uint64_t id); /* not pinned, or NULL */
+struct bolt_frame *cache_pin_locked(struct cache *c, struct bolt_frame *f); /* pinned now */
 /* Takes the reference to f, returns a pinned frame of that id: f, or one that was faster. */
 struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cache_use use);
 /* Takes the reference to f: the new content of its page. */
 void cache_replace(struct cache *c, struct bolt_frame *f);
 /* f is pinned, and of the newest state: it stays, until that has the page no more (let_go). */
-void cache_hold(struct cache *c, struct bolt_frame *f);
-void cache_let_go(struct cache *c, uint64_t id);
+void cache_set_resident(struct cache *c, struct bolt_frame *f);
+void cache_clear_resident(struct cache *c, uint64_t id);
 /* Gives back what nobody uses, a piece a call, and starts again with little. */
 void cache_shrink(struct cache *c);
 /* Who was lent room needs it no more: what he had read goes, while others have their turn. */
-void cache_settle(struct cache *c);
+void cache_release_temporary(struct cache *c);
 void cache_stats(struct cache *c, size_t *out_bytes, uint64_t *out_hits, uint64_t *out_misses);
 /* Test: walks the invariants. */
 void cache_check(struct cache *c);

@@ -27,21 +27,21 @@ struct check {
     void (*on_problem)(void *arg, const char *text);
     void *arg;
     bool has_problem;
-    bool has_freed; /* freed is known */
-    bool has_all;   /* and there are no other free pages */
-    struct bits freed;
-    struct bits reachable;
-    unsigned nest;
+    bool has_freed;         /* freed is known */
+    bool is_freed_complete; /* and there are no other free pages */
+    struct bitmap freed;
+    struct bitmap reachable;
+    unsigned nesting;
     struct buf text;
     /* Of the tree that is being looked at. */
     unsigned depth;
     uint64_t stack[BOLT_DEPTH_MAX];
-    struct buf key_texts; /* NUL-terminated ones, waiting */
-    struct buf inner;     /* roots of the buckets in it, struct page_ref each */
+    struct buf deferred_texts; /* NUL-terminated ones, waiting */
+    struct buf nested_roots;   /* roots of the buckets in it, struct page_ref each */
 };
 
 /* A key and the frame it lies in. */
-struct held_key {
+struct pinned_key {
     struct slice key;
     struct bolt_frame *frame;
 };
@@ -53,11 +53,11 @@ struct bounds {
 };
 
 static int check_page(struct check *c, struct page_ref ref, struct bounds bounds,
-                      struct held_key *last);
+                      struct pinned_key *last);
 
 /* ---- texts ---- */
 
-PRINTF_LIKE(2, 3) static void say(struct check *c, const char *fmt, ...)
+PRINTF_LIKE(2, 3) static void msg_printf(struct check *c, const char *fmt, ...)
 {
     va_list ap;
     va_start(ap, fmt);
@@ -65,17 +65,17 @@ PRINTF_LIKE(2, 3) static void say(struct check *c, const char *fmt, ...)
     va_end(ap);
 }
 
-static void say_stack(struct check *c, const char *head)
+static void msg_append_stack(struct check *c, const char *head)
 {
     buf_append_cstr(&c->text, head);
     buf_append_byte(&c->text, '[');
     for (unsigned i = 0; i < c->depth; i++) {
-        say(c, "%s%llu", i > 0 ? " " : "", (unsigned long long)c->stack[i]);
+        msg_printf(c, "%s%llu", i > 0 ? " " : "", (unsigned long long)c->stack[i]);
     }
     buf_append_byte(&c->text, ']');
 }
 
-static void tell(struct check *c, const char *text)
+static void report_problem(struct check *c, const char *text)
 {
     c->has_problem = true;
     if (c->on_problem != NULL) {
@@ -83,80 +83,80 @@ static void tell(struct check *c, const char *text)
     }
 }
 
-static void said(struct check *c)
+static void msg_emit(struct check *c)
 {
-    tell(c, buf_cstr(&c->text));
+    report_problem(c, buf_cstr(&c->text));
     buf_clear(&c->text);
 }
 
 /* A text about keys: after those about the pages of the tree. */
-static void said_of_keys(struct check *c)
+static void msg_defer(struct check *c)
 {
-    if (c->key_texts.len >= KEY_TEXT_BYTES_MAX) {
-        said(c);
+    if (c->deferred_texts.len >= KEY_TEXT_BYTES_MAX) {
+        msg_emit(c);
         return;
     }
-    buf_append_slice(&c->key_texts, buf_slice(&c->text));
-    buf_append_byte(&c->key_texts, 0);
+    buf_append_slice(&c->deferred_texts, buf_slice(&c->text));
+    buf_append_byte(&c->deferred_texts, 0);
     buf_clear(&c->text);
 }
 
-static void tell_waiting(struct check *c)
+static void emit_deferred(struct check *c)
 {
-    for (size_t at = 0; at < c->key_texts.len;) {
-        const char *text = (const char *)c->key_texts.data + at;
-        tell(c, text);
+    for (size_t at = 0; at < c->deferred_texts.len;) {
+        const char *text = (const char *)c->deferred_texts.data + at;
+        report_problem(c, text);
         at += strlen(text) + 1;
     }
-    buf_clear(&c->key_texts);
+    buf_clear(&c->deferred_texts);
 }
 
-static void said_with_stack(struct check *c)
+static void msg_emit_with_stack(struct check *c)
 {
-    say_stack(c, " (stack: ");
+    msg_append_stack(c, " (stack: ");
     buf_append_byte(&c->text, ')');
-    said(c);
+    msg_emit(c);
 }
 
 /* ---- key order ---- */
 
-struct key_place {
+struct key_position {
     uint64_t id;
     const char *type;
     uint32_t index;
     struct slice key;
 };
 
-static void say_key(struct check *c, const struct key_place *k, bool is_first)
+static void msg_append_key(struct check *c, const struct key_position *k, bool is_first)
 {
-    say(c, "%skey[%u]=(hex)", is_first ? "the first " : "", k->index);
+    msg_printf(c, "%skey[%u]=(hex)", is_first ? "the first " : "", k->index);
     buf_append_hex(&c->text, k->key);
-    say(c, " on %s page(%llu) needs to be ", k->type, (unsigned long long)k->id);
+    msg_printf(c, " on %s page(%llu) needs to be ", k->type, (unsigned long long)k->id);
 }
 
-static void check_order(struct check *c, const struct key_place *k, struct bounds b)
+static void check_order(struct check *c, const struct key_position *k, struct bounds b)
 {
     int cmp = b.min.len > 0 ? slice_compare(b.min, k->key) : -1;
     if (k->index == 0 && cmp > 0) {
-        say_key(c, k, true);
-        say(c, ">= the key in the ancestor (");
+        msg_append_key(c, k, true);
+        msg_printf(c, ">= the key in the ancestor (");
         buf_append_hex(&c->text, b.min);
-        say_stack(c, "). Stack: ");
-        said_of_keys(c);
+        msg_append_stack(c, "). Stack: ");
+        msg_defer(c);
     }
     if (k->index > 0 && cmp >= 0) {
-        say_key(c, k, false);
-        say(c, "> (found %s) than previous element (hex)", cmp > 0 ? "<" : "=");
+        msg_append_key(c, k, false);
+        msg_printf(c, "> (found %s) than previous element (hex)", cmp > 0 ? "<" : "=");
         buf_append_hex(&c->text, b.min);
-        say_stack(c, ". Stack: ");
-        said_of_keys(c);
+        msg_append_stack(c, ". Stack: ");
+        msg_defer(c);
     }
     if (b.max.len > 0 && slice_compare(k->key, b.max) >= 0) {
-        say_key(c, k, false);
-        say(c, "< than key of the next element in ancestor (hex)");
+        msg_append_key(c, k, false);
+        msg_printf(c, "< than key of the next element in ancestor (hex)");
         buf_append_hex(&c->text, b.min);
-        say_stack(c, ". Pages stack: ");
-        said_of_keys(c);
+        msg_append_stack(c, ". Pages stack: ");
+        msg_defer(c);
     }
 }
 
@@ -167,54 +167,54 @@ static bool mark_reachable(struct check *c, uint64_t id, uint64_t count)
 {
     bool is_new = true;
     for (uint64_t i = id; i < id + count; i++) {
-        if (bits_get(&c->reachable, i)) {
+        if (bitmap_get(&c->reachable, i)) {
             is_new = false;
-            say(c, "page %llu: multiple references", (unsigned long long)i);
-            said_with_stack(c);
+            msg_printf(c, "page %llu: multiple references", (unsigned long long)i);
+            msg_emit_with_stack(c);
         }
-        bits_set(&c->reachable, i);
+        bitmap_set(&c->reachable, i);
     }
     return is_new;
 }
 
-static void note_inner_bucket(struct check *c, struct slice value)
+static void queue_nested_bucket(struct check *c, struct slice value)
 {
     struct page_ref root = page_bucket_root(value);
     if (root.id != 0) { /* an inline one was looked at with its page */
-        buf_append(&c->inner, &root, sizeof(root));
+        buf_append(&c->nested_roots, &root, sizeof(root));
     }
 }
 
 static void check_leaf(struct check *c, struct bolt_frame *f, struct bounds bounds, bool is_new,
-                       struct held_key *last)
+                       struct pinned_key *last)
 {
     const uint8_t *p = f->data;
     uint32_t count = page_count(p);
     for (uint32_t i = 0; i < count; i++) {
-        struct key_place k = {f->id, "leaf", i, page_leaf_key(p, i)};
+        struct key_position k = {f->id, "leaf", i, page_leaf_key(p, i)};
         check_order(c, &k, bounds);
         bounds.min = k.key;
         if (is_new && page_leaf_flags(p, i) == PAGE_ELEMENT_BUCKET) {
-            note_inner_bucket(c, page_leaf_value(p, i));
+            queue_nested_bucket(c, page_leaf_value(p, i));
         }
     }
     if (count > 0) {
-        *last = (struct held_key){page_leaf_key(p, count - 1), frame_pin(f)};
+        *last = (struct pinned_key){page_leaf_key(p, count - 1), frame_pin(f)};
     }
 }
 
 static int check_branch(struct check *c, struct bolt_frame *f, struct bounds bounds,
-                        struct held_key *last)
+                        struct pinned_key *last)
 {
     const uint8_t *p = f->data;
     uint32_t count = page_count(p);
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < count; i++) {
         struct page_ref ref = page_branch_child(p, i);
-        struct key_place k = {ref.id, "branch", i, page_branch_key(p, i)};
+        struct key_position k = {ref.id, "branch", i, page_branch_key(p, i)};
         check_order(c, &k, bounds);
         struct bounds below = {k.key, i + 1 < count ? page_branch_key(p, i + 1) : bounds.max};
-        struct held_key child = {SLICE_NULL, NULL};
+        struct pinned_key child = {SLICE_NULL, NULL};
         err = check_page(c, ref, below, &child);
         frame_unpin(last->frame);
         *last = child;
@@ -224,30 +224,31 @@ static int check_branch(struct check *c, struct bolt_frame *f, struct bounds bou
 }
 
 /* What the run is, and whether it was met before; true: its elements can be looked at. */
-static bool check_run(struct check *c, const struct bolt_frame *f, bool *out_is_new)
+static bool check_extent(struct check *c, const struct bolt_frame *f, bool *out_is_new)
 {
     unsigned flags = page_flags(f->data);
     bool is_tree = flags == PAGE_BRANCH || flags == PAGE_LEAF;
     *out_is_new = mark_reachable(c, f->id, f->page_count);
-    if (c->has_freed && bits_get(&c->freed, f->id)) {
-        say(c, "page %llu: reachable freed", (unsigned long long)f->id);
-        said(c);
+    if (c->has_freed && bitmap_get(&c->freed, f->id)) {
+        msg_printf(c, "page %llu: reachable freed", (unsigned long long)f->id);
+        msg_emit(c);
     } else if (!is_tree) {
         char type[16];
         page_type_text(flags, type);
-        say(c, "page %llu: invalid type: %s", (unsigned long long)f->id, type);
-        said_with_stack(c);
+        msg_printf(c, "page %llu: invalid type: %s", (unsigned long long)f->id, type);
+        msg_emit_with_stack(c);
     }
     if (!is_tree) {
-        say(c, "unexpected page type (flags: %x) for pgId:%llu", flags, (unsigned long long)f->id);
-        said_of_keys(c);
+        msg_printf(c, "unexpected page type (flags: %x) for pgId:%llu", flags,
+                   (unsigned long long)f->id);
+        msg_defer(c);
         return false;
     }
-    struct why why;
-    if (page_validate_elements(f->data, f->len, &why) != 0) {
+    struct bolt_error detail;
+    if (page_validate_elements(f->data, f->len, &detail) != 0) {
         if (*out_is_new) {
-            say(c, "page %llu: %s", (unsigned long long)f->id, why.text);
-            said_with_stack(c);
+            msg_printf(c, "page %llu: %s", (unsigned long long)f->id, detail.text);
+            msg_emit_with_stack(c);
         }
         return false;
     }
@@ -255,26 +256,27 @@ static bool check_run(struct check *c, const struct bolt_frame *f, bool *out_is_
 }
 
 /* Reads the run; *out NULL: it cannot be read as a page, which has been told. */
-static int read_run(struct check *c, uint64_t id, struct bolt_frame **out)
+static int read_extent(struct check *c, uint64_t id, struct bolt_frame **out)
 {
     uint64_t hwm = c->tx->meta.hwm;
     *out = NULL;
     if (id >= hwm) {
-        say(c, "page %llu: out of bounds: %llu", (unsigned long long)id, (unsigned long long)hwm);
-        said_with_stack(c);
+        msg_printf(c, "page %llu: out of bounds: %llu", (unsigned long long)id,
+                   (unsigned long long)hwm);
+        msg_emit_with_stack(c);
         return 0;
     }
     if (id < 2) {
         (void)mark_reachable(c, id, 1); /* the meta pages are referenced by being there */
         return 0;
     }
-    struct why why;
-    int err = pager_read_raw(c->tx, id, &why, out);
+    struct bolt_error detail;
+    int err = pager_read_raw(c->tx, id, &detail, out);
     if (err == ERR_CORRUPT) {
         *out = NULL;
-        say(c, "page %llu: %s", (unsigned long long)id, why.text);
-        said_with_stack(c);
-        bits_set(&c->reachable, id); /* damaged, not leaked */
+        msg_printf(c, "page %llu: %s", (unsigned long long)id, detail.text);
+        msg_emit_with_stack(c);
+        bitmap_set(&c->reachable, id); /* damaged, not leaked */
         return 0;
     }
     return err;
@@ -282,24 +284,25 @@ static int read_run(struct check *c, uint64_t id, struct bolt_frame **out)
 
 /* *last gets the last key below, if there is one. */
 static int check_page(struct check *c, struct page_ref ref, struct bounds bounds,
-                      struct held_key *last)
+                      struct pinned_key *last)
 {
     uint64_t id = ref.id;
     if (c->depth >= BOLT_DEPTH_MAX) {
-        say(c, "page %llu: tree too deep", (unsigned long long)id);
-        said_with_stack(c);
+        msg_printf(c, "page %llu: tree too deep", (unsigned long long)id);
+        msg_emit_with_stack(c);
         return 0;
     }
     c->stack[c->depth++] = id;
     struct bolt_frame *f;
-    int err = read_run(c, id, &f);
+    int err = read_extent(c, id, &f);
     bool is_new;
-    if (err == 0 && f != NULL && ref.sum != 0 && page_sum(f->data, f->len) != ref.sum) {
-        say(c, "page %llu: is not what was written there",
-            (unsigned long long)id); /* not bbolt's */
-        said_with_stack(c);
+    if (err == 0 && f != NULL && ref.checksum != 0 &&
+        page_checksum(f->data, f->len) != ref.checksum) {
+        msg_printf(c, "page %llu: is not what was written there",
+                   (unsigned long long)id); /* not bbolt's */
+        msg_emit_with_stack(c);
     }
-    if (err == 0 && f != NULL && check_run(c, f, &is_new)) {
+    if (err == 0 && f != NULL && check_extent(c, f, &is_new)) {
         if (page_is_leaf(f->data)) {
             check_leaf(c, f, bounds, is_new, last);
         } else if (is_new) {
@@ -314,26 +317,26 @@ static int check_page(struct check *c, struct page_ref ref, struct bounds bounds
 /* The tree of a bucket, then those of the buckets in it. */
 static int check_tree(struct check *c, struct page_ref root)
 {
-    struct held_key last = {SLICE_NULL, NULL};
+    struct pinned_key last = {SLICE_NULL, NULL};
     c->depth = 0;
     int err = check_page(c, root, (struct bounds){SLICE_NULL, SLICE_NULL}, &last);
     frame_unpin(last.frame);
-    tell_waiting(c);
-    struct buf inner = c->inner;
-    c->inner = BUF_INIT;
-    for (size_t at = 0; err == 0 && at < inner.len; at += sizeof(struct page_ref)) {
+    emit_deferred(c);
+    struct buf nested_roots = c->nested_roots;
+    c->nested_roots = BUF_INIT;
+    for (size_t at = 0; err == 0 && at < nested_roots.len; at += sizeof(struct page_ref)) {
         struct page_ref ref;
-        memcpy(&ref, inner.data + at, sizeof(ref));
-        if (c->nest >= BOLT_NEST_MAX) {
-            say(c, "page %llu: buckets nested too deep", (unsigned long long)ref.id);
-            said(c);
+        memcpy(&ref, nested_roots.data + at, sizeof(ref));
+        if (c->nesting >= BOLT_NEST_MAX) {
+            msg_printf(c, "page %llu: buckets nested too deep", (unsigned long long)ref.id);
+            msg_emit(c);
             continue;
         }
-        c->nest++;
+        c->nesting++;
         err = check_tree(c, ref);
-        c->nest--;
+        c->nesting--;
     }
-    buf_deinit(&inner);
+    buf_deinit(&nested_roots);
     return err;
 }
 
@@ -343,52 +346,52 @@ static void add_freed(struct check *c, uint64_t id)
 {
     uint64_t hwm = c->tx->meta.hwm;
     if (id < 2 || id >= hwm) {
-        say(c, "page %llu: out of bounds: %llu (freelist)", (unsigned long long)id,
-            (unsigned long long)hwm);
-        said(c);
+        msg_printf(c, "page %llu: out of bounds: %llu (freelist)", (unsigned long long)id,
+                   (unsigned long long)hwm);
+        msg_emit(c);
         return;
     }
-    if (bits_get(&c->freed, id)) {
-        say(c, "page %llu: already freed", (unsigned long long)id);
-        said(c);
+    if (bitmap_get(&c->freed, id)) {
+        msg_printf(c, "page %llu: already freed", (unsigned long long)id);
+        msg_emit(c);
     }
-    bits_set(&c->freed, id);
+    bitmap_set(&c->freed, id);
 }
 
 static int read_stored_list(struct check *c)
 {
     uint64_t id = c->tx->meta.freelist;
-    struct why why;
+    struct bolt_error detail;
     struct bolt_frame *f;
-    int err = pager_read_raw(c->tx, id, &why, &f);
+    int err = pager_read_raw(c->tx, id, &detail, &f);
     if (err == 0 && page_flags(f->data) != PAGE_FREELIST) {
-        err = why_set(&why, "no freelist page, flags 0x%x", page_flags(f->data));
+        err = bolt_error_set(&detail, "no freelist page, flags 0x%x", page_flags(f->data));
         frame_unpin(f);
     }
     if (err != 0) {
         if (err == ERR_CORRUPT) {
-            say(c, "page %llu: %s", (unsigned long long)id, why.text);
-            said(c);
+            msg_printf(c, "page %llu: %s", (unsigned long long)id, detail.text);
+            msg_emit(c);
         }
         return err == ERR_CORRUPT ? 0 : err;
     }
     c->has_freed = true;
-    c->has_all = true;
+    c->is_freed_complete = true;
     for (uint64_t i = id; i < id + f->page_count; i++) {
-        bits_set(&c->reachable, i);
+        bitmap_set(&c->reachable, i);
     }
     const uint8_t *ids = f->data + PAGE_HEADER_BYTES;
-    uint64_t room = (f->len - PAGE_HEADER_BYTES) / 8;
+    uint64_t capacity = (f->len - PAGE_HEADER_BYTES) / 8;
     uint64_t count = page_count(f->data);
     uint64_t first = 0;
     if (count == 0xffff) {
         count = load_le64(ids);
         first = 1;
     }
-    if (count > room - first) {
-        say(c, "page %llu: %llu free pages do not fit", (unsigned long long)id,
-            (unsigned long long)count);
-        said(c);
+    if (count > capacity - first) {
+        msg_printf(c, "page %llu: %llu free pages do not fit", (unsigned long long)id,
+                   (unsigned long long)count);
+        msg_emit(c);
         count = 0;
     }
     for (uint64_t i = 0; i < count; i++) {
@@ -398,16 +401,16 @@ static int read_stored_list(struct check *c)
     return 0;
 }
 
-static void copy_own_list(struct check *c)
+static void copy_live_freelist(struct check *c)
 {
     struct bolt_db *db = c->tx->db;
     (void)pthread_mutex_lock(&db->mutex);
     if (!db->is_read_only && !db->has_writer && db->meta.txid == c->tx->meta.txid) {
         c->has_freed = true;
-        c->has_all = bolt_db_free(db) == BOLT_FREE_KNOWN;
+        c->is_freed_complete = bolt_db_freelist_state(db) == BOLT_FREELIST_KNOWN;
         for (uint64_t i = 2; i < c->tx->meta.hwm; i++) {
             if (freelist_is_freed(&db->freelist, i)) {
-                bits_set(&c->freed, i);
+                bitmap_set(&c->freed, i);
             }
         }
     }
@@ -416,10 +419,10 @@ static void copy_own_list(struct check *c)
 
 static void check_leaks(struct check *c)
 {
-    for (uint64_t i = 0; c->has_all && i < c->tx->meta.hwm; i++) {
-        if (!bits_get(&c->reachable, i) && !bits_get(&c->freed, i)) {
-            say(c, "page %llu: unreachable unfreed", (unsigned long long)i);
-            said(c);
+    for (uint64_t i = 0; c->is_freed_complete && i < c->tx->meta.hwm; i++) {
+        if (!bitmap_get(&c->reachable, i) && !bitmap_get(&c->freed, i)) {
+            msg_printf(c, "page %llu: unreachable unfreed", (unsigned long long)i);
+            msg_emit(c);
         }
     }
 }
@@ -428,15 +431,15 @@ int bolt_check(struct bolt_tx *tx, void (*on_problem)(void *arg, const char *tex
 {
     ensure(!tx->is_writable);
     struct check c = {.tx = tx, .on_problem = on_problem, .arg = arg};
-    bits_reserve(&c.freed, tx->meta.hwm);
-    bits_reserve(&c.reachable, tx->meta.hwm);
-    bits_set(&c.reachable, 0);
-    bits_set(&c.reachable, 1);
+    bitmap_reserve(&c.freed, tx->meta.hwm);
+    bitmap_reserve(&c.reachable, tx->meta.hwm);
+    bitmap_set(&c.reachable, 0);
+    bitmap_set(&c.reachable, 1);
     int err = 0;
     if (tx->meta.freelist != META_NO_FREELIST) {
         err = read_stored_list(&c);
     } else {
-        copy_own_list(&c);
+        copy_live_freelist(&c);
     }
     if (err == 0) {
         err = check_tree(&c, bucket_root(&tx->root));
@@ -444,10 +447,10 @@ int bolt_check(struct bolt_tx *tx, void (*on_problem)(void *arg, const char *tex
     if (err == 0) {
         check_leaks(&c);
     }
-    bits_deinit(&c.freed);
-    bits_deinit(&c.reachable);
+    bitmap_deinit(&c.freed);
+    bitmap_deinit(&c.reachable);
     buf_deinit(&c.text);
-    buf_deinit(&c.key_texts);
-    buf_deinit(&c.inner);
+    buf_deinit(&c.deferred_texts);
+    buf_deinit(&c.nested_roots);
     return err != 0 ? err : (c.has_problem ? ERR_CORRUPT : 0);
 }

@@ -20,24 +20,24 @@
 #include "bolt/node.h"
 #include "bolt/page.h"
 
-/* The log's next sync waits behind all that is in the disk's queue (env/way), and each place costs there,
+/* The log's next sync waits behind all that is in the disk's queue (env/io_priority), and each place costs there,
  * however little is written to it: so a sync comes behind a few of them.  A large commit has larger steps, or it would
  * not end on a disk whose syncs are slow; one of upkeep, which nobody waits for, only when it is very large. */
 enum {
     WRITE_PARTS_MAX = 256,
-    STEP_CALLS_LEAST = 2,
+    STEP_CALLS_MIN = 2,
     STEP_CALLS = 8,
-    STEP_BYTES_LEAST = 32 << 10,
+    STEP_BYTES_MIN = 32 << 10,
     STEP_BYTES = 256 << 10,
     STEPS = 8,
     STEPS_MAX = 64,
-    STEPS_MANY = 160,
+    STEPS_LOW_PRIORITY = 160,
     URGENT_BYTES = 1 << 20
 };
 #define GROW_STEP_BYTES (UINT64_C(16) << 20)
 #define GROW_SMALL_BYTES (UINT64_C(32) << 10)
 /* Less is not worth the beginning, but for a tenth. */
-#define CUT_MIN_BYTES (UINT64_C(64) << 20)
+#define TRUNCATE_MIN_BYTES (UINT64_C(64) << 20)
 
 /* Small files double, large ones grow by steps, as bbolt's do. */
 static uint64_t grown_size(uint64_t need)
@@ -54,7 +54,7 @@ static uint64_t grown_size(uint64_t need)
 }
 
 /* Of a call that puts bytes into the file and syncs nothing. */
-static int room_err(int err)
+static int retry_if_no_space(int err)
 {
     return err == ERR_NO_SPACE ? ERR_AGAIN : err;
 }
@@ -75,7 +75,7 @@ static int grow(struct bolt_tx *tx)
         return 0;
     }
     uint64_t size = grown_size(need);
-    int err = room_err(db->file->ops->truncate(db->file, size));
+    int err = retry_if_no_space(db->file->ops->truncate(db->file, size));
     if (err == 0 && !db->no_sync) {
         err = db->file->ops->sync(db->file);
     }
@@ -92,17 +92,17 @@ static int by_id(const void *a, const void *b)
     return (*fa)->id < (*fb)->id ? -1 : (*fa)->id > (*fb)->id;
 }
 
-static void log_first(const struct bolt_tx *tx)
+static void yield_to_wal(const struct bolt_tx *tx)
 {
     if (!tx->is_urgent) {
-        env_way_give(&tx->db->disk->way);
+        io_priority_yield(&tx->db->disk->io_priority);
     }
 }
 
 static int sync_data(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
-    log_first(tx);
+    yield_to_wal(tx);
     return db->no_sync ? 0 : db->file->ops->sync_data(db->file);
 }
 
@@ -114,16 +114,17 @@ struct write_step {
     uint64_t bytes;
 };
 
-static uint64_t step_of(const struct bolt_tx *tx, uint64_t all, uint64_t least, uint64_t usual)
+static uint64_t step_size(const struct bolt_tx *tx, uint64_t total, uint64_t minimum,
+                          uint64_t preferred)
 {
-    if (tx->has_many_steps) {
-        return u64_max(least, all / STEPS_MANY);
+    if (tx->sync_often) {
+        return u64_max(minimum, total / STEPS_LOW_PRIORITY);
     }
-    uint64_t step = u64_max(least, all / STEPS);
-    return step < usual ? step : u64_max(usual, all / STEPS_MAX);
+    uint64_t step = u64_max(minimum, total / STEPS);
+    return step < preferred ? step : u64_max(preferred, total / STEPS_MAX);
 }
 
-static struct write_step step_for(const struct bolt_tx *tx)
+static struct write_step plan_steps(const struct bolt_tx *tx)
 {
     const struct dirty_list *d = &tx->dirty;
     uint64_t bytes = 0;
@@ -133,8 +134,8 @@ static struct write_step step_for(const struct bolt_tx *tx)
     for (size_t i = 0; i < d->len; i++) {
         bytes += d->frames[i]->len;
     }
-    return (struct write_step){.calls_max = step_of(tx, d->len, STEP_CALLS_LEAST, STEP_CALLS),
-                               .bytes_max = step_of(tx, bytes, STEP_BYTES_LEAST, STEP_BYTES)};
+    return (struct write_step){.calls_max = step_size(tx, d->len, STEP_CALLS_MIN, STEP_CALLS),
+                               .bytes_max = step_size(tx, bytes, STEP_BYTES_MIN, STEP_BYTES)};
 }
 
 static int step_add(struct bolt_tx *tx, struct write_step *s, uint64_t bytes)
@@ -157,7 +158,7 @@ static int write_pages(struct bolt_tx *tx)
         qsort(d->frames, d->len, sizeof(struct bolt_frame *), by_id);
     }
     struct slice parts[WRITE_PARTS_MAX];
-    struct write_step step = step_for(tx);
+    struct write_step step = plan_steps(tx);
     for (size_t i = 0; i < d->len;) {
         size_t n = 0;
         uint64_t bytes = 0;
@@ -174,7 +175,7 @@ static int write_pages(struct bolt_tx *tx)
         }
         int err = db->file->ops->write_at(db->file, parts, n, first * db->page_size);
         if (err != 0) {
-            return room_err(err);
+            return retry_if_no_space(err);
         }
         err = step_add(tx, &step, bytes);
         if (err != 0) {
@@ -191,7 +192,7 @@ static int write_meta(struct bolt_tx *tx)
     uint8_t *page = mem_zalloc(db->page_size);
     ensure(tx->meta.txid == db->meta.txid + 1); /* the page that rules stays whole */
     meta_encode(&tx->meta, id, page);
-    words_encode(&tx->meta.words, page);
+    meta_ext_encode(&tx->meta.ext, page);
     struct slice part = slice_make(page, db->page_size);
     int err = db->file->ops->write_at(db->file, &part, 1, id * db->page_size);
     mem_free(page);
@@ -203,7 +204,7 @@ static void fill_cache(struct bolt_tx *tx)
 {
     for (size_t i = 0; i < tx->dirty.len; i++) {
         cache_replace(&tx->db->cache, tx->dirty.frames[i]);
-        tx_worked(tx, TX_WORK_LITTLE);
+        tx_maybe_yield(tx, TX_WORK_ELEMENT);
     }
     tx->dirty.len = 0;
 }
@@ -245,13 +246,13 @@ static uint64_t kept_size(uint64_t need)
 }
 
 /* In steps: where the file system tells the disk what is free, the log's next sync stands behind that. */
-static void cut_to(struct bolt_tx *tx, uint64_t size)
+static void truncate_to(struct bolt_tx *tx, uint64_t size)
 {
     struct bolt_db *db = tx->db;
     while (db->file_bytes > size) {
-        uint64_t next =
-            db->file_bytes - u64_min(db->file_bytes - size, env_way_step(&db->disk->way));
-        log_first(tx);
+        uint64_t next = db->file_bytes - u64_min(db->file_bytes - size,
+                                                 io_priority_chunk_size(&db->disk->io_priority));
+        yield_to_wal(tx);
         if (db->file->ops->truncate(db->file, next) != 0) {
             return; /* it stays as long as it is */
         }
@@ -259,7 +260,7 @@ static void cut_to(struct bolt_tx *tx, uint64_t size)
     }
 }
 
-void tx_cut(struct bolt_tx *tx)
+void tx_truncate(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
     if (tx->keep_bytes >= db->file_bytes) {
@@ -267,17 +268,18 @@ void tx_cut(struct bolt_tx *tx)
     }
     uint64_t pages = tx->meta.hwm > tx->hwm_before ? tx->meta.hwm : tx->hwm_before;
     (void)pthread_mutex_lock(&db->mutex);
-    uint64_t read = readers_hwm(&db->readers);
+    uint64_t reader_pages = readers_hwm(&db->readers);
     (void)pthread_mutex_unlock(&db->mutex);
-    pages = read > pages ? read : pages;
+    pages = reader_pages > pages ? reader_pages : pages;
     uint64_t need = (pages + 1) * db->page_size;
     uint64_t size = kept_size(need > tx->keep_bytes ? need : tx->keep_bytes);
-    uint64_t win = db->file_bytes > size ? db->file_bytes - size : 0;
-    bool is_worth = db->is_cut || win >= CUT_MIN_BYTES || win >= db->file_bytes / 10;
-    db->is_cut = win > BOLT_CUT_STEP_BYTES && is_worth;
-    if (win == 0 || !is_worth) {
+    uint64_t gain = db->file_bytes > size ? db->file_bytes - size : 0;
+    bool is_worthwhile =
+        db->is_truncating || gain >= TRUNCATE_MIN_BYTES || gain >= db->file_bytes / 10;
+    db->is_truncating = gain > BOLT_TRUNCATE_STEP_BYTES && is_worthwhile;
+    if (gain == 0 || !is_worthwhile) {
         return;
     }
-    size = win > BOLT_CUT_STEP_BYTES ? db->file_bytes - BOLT_CUT_STEP_BYTES : size;
-    cut_to(tx, size);
+    size = gain > BOLT_TRUNCATE_STEP_BYTES ? db->file_bytes - BOLT_TRUNCATE_STEP_BYTES : size;
+    truncate_to(tx, size);
 }

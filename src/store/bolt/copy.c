@@ -3,8 +3,8 @@
  * bolt/copy: the whole file as a read tx shows it, as bytes (storage-formats 1.9) or rewritten
  * without its free pages (7.4).
  */
-#include "base/lane.h"
-#include "bolt/db.h"
+#include "base/thread_role.h"
+#include "bolt/internal.h"
 #include "bolt/pager.h"
 
 enum { COPY_CHUNK_BYTES = 1 << 20 };
@@ -14,14 +14,14 @@ enum { COPY_CHUNK_BYTES = 1 << 20 };
 /* Bytes [off, off + len) of a meta page made for the copy. */
 static void copy_meta(struct bolt_tx *tx, uint64_t id, uint64_t off, uint8_t *dst, size_t len)
 {
-    uint8_t page[META_WORDS_BYTES] = {0};
+    uint8_t page[META_EXT_BYTES] = {0};
     struct meta m = tx->meta;
     ensure(id < 2);
     ensure(off + len <= tx->db->page_size);
     /* Meta 0 has T, meta 1 T-1: either is a valid fallback. */
     m.txid -= m.txid > 0 ? id : 0;
     meta_encode(&m, id, page);
-    words_encode(&m.words, page);
+    meta_ext_encode(&m.ext, page);
     memset(dst, 0, len);
     if (off < sizeof(page)) {
         size_t n = sizeof(page) - (size_t)off;
@@ -75,7 +75,7 @@ int bolt_tx_write_to(struct bolt_tx *tx, int (*write)(void *arg, struct slice ch
     uint64_t size = bolt_tx_size_bytes(tx);
     uint8_t *chunk = mem_alloc(COPY_CHUNK_BYTES);
     int err = 0;
-    ensure_lane(LANE_WORK | LANE_BACKEND | LANE_LOG);
+    assert_thread(THREAD_WORKER | THREAD_BACKEND | THREAD_WAL);
     for (uint64_t off = 0; err == 0 && off < size;) {
         size_t n = size - off < COPY_CHUNK_BYTES ? (size_t)(size - off) : (size_t)COPY_CHUNK_BYTES;
         err = bolt_copy_read(tx, off, chunk, n);

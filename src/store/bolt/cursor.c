@@ -15,37 +15,37 @@
  */
 #include "bolt/tree.h"
 
-struct way {
+struct cursor_path {
     unsigned depth;
-    struct bolt_level levels[BOLT_DEPTH_MAX];
+    struct bolt_cursor_level levels[BOLT_DEPTH_MAX];
 };
 
 /* ---- ways ---- */
 
-static void way_release(struct way *w)
+static void path_release(struct cursor_path *path)
 {
-    ensure(w->depth <= BOLT_DEPTH_MAX);
-    for (unsigned i = 0; i < w->depth; i++) {
-        frame_unpin(w->levels[i].frame);
+    ensure(path->depth <= BOLT_DEPTH_MAX);
+    for (unsigned i = 0; i < path->depth; i++) {
+        frame_unpin(path->levels[i].frame);
     }
-    w->depth = 0;
+    path->depth = 0;
 }
 
-static struct place level_place(const struct bolt_level *l)
+static struct page_node level_page_node(const struct bolt_cursor_level *l)
 {
-    return (struct place){l->page, l->frame, l->node};
+    return (struct page_node){l->page, l->frame, l->node};
 }
 
-static struct bolt_level *way_last(struct way *w)
+static struct bolt_cursor_level *path_last(struct cursor_path *path)
 {
-    ensure(w->depth > 0);
-    return &w->levels[w->depth - 1];
+    ensure(path->depth > 0);
+    return &path->levels[path->depth - 1];
 }
 
-static int check_range(const struct bolt_cursor *c, const struct place *p, struct slice lo,
+static int check_range(const struct bolt_cursor *c, const struct page_node *p, struct slice lo,
                        struct slice limit)
 {
-    uint32_t count = place_count(p);
+    uint32_t count = page_node_count(p);
     /* Nodes may be ahead of their parent's keys until they are spilled. */
     if (p->node != NULL || p->frame == NULL || count == 0) {
         return 0;
@@ -61,149 +61,152 @@ static int check_range(const struct bolt_cursor *c, const struct place *p, struc
 }
 
 /* Enters the child at the index of the last level; its index is left 0. */
-static int way_enter(const struct bolt_cursor *c, struct way *w)
+static int path_enter(const struct bolt_cursor *c, struct cursor_path *path)
 {
-    struct bolt_level *l = way_last(w);
-    struct place at = level_place(l);
-    ensure(l->index < place_count(&at));
-    struct place child;
-    if (w->depth >= BOLT_DEPTH_MAX) {
+    struct bolt_cursor_level *l = path_last(path);
+    struct page_node at = level_page_node(l);
+    ensure(l->index < page_node_count(&at));
+    struct page_node child;
+    if (path->depth >= BOLT_DEPTH_MAX) {
         return tree_report_depth(c->bucket);
     }
-    int err = place_child(c->bucket, &at, l->index, c->read_flags, &child);
+    int err = page_node_child(c->bucket, &at, l->index, c->read_flags, &child);
     if (err != 0) {
         return err;
     }
-    struct slice limit = l->index + 1 < place_count(&at) ? place_key(&at, l->index + 1) : l->limit;
-    err = check_range(c, &child, place_key(&at, l->index), limit);
+    struct slice limit =
+        l->index + 1 < page_node_count(&at) ? page_node_key(&at, l->index + 1) : l->limit;
+    err = check_range(c, &child, page_node_key(&at, l->index), limit);
     if (err != 0) {
-        place_release(&child);
+        page_node_release(&child);
         return err;
     }
-    w->levels[w->depth++] = (struct bolt_level){child.page, child.frame, child.node, 0, limit};
+    path->levels[path->depth++] =
+        (struct bolt_cursor_level){child.page, child.frame, child.node, 0, limit};
     return 0;
 }
 
-static int way_start(const struct bolt_cursor *c, struct way *w)
+static int path_start(const struct bolt_cursor *c, struct cursor_path *path)
 {
-    struct place root;
+    struct page_node root;
     ensure(c->bucket != NULL);
-    w->depth = 0;
-    int err = place_root(c->bucket, c->read_flags, &root);
+    path->depth = 0;
+    int err = page_node_root(c->bucket, c->read_flags, &root);
     if (err == 0) {
-        w->levels[w->depth++] =
-            (struct bolt_level){root.page, root.frame, root.node, 0, SLICE_NULL};
+        path->levels[path->depth++] =
+            (struct bolt_cursor_level){root.page, root.frame, root.node, 0, SLICE_NULL};
     }
     return err;
 }
 
-static bool way_at_leaf(struct way *w)
+static bool path_at_leaf(struct cursor_path *path)
 {
-    struct place at = level_place(way_last(w));
-    return place_is_leaf(&at);
+    struct page_node at = level_page_node(path_last(path));
+    return page_node_is_leaf(&at);
 }
 
-static uint32_t way_count(struct way *w)
+static uint32_t path_count(struct cursor_path *path)
 {
-    struct place at = level_place(way_last(w));
-    return place_count(&at);
+    struct page_node at = level_page_node(path_last(path));
+    return page_node_count(&at);
 }
 
 /* Down to the first or last leaf below the last level, at its first or last element. */
-static int way_descend(const struct bolt_cursor *c, struct way *w, bool is_last)
+static int path_descend(const struct bolt_cursor *c, struct cursor_path *path, bool is_last)
 {
     int err = 0;
     for (;;) {
-        uint32_t count = way_count(w);
-        way_last(w)->index = is_last && count > 0 ? count - 1 : 0;
-        if (way_at_leaf(w)) {
+        uint32_t count = path_count(path);
+        path_last(path)->index = is_last && count > 0 ? count - 1 : 0;
+        if (path_at_leaf(path)) {
             return 0;
         }
-        err = way_enter(c, w);
+        err = path_enter(c, path);
         if (err != 0) {
             return err;
         }
     }
 }
 
-static void way_pop(struct way *w)
+static void path_pop(struct cursor_path *path)
 {
-    frame_unpin(way_last(w)->frame);
-    w->depth--;
+    frame_unpin(path_last(path)->frame);
+    path->depth--;
 }
 
 /* To the first element of the next leaf that has one. ERR_END. */
-static int way_next_leaf(const struct bolt_cursor *c, struct way *w)
+static int path_next_leaf(const struct bolt_cursor *c, struct cursor_path *path)
 {
-    ensure(way_at_leaf(w));
+    ensure(path_at_leaf(path));
     do {
-        way_pop(w);
-        while (w->depth > 0 && way_last(w)->index + 1 >= way_count(w)) {
-            way_pop(w);
+        path_pop(path);
+        while (path->depth > 0 && path_last(path)->index + 1 >= path_count(path)) {
+            path_pop(path);
         }
-        if (w->depth == 0) {
+        if (path->depth == 0) {
             return ERR_END;
         }
-        way_last(w)->index++;
-        int err = way_enter(c, w);
+        path_last(path)->index++;
+        int err = path_enter(c, path);
         if (err == 0) {
-            err = way_descend(c, w, false);
+            err = path_descend(c, path, false);
         }
         if (err != 0) {
             return err;
         }
-    } while (way_count(w) == 0);
+    } while (path_count(path) == 0);
     return 0;
 }
 
-static int way_prev_leaf(const struct bolt_cursor *c, struct way *w)
+static int path_prev_leaf(const struct bolt_cursor *c, struct cursor_path *path)
 {
-    ensure(way_at_leaf(w));
+    ensure(path_at_leaf(path));
     do {
-        way_pop(w);
-        while (w->depth > 0 && way_last(w)->index == 0) {
-            way_pop(w);
+        path_pop(path);
+        while (path->depth > 0 && path_last(path)->index == 0) {
+            path_pop(path);
         }
-        if (w->depth == 0) {
+        if (path->depth == 0) {
             return ERR_END;
         }
-        way_last(w)->index--;
-        int err = way_enter(c, w);
+        path_last(path)->index--;
+        int err = path_enter(c, path);
         if (err == 0) {
-            err = way_descend(c, w, true);
+            err = path_descend(c, path, true);
         }
         if (err != 0) {
             return err;
         }
-    } while (way_count(w) == 0);
+    } while (path_count(path) == 0);
     return 0;
 }
 
 /* Towards key, to a leaf or to the branch at that depth. */
-static int way_down(const struct bolt_cursor *c, struct way *w, struct slice key, unsigned depth)
+static int path_descend_to(const struct bolt_cursor *c, struct cursor_path *path, struct slice key,
+                           unsigned depth)
 {
-    int err = way_start(c, w);
-    while (err == 0 && !way_at_leaf(w)) {
-        struct place at = level_place(way_last(w));
-        way_last(w)->index = place_branch_search(&at, key);
-        if (w->depth == depth) {
+    int err = path_start(c, path);
+    while (err == 0 && !path_at_leaf(path)) {
+        struct page_node at = level_page_node(path_last(path));
+        path_last(path)->index = page_node_branch_search(&at, key);
+        if (path->depth == depth) {
             break;
         }
-        err = way_enter(c, w);
+        err = path_enter(c, path);
     }
     return err;
 }
 
-static int way_seek(const struct bolt_cursor *c, struct way *w, struct slice key)
+static int path_seek(const struct bolt_cursor *c, struct cursor_path *path, struct slice key)
 {
-    int err = way_down(c, w, key, BOLT_DEPTH_MAX + 1);
+    int err = path_descend_to(c, path, key, BOLT_DEPTH_MAX + 1);
     if (err != 0) {
         return err;
     }
-    struct place at = level_place(way_last(w));
+    struct page_node at = level_page_node(path_last(path));
     bool is_exact;
-    way_last(w)->index = place_leaf_search(&at, key, &is_exact);
-    return way_last(w)->index < place_count(&at) ? 0 : way_next_leaf(c, w);
+    path_last(path)->index = page_node_leaf_search(&at, key, &is_exact);
+    return path_last(path)->index < page_node_count(&at) ? 0 : path_next_leaf(c, path);
 }
 
 /* ---- cursor ---- */
@@ -232,80 +235,81 @@ void bolt_cursor_release(struct bolt_cursor *c)
 static void fill_item(struct bolt_cursor *c, struct bolt_item *out)
 {
     ensure(c->depth > 0);
-    const struct bolt_level *l = &c->levels[c->depth - 1];
-    struct place at = level_place(l);
-    ensure(l->index < place_count(&at));
-    c->key = place_key(&at, l->index);
+    const struct bolt_cursor_level *l = &c->levels[c->depth - 1];
+    struct page_node at = level_page_node(l);
+    ensure(l->index < page_node_count(&at));
+    c->key = page_node_key(&at, l->index);
     *out = (struct bolt_item){.key = c->key,
-                              .is_bucket = place_flags(&at, l->index) == PAGE_ELEMENT_BUCKET};
+                              .is_bucket = page_node_flags(&at, l->index) == PAGE_ELEMENT_BUCKET};
     if (!out->is_bucket) {
-        out->value = place_value(&at, l->index);
+        out->value = page_node_value(&at, l->index);
     }
 }
 
-static void way_take(struct bolt_cursor *c, const struct way *w)
+static void cursor_set_path(struct bolt_cursor *c, const struct cursor_path *path)
 {
-    ensure(w->depth > 0);
+    ensure(path->depth > 0);
     bolt_cursor_release(c);
-    c->depth = w->depth;
-    memcpy(c->levels, w->levels, w->depth * sizeof(w->levels[0]));
+    c->depth = path->depth;
+    memcpy(c->levels, path->levels, path->depth * sizeof(path->levels[0]));
     c->generation = c->bucket->generation;
 }
 
 /* Takes the way if err is 0, else drops it; the cursor's old way goes only in the first case or
  * when is_lost. */
-static int settle(struct bolt_cursor *c, struct way *w, int err, struct bolt_item *out)
+static int finish_move(struct bolt_cursor *c, struct cursor_path *path, int err,
+                       struct bolt_item *out)
 {
     if (err != 0) {
-        way_release(w);
+        path_release(path);
         return err;
     }
-    way_take(c, w);
+    cursor_set_path(c, path);
     fill_item(c, out);
     return 0;
 }
 
 int bolt_cursor_first(struct bolt_cursor *c, struct bolt_item *out)
 {
-    struct way w;
-    int err = way_start(c, &w);
+    struct cursor_path path;
+    int err = path_start(c, &path);
     if (err == 0) {
-        err = way_descend(c, &w, false);
+        err = path_descend(c, &path, false);
     }
-    if (err == 0 && way_count(&w) == 0) {
-        err = way_next_leaf(c, &w);
+    if (err == 0 && path_count(&path) == 0) {
+        err = path_next_leaf(c, &path);
     }
-    return settle(c, &w, err, out);
+    return finish_move(c, &path, err, out);
 }
 
 int bolt_cursor_last(struct bolt_cursor *c, struct bolt_item *out)
 {
-    struct way w;
-    int err = way_start(c, &w);
+    struct cursor_path path;
+    int err = path_start(c, &path);
     if (err == 0) {
-        err = way_descend(c, &w, true);
+        err = path_descend(c, &path, true);
     }
-    if (err == 0 && way_count(&w) == 0) {
-        err = way_prev_leaf(c, &w);
+    if (err == 0 && path_count(&path) == 0) {
+        err = path_prev_leaf(c, &path);
     }
-    return settle(c, &w, err, out);
+    return finish_move(c, &path, err, out);
 }
 
 int bolt_cursor_seek(struct bolt_cursor *c, struct slice key, struct bolt_item *out)
 {
-    struct way w;
-    int err = way_seek(c, &w, key);
-    return settle(c, &w, err, out);
+    struct cursor_path path;
+    int err = path_seek(c, &path, key);
+    return finish_move(c, &path, err, out);
 }
 
 /* A copy of the cursor's way, with pins of its own. */
-static void way_copy(const struct bolt_cursor *c, struct way *w)
+static void path_copy(const struct bolt_cursor *c, struct cursor_path *path)
 {
     ensure(c->depth <= BOLT_DEPTH_MAX);
-    w->depth = c->depth;
-    memcpy(w->levels, c->levels, c->depth * sizeof(w->levels[0]));
-    for (unsigned i = 0; i < w->depth; i++) {
-        (void)frame_pin(w->levels[i].frame);
+    path->depth = c->depth;
+    memcpy(path->levels, c->levels, c->depth * sizeof(path->levels[0]));
+    for (unsigned i = 0; i < path->depth; i++) {
+        (void)frame_pin(path->levels[i].frame);
     }
 }
 
@@ -317,57 +321,57 @@ static bool is_stale(const struct bolt_cursor *c)
 int bolt_cursor_next(struct bolt_cursor *c, struct bolt_item *out)
 {
     ensure(c->depth > 0);
-    struct way w;
+    struct cursor_path path;
     int err;
     if (is_stale(c)) {
         struct slice key = c->key;
-        err = way_seek(c, &w, key);
+        err = path_seek(c, &path, key);
         if (err == 0) {
-            struct place at = level_place(way_last(&w));
+            struct page_node at = level_page_node(path_last(&path));
             /* The key itself may be gone: then seek stands behind it already. */
-            if (!slice_equal(place_key(&at, way_last(&w)->index), key)) {
-                return settle(c, &w, 0, out);
+            if (!slice_equal(page_node_key(&at, path_last(&path)->index), key)) {
+                return finish_move(c, &path, 0, out);
             }
-            if (++way_last(&w)->index >= way_count(&w)) {
-                err = way_next_leaf(c, &w);
+            if (++path_last(&path)->index >= path_count(&path)) {
+                err = path_next_leaf(c, &path);
             }
         }
-        return settle(c, &w, err, out);
+        return finish_move(c, &path, err, out);
     }
-    struct bolt_level *l = &c->levels[c->depth - 1];
-    struct place at = level_place(l);
-    if (l->index + 1 < place_count(&at)) {
+    struct bolt_cursor_level *l = &c->levels[c->depth - 1];
+    struct page_node at = level_page_node(l);
+    if (l->index + 1 < page_node_count(&at)) {
         l->index++;
         fill_item(c, out);
         return 0;
     }
-    way_copy(c, &w);
-    return settle(c, &w, way_next_leaf(c, &w), out);
+    path_copy(c, &path);
+    return finish_move(c, &path, path_next_leaf(c, &path), out);
 }
 
 /* The element before the one that w stands on; before the end if err was ERR_END. */
-static int way_step_back(const struct bolt_cursor *c, struct way *w)
+static int path_step_back(const struct bolt_cursor *c, struct cursor_path *path)
 {
-    ensure(way_at_leaf(w));
-    if (way_last(w)->index > 0) {
-        way_last(w)->index--;
+    ensure(path_at_leaf(path));
+    if (path_last(path)->index > 0) {
+        path_last(path)->index--;
         return 0;
     }
-    return way_prev_leaf(c, w);
+    return path_prev_leaf(c, path);
 }
 
 static int prev_stale(struct bolt_cursor *c, struct bolt_item *out)
 {
-    struct way w;
-    int err = way_seek(c, &w, c->key);
+    struct cursor_path path;
+    int err = path_seek(c, &path, c->key);
     if (err == ERR_END) {
-        way_release(&w);
+        path_release(&path);
         return bolt_cursor_last(c, out);
     }
     if (err == 0) {
-        err = way_step_back(c, &w);
+        err = path_step_back(c, &path);
     }
-    return settle(c, &w, err, out);
+    return finish_move(c, &path, err, out);
 }
 
 int bolt_cursor_prev(struct bolt_cursor *c, struct bolt_item *out)
@@ -376,15 +380,15 @@ int bolt_cursor_prev(struct bolt_cursor *c, struct bolt_item *out)
     if (is_stale(c)) {
         return prev_stale(c, out);
     }
-    struct bolt_level *l = &c->levels[c->depth - 1];
+    struct bolt_cursor_level *l = &c->levels[c->depth - 1];
     if (l->index > 0) {
         l->index--;
         fill_item(c, out);
         return 0;
     }
-    struct way w;
-    way_copy(c, &w);
-    return settle(c, &w, way_prev_leaf(c, &w), out);
+    struct cursor_path path;
+    path_copy(c, &path);
+    return finish_move(c, &path, path_prev_leaf(c, &path), out);
 }
 
 size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_leaf *out,
@@ -392,7 +396,7 @@ size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_l
 {
     uint64_t page_size = c->tx->db->page_size;
     struct bolt_item last;
-    struct way w;
+    struct cursor_path path;
     ensure(!c->tx->is_writable);
     ensure(max > 0);
     /* Only a leaf tells how deep leaves are, and the last one is in memory: there the keys arrive. */
@@ -403,12 +407,12 @@ size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_l
         out[0] = (struct bolt_leaf){.bytes = page_size};
         return 1;
     }
-    if (way_down(c, &w, key, c->depth - 1) != 0 || way_at_leaf(&w)) {
-        way_release(&w);
+    if (path_descend_to(c, &path, key, c->depth - 1) != 0 || path_at_leaf(&path)) {
+        path_release(&path);
         return 0;
     }
-    way_take(c, &w);
-    const struct bolt_level *l = &c->levels[c->depth - 1];
+    cursor_set_path(c, &path);
+    const struct bolt_cursor_level *l = &c->levels[c->depth - 1];
     uint32_t count = page_count(l->page);
     size_t n = 0;
     for (uint32_t i = l->index; i < count && n < max; i++) {

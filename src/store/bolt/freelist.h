@@ -14,7 +14,7 @@
  *             Runs are taken first-fit from low numbers, so that the end of the file empties.
  *             Of a file that was opened without a look at its pages all are unknown at first, but for
  *             their number: they are not taken, and what a tx frees is known from then on. When those that
- *             are used have been reached, the others are free (free_find.h).
+ *             are used have been reached, the others are free (freelist_rebuild.h).
  * Invariants  F1 free and pending are disjoint; 0 and 1 are neither. F2 counts equal the bits. F3
  *             each pending run is in exactly one list: freed, loose, or that of a reader that was
  *             open when the last tx began. F4 a page that an open reader reaches is never free. F5 an unknown
@@ -30,7 +30,7 @@
 #define BOLT_FREELIST_H
 
 #include "base/err.h"
-#include "bolt/free_runs.h"
+#include "bolt/free_extents.h"
 #include "bolt/readers.h"
 
 enum {
@@ -38,42 +38,42 @@ enum {
     FREELIST_RELEASE_PAGES = 4096,
 };
 
-struct page_run {
+struct page_extent {
     uint64_t id;
     uint64_t count;
     uint64_t txid; /* that freed it */
 };
 
-struct run_list {
-    struct page_run *runs;
+struct extent_list {
+    struct page_extent *extents;
     size_t len;
     size_t cap;
     uint64_t pages;
 };
 
 /* A reader that was open when the last write tx began. */
-struct waited {
+struct tracked_reader {
     uint64_t txid;
-    struct bits hidden;    /* pages that it does not reach */
-    uint64_t hidden_limit; /* nor those from here on; 0: it has no copy */
-    struct run_list runs;  /* wait for it */
+    struct bitmap unreachable;  /* pages that it does not reach */
+    uint64_t unreachable_from;  /* nor those from here on; 0: it has no copy */
+    struct extent_list extents; /* wait for it */
 };
 
 struct freelist {
-    struct free_runs free;
-    struct bits unknown;   /* free or used */
+    struct free_extents free;
+    struct bitmap unknown; /* free or used */
     uint64_t unknown_free; /* so many of them are free */
-    struct bits pending_bits;
+    struct bitmap pending_bits;
     uint64_t pending_count;
-    struct run_list freed; /* by the tx under way, or by the last one */
-    struct run_list taken; /* the same */
-    struct bits taken_bits;
-    struct run_list *loose; /* lists to be looked at */
-    size_t loose_len;
-    size_t loose_cap;
-    struct waited *waited; /* txid ascending */
-    size_t waited_len;
-    uint64_t *open; /* txids of the readers, as they were last told */
+    struct extent_list freed;     /* by the tx under way, or by the last one */
+    struct extent_list allocated; /* the same */
+    struct bitmap allocated_bits;
+    struct extent_list *recheck; /* lists to be looked at */
+    size_t recheck_len;
+    size_t recheck_cap;
+    struct tracked_reader *readers; /* txid ascending */
+    size_t readers_len;
+    uint64_t *open_txids; /* txids of the readers, as they were last told */
     size_t open_len;
     size_t open_cap;
 };
@@ -88,7 +88,7 @@ void freelist_add(struct freelist *fl, uint64_t id);
 void freelist_unknown_set(struct freelist *fl, uint64_t free);
 /* All used ones were reached, in whatever states since the opening: the others are free.  False: their
  * number is wrong, and nothing is changed. When a write tx begins, first. */
-MUST_USE bool freelist_adopt(struct freelist *fl, const struct bits *reached);
+MUST_USE bool freelist_adopt(struct freelist *fl, const struct bitmap *reached);
 /* Free pages, those that are not known yet included. */
 static inline uint64_t freelist_count(const struct freelist *fl)
 {
@@ -100,7 +100,7 @@ static inline uint64_t freelist_count(const struct freelist *fl)
 /* When a write tx begins, in this order.  First, with the db's mutex: who is reading. */
 void freelist_readers_set(struct freelist *fl, const struct readers *readers);
 /* Then without it: pending runs that nobody can reach become free.  txid: the newest state. */
-void freelist_release(struct freelist *fl, uint64_t txid);
+void freelist_release_pending(struct freelist *fl, uint64_t txid);
 /* First page of count free ones in a row, or 0. */
 uint64_t freelist_allocate(struct freelist *fl, uint64_t count);
 /* Is there such a run below the page? */

@@ -5,18 +5,19 @@
 #include "base/hash.h"
 #include "bolt/page.h"
 
-#define WORDS_MAGIC 0x4E524943u /* "CIRN" */
+#define META_EXT_MAGIC 0x4E524943u /* "CIRN" */
 
 enum {
-    WORDS_AT = META_PAGE_BYTES,
-    WORDS_SUM_AT = META_WORDS_BYTES - 4,
-    WORDS_HAVE_RECORDS = 1,
-    WORDS_HAVE_FREE = 2,
+    META_EXT_OFFSET = META_PAGE_BYTES,
+    META_EXT_CHECKSUM_OFFSET = META_EXT_BYTES - 4,
+    META_EXT_HAS_RECORDS = 1,
+    META_EXT_HAS_FREE = 2,
 };
 
-_Static_assert((int)META_WORDS_BYTES <= (int)BOLT_PAGE_SIZE_MIN, "in the page, and in its sector");
-_Static_assert(META_WORDS_BYTES <= 512, "torn with the meta, or not at all");
-_Static_assert(META_OFFSET + META_SUM_BYTES + 8 == META_PAGE_BYTES, "checksum is the last field");
+_Static_assert((int)META_EXT_BYTES <= (int)BOLT_PAGE_SIZE_MIN, "in the page, and in its sector");
+_Static_assert(META_EXT_BYTES <= 512, "torn with the meta, or not at all");
+_Static_assert(META_OFFSET + META_CHECKSUMMED_BYTES + 8 == META_PAGE_BYTES,
+               "checksum is the last field");
 
 uint64_t meta_raw_txid(const uint8_t *page)
 {
@@ -31,7 +32,7 @@ int meta_decode(const uint8_t *page, struct meta *out)
     if (load_le32(page + 20) != META_VERSION) {
         return ERR_VERSION;
     }
-    if (load_le64(page + 72) != fnv1a64(page + META_OFFSET, META_SUM_BYTES)) {
+    if (load_le64(page + 72) != fnv1a64(page + META_OFFSET, META_CHECKSUMMED_BYTES)) {
         return ERR_CHECKSUM;
     }
     *out = (struct meta){
@@ -62,7 +63,7 @@ void meta_encode(const struct meta *m, uint64_t id, uint8_t *page)
     store_le64(page + 48, m->freelist);
     store_le64(page + 56, m->hwm);
     store_le64(page + 64, m->txid);
-    store_le64(page + 72, fnv1a64(page + META_OFFSET, META_SUM_BYTES));
+    store_le64(page + 72, fnv1a64(page + META_OFFSET, META_CHECKSUMMED_BYTES));
 }
 
 int meta_choose(const uint8_t *page0, const uint8_t *page1, struct meta *out)
@@ -81,77 +82,78 @@ bool meta_page_size_is_usable(uint32_t page_size)
            (page_size & (page_size - 1)) == 0;
 }
 
-int meta_validate(const struct meta *m, uint64_t file_bytes, struct why *why)
+int meta_validate(const struct meta *m, uint64_t file_bytes, struct bolt_error *detail)
 {
     uint64_t size = m->page_size;
     if (!meta_page_size_is_usable(m->page_size)) {
-        return why_set(why, "page size %u is not usable", m->page_size);
+        return bolt_error_set(detail, "page size %u is not usable", m->page_size);
     }
     if (m->hwm > file_bytes / size) {
-        return why_set(why, "the file has %llu bytes, the meta page counts %llu pages of %u",
-                       (unsigned long long)file_bytes, (unsigned long long)m->hwm, m->page_size);
+        return bolt_error_set(
+            detail, "the file has %llu bytes, the meta page counts %llu pages of %u",
+            (unsigned long long)file_bytes, (unsigned long long)m->hwm, m->page_size);
     }
     if (m->root < 2 || m->root >= m->hwm) {
-        return why_set(why, "root page %llu is out of bounds (%llu)", (unsigned long long)m->root,
-                       (unsigned long long)m->hwm);
+        return bolt_error_set(detail, "root page %llu is out of bounds (%llu)",
+                              (unsigned long long)m->root, (unsigned long long)m->hwm);
     }
     if (m->txid > META_TXID_MAX) {
-        return why_set(why, "transaction %llu cannot be followed by another",
-                       (unsigned long long)m->txid);
+        return bolt_error_set(detail, "transaction %llu cannot be followed by another",
+                              (unsigned long long)m->txid);
     }
     if (m->freelist != META_NO_FREELIST && (m->freelist < 2 || m->freelist >= m->hwm)) {
-        return why_set(why, "freelist page %llu is out of bounds (%llu)",
-                       (unsigned long long)m->freelist, (unsigned long long)m->hwm);
+        return bolt_error_set(detail, "freelist page %llu is out of bounds (%llu)",
+                              (unsigned long long)m->freelist, (unsigned long long)m->hwm);
     }
     return 0;
 }
 
-void words_encode(const struct words *w, uint8_t *page)
+void meta_ext_encode(const struct meta_ext *w, uint8_t *page)
 {
-    uint8_t *p = page + WORDS_AT;
+    uint8_t *p = page + META_EXT_OFFSET;
     ensure(load_le32(page + 16) == META_MAGIC); /* it is there: the checksum covers it */
-    memset(p, 0, META_WORDS_BYTES - WORDS_AT);
-    store_le32(p, WORDS_MAGIC);
-    store_le32(p + 4, (w->records.is_known ? WORDS_HAVE_RECORDS : 0) |
-                          (w->free.is_known ? WORDS_HAVE_FREE : 0));
+    memset(p, 0, META_EXT_BYTES - META_EXT_OFFSET);
+    store_le32(p, META_EXT_MAGIC);
+    store_le32(p + 4, (w->records.is_known ? META_EXT_HAS_RECORDS : 0) |
+                          (w->free.is_known ? META_EXT_HAS_FREE : 0));
     memcpy(p + 8, w->index.id, sizeof(w->index.id));
     store_le64(p + 24, (uint64_t)w->index.rev);
     store_le64(p + 32, w->records.count);
     store_le64(p + 40, w->records.sum);
-    store_le32(p + 48, w->root_sum);
+    store_le32(p + 48, w->root_checksum);
     p[52] = w->root_pages;
     store_le64(p + 56, w->free.pages);
-    store_le32(page + WORDS_SUM_AT, crc32c(0, page, WORDS_SUM_AT));
+    store_le32(page + META_EXT_CHECKSUM_OFFSET, crc32c(0, page, META_EXT_CHECKSUM_OFFSET));
 }
 
 static bool has_valid_extension(const uint8_t *page)
 {
-    return load_le32(page + WORDS_AT) == WORDS_MAGIC &&
-           load_le32(page + WORDS_SUM_AT) == crc32c(0, page, WORDS_SUM_AT);
+    return load_le32(page + META_EXT_OFFSET) == META_EXT_MAGIC &&
+           load_le32(page + META_EXT_CHECKSUM_OFFSET) == crc32c(0, page, META_EXT_CHECKSUM_OFFSET);
 }
 
-void words_decode(const uint8_t *page, struct words *out)
+void meta_ext_decode(const uint8_t *page, struct meta_ext *out)
 {
-    const uint8_t *p = page + WORDS_AT;
-    *out = (struct words){0};
+    const uint8_t *p = page + META_EXT_OFFSET;
+    *out = (struct meta_ext){0};
     if (!has_valid_extension(page)) {
         return;
     }
     memcpy(out->index.id, p + 8, sizeof(out->index.id));
     out->index.rev = (int64_t)load_le64(p + 24);
-    out->records = (struct bolt_records){
-        .is_known = (load_le32(p + 4) & WORDS_HAVE_RECORDS) != 0,
+    out->records = (struct bolt_rolling_checksum){
+        .is_known = (load_le32(p + 4) & META_EXT_HAS_RECORDS) != 0,
         .count = load_le64(p + 32),
         .sum = load_le64(p + 40),
     };
-    out->root_sum = load_le32(p + 48);
+    out->root_checksum = load_le32(p + 48);
     out->root_pages = p[52];
-    out->free = (struct free_count){(load_le32(p + 4) & WORDS_HAVE_FREE) != 0, load_le64(p + 56)};
+    out->free = (struct free_count){(load_le32(p + 4) & META_EXT_HAS_FREE) != 0, load_le64(p + 56)};
 }
 
 int meta_extension_load(const uint8_t *page0, const uint8_t *page1, struct meta *m)
 {
-    static const uint8_t zeros[META_WORDS_BYTES - WORDS_AT];
+    static const uint8_t zeros[META_EXT_BYTES - META_EXT_OFFSET];
     const uint8_t *pages[] = {page0, page1};
     /* Both pages have the same txid after `bbolt surgery revert-meta-page`, which changes the page ID
      * of the copy and thereby invalidates its extension. */
@@ -159,8 +161,8 @@ int meta_extension_load(const uint8_t *page0, const uint8_t *page1, struct meta 
         struct meta candidate;
         if (meta_decode(pages[i], &candidate) == 0 && candidate.txid == m->txid &&
             (has_valid_extension(pages[i]) ||
-             memcmp(pages[i] + WORDS_AT, zeros, sizeof(zeros)) == 0)) {
-            words_decode(pages[i], &m->words);
+             memcmp(pages[i] + META_EXT_OFFSET, zeros, sizeof(zeros)) == 0)) {
+            meta_ext_decode(pages[i], &m->ext);
             return 0;
         }
     }

@@ -16,20 +16,20 @@
  *                 156 CRC-32C of bytes 0..155
  *
  * Thread      any; pure functions of the bytes.
- * See         storage-formats.md 1.2; test/unit/bolt/damage_test.c
+ * See         storage-formats.md 1.2; test/unit/bolt/corruption_test.c
  */
 #ifndef BOLT_META_H
 #define BOLT_META_H
 
 #include "base/slice.h"
 #include "bolt/bolt.h"
-#include "bolt/why.h"
+#include "bolt/error.h"
 
 enum {
-    META_OFFSET = 16,       /* behind the page header */
-    META_SUM_BYTES = 56,    /* that the checksum covers */
-    META_PAGE_BYTES = 80,   /* of a page that say something to bbolt */
-    META_WORDS_BYTES = 160, /* ... and to us */
+    META_OFFSET = 16,            /* behind the page header */
+    META_CHECKSUMMED_BYTES = 56, /* that the checksum covers */
+    META_PAGE_BYTES = 80,        /* of a page that say something to bbolt */
+    META_EXT_BYTES = 160,        /* ... and to us */
 };
 #define META_MAGIC 0xED0CDAEDu
 #define META_VERSION 2u
@@ -42,10 +42,10 @@ struct free_count {
 };
 
 /* All zeros: nothing is known. */
-struct words {
-    struct bolt_index index;     /* the file of the key index that belongs to the state */
-    struct bolt_records records; /* of the bucket that is counted */
-    uint32_t root_sum;           /* as of page_ref, of the root bucket's run */
+struct meta_ext {
+    struct bolt_index_ref index;          /* the file of the key index that belongs to the state */
+    struct bolt_rolling_checksum records; /* of the bucket that is counted */
+    uint32_t root_checksum;               /* as of page_ref, of the root bucket's run */
     uint8_t root_pages;
     struct free_count free; /* pages that no tree reaches */
 };
@@ -58,7 +58,7 @@ struct meta {
     uint64_t freelist; /* page, or META_NO_FREELIST */
     uint64_t hwm;
     uint64_t txid;
-    struct words words; /* by words_decode only */
+    struct meta_ext ext; /* by meta_ext_decode only */
 };
 
 /* page holds at least META_PAGE_BYTES. ERR_CORRUPT (magic), ERR_VERSION, ERR_CHECKSUM. */
@@ -70,14 +70,14 @@ void meta_encode(const struct meta *m, uint64_t id, uint8_t *page);
 /* The rule of 1.2 over both pages; the error is that of page 0. */
 MUST_USE int meta_choose(const uint8_t *page0, const uint8_t *page1, struct meta *out);
 /* Fields that the checksum cannot vouch for: page size, root, freelist and hwm against the file. */
-MUST_USE int meta_validate(const struct meta *m, uint64_t file_bytes, struct why *why);
+MUST_USE int meta_validate(const struct meta *m, uint64_t file_bytes, struct bolt_error *detail);
 /* A power of two in BOLT_PAGE_SIZE_MIN .. BOLT_PAGE_SIZE_MAX. */
 bool meta_page_size_is_usable(uint32_t page_size);
-/* Both of a page of at least META_WORDS_BYTES, with its meta in it. Words that are not there, or not
+/* Both of a page of at least META_EXT_BYTES, with its meta in it. Words that are not there, or not
  * those of this very meta, are none. */
-void words_encode(const struct words *w, uint8_t *page);
-void words_decode(const uint8_t *page, struct words *out);
-/* Sets m->words from the page that meta_choose took `m` from. Each page holds META_WORDS_BYTES.
+void meta_ext_encode(const struct meta_ext *w, uint8_t *page);
+void meta_ext_decode(const uint8_t *page, struct meta_ext *out);
+/* Sets m->words from the page that meta_choose took `m` from. Each page holds META_EXT_BYTES.
  * An extension of all zeros is absent (bbolt wrote the page). Returns ERR_CORRUPT if any other
  * extension fails its checksum, because the root page could then not be verified. */
 MUST_USE int meta_extension_load(const uint8_t *page0, const uint8_t *page1, struct meta *m);

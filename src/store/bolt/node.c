@@ -53,7 +53,7 @@ static void read_elements(struct bolt_node *n, const uint8_t *p)
             e->key = page_branch_key(p, i);
             struct page_ref child = page_branch_child(p, i);
             e->child.id = child.id;
-            e->sum = child.sum;
+            e->checksum = child.checksum;
             e->pages = child.pages;
         }
     }
@@ -139,7 +139,7 @@ void node_remove(struct bolt_node *n, uint32_t at)
     ensure(at < n->count);
     n->count--;
     memmove(n->elements + at, n->elements + at + 1, (n->count - at) * sizeof(*n->elements));
-    n->is_shrunk = true;
+    n->is_unbalanced = true;
 }
 
 size_t node_size(const struct bolt_node *n, uint32_t lo, uint32_t hi)
@@ -161,7 +161,7 @@ void node_build(const struct bolt_node *n, uint32_t lo, uint32_t hi, uint8_t *pa
     ensure(hi <= n->count);
     page_build_start(&b, page, len, id, n->is_leaf, hi - lo, overflow);
     if (!n->is_leaf) {
-        page_build_vouches(&b);
+        page_build_reserve_checksums(&b);
     }
     for (uint32_t i = lo; i < hi; i++) {
         const struct element *e = &n->elements[i];
@@ -186,7 +186,7 @@ int node_child(struct bolt_tx *tx, struct bolt_node *n, uint32_t i, struct bolt_
             return err;
         }
         e->child.node = node_from_frame(tx, frame);
-        tx_worked(tx, TX_WORK_PAGE);
+        tx_maybe_yield(tx, TX_WORK_PAGE);
     }
     *out = e->child.node;
     return 0;

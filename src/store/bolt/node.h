@@ -18,11 +18,11 @@
 #ifndef BOLT_NODE_H
 #define BOLT_NODE_H
 
-#include "bolt/db.h"
+#include "bolt/internal.h"
 #include "bolt/page.h"
 
 /* A packed leaf is a run of at most so many bytes, but for one that a single record fills. */
-static inline size_t pack_run_bytes(size_t page_size)
+static inline size_t packed_leaf_bytes_max(size_t page_size)
 {
     enum { BYTES = 16 << 10 };
     return page_size > BYTES ? page_size : BYTES;
@@ -38,8 +38,8 @@ struct element {
         } child; /* branch */
     };
     union {
-        uint32_t flags; /* leaf: PAGE_ELEMENT_BUCKET or 0 */
-        uint32_t sum;   /* branch: as of page_ref, of the child's page */
+        uint32_t flags;    /* leaf: PAGE_ELEMENT_BUCKET or 0 */
+        uint32_t checksum; /* branch: as of page_ref, of the child's page */
     };
     uint8_t pages; /* the same */
 };
@@ -50,7 +50,7 @@ struct bolt_node {
     uint64_t id;              /* page it replaces, 0: none */
     uint64_t page_count;
     bool is_leaf;
-    bool is_shrunk; /* lost elements: to be looked at by rebalance */
+    bool is_unbalanced; /* lost elements: to be looked at by rebalance */
     uint32_t count;
     uint32_t cap;
     struct element *elements;
@@ -71,12 +71,12 @@ size_t node_size(const struct bolt_node *n, uint32_t lo, uint32_t hi);
 static inline size_t node_element_size(const struct bolt_node *n, uint32_t i)
 {
     const struct element *e = &n->elements[i];
-    return PAGE_ELEMENT_BYTES + e->key.len + (n->is_leaf ? e->value.len : PAGE_VOUCH_BYTES);
+    return PAGE_ELEMENT_BYTES + e->key.len + (n->is_leaf ? e->value.len : PAGE_CHECKSUM_BYTES);
 }
 /* The page of the child that is no node. */
 static inline struct page_ref element_ref(const struct element *e)
 {
-    return (struct page_ref){e->child.id, e->sum, e->pages};
+    return (struct page_ref){e->child.id, e->checksum, e->pages};
 }
 /* Builds elements [lo, hi) into zeroed page memory. */
 void node_build(const struct bolt_node *n, uint32_t lo, uint32_t hi, uint8_t *page, size_t len,

@@ -11,11 +11,11 @@ _Static_assert(PAGE_HEADER_BYTES == 16 && PAGE_ELEMENT_BYTES == 16, "fixed by th
 
 enum { ELEMENT_FLAGS_KNOWN = PAGE_ELEMENT_BUCKET };
 
-int why_set(struct why *why, const char *fmt, ...)
+int bolt_error_set(struct bolt_error *detail, const char *fmt, ...)
 {
     va_list ap;
     va_start(ap, fmt);
-    (void)vsnprintf(why->text, sizeof(why->text), fmt, ap);
+    (void)vsnprintf(detail->text, sizeof(detail->text), fmt, ap);
     va_end(ap);
     return ERR_CORRUPT;
 }
@@ -29,17 +29,17 @@ void page_header_put(uint8_t *p, uint64_t id, unsigned flags, uint32_t count, ui
     store_le32(p + 12, overflow);
 }
 
-uint32_t page_sum(const uint8_t *run, size_t len)
+uint32_t page_checksum(const uint8_t *extent, size_t len)
 {
-    uint32_t sum = crc32c(0, run, len);
-    return sum != 0 ? sum : 1;
+    uint32_t checksum = crc32c(0, extent, len);
+    return checksum != 0 ? checksum : 1;
 }
 
 /* ---- search ---- */
 
 /* Keys as numbers: their first 8 bytes, shorter ones with zeros behind.  a < b as numbers means
  * a < b as keys; equal numbers say nothing. */
-static uint64_t head_of(struct slice key)
+static uint64_t key_prefix(struct slice key)
 {
     if (key.len >= 8) {
         return load_be64(key.data);
@@ -51,31 +51,32 @@ static uint64_t head_of(struct slice key)
     return load_be64(b);
 }
 
-static int head_compare(struct slice a, struct slice b, uint64_t b_head)
+static int prefix_compare(struct slice a, struct slice b, uint64_t b_prefix)
 {
-    uint64_t a_head = head_of(a);
-    if (a_head != b_head) {
-        return a_head < b_head ? -1 : 1;
+    uint64_t a_prefix = key_prefix(a);
+    if (a_prefix != b_prefix) {
+        return a_prefix < b_prefix ? -1 : 1;
     }
     return slice_compare(a, b);
 }
 
 /* Where key would stand if the keys were evenly spaced: revisions nearly are. */
-static uint32_t guess(uint64_t first, uint64_t last, uint64_t head, uint32_t count)
+static uint32_t interpolate(uint64_t first, uint64_t last, uint64_t prefix, uint32_t count)
 {
-    if (head <= first || count < 2) {
+    if (prefix <= first || count < 2) {
         return 0;
     }
-    if (head >= last) {
+    if (prefix >= last) {
         return count - 1;
     }
-    return (uint32_t)((double)(head - first) / (double)(last - first) * (double)(count - 1));
+    return (uint32_t)((double)(prefix - first) / (double)(last - first) * (double)(count - 1));
 }
 
-static inline uint32_t page_guess(const uint8_t *p, uint64_t head)
+static inline uint32_t page_interpolate(const uint8_t *p, uint64_t prefix)
 {
     uint32_t count = page_count(p);
-    return guess(head_of(page_key(p, 0)), head_of(page_key(p, count - 1)), head, count);
+    return interpolate(key_prefix(page_key(p, 0)), key_prefix(page_key(p, count - 1)), prefix,
+                       count);
 }
 
 struct bounds {
@@ -84,24 +85,25 @@ struct bounds {
 };
 
 /* Is element i below key, or (or_equal) not above it? */
-static bool is_before(const uint8_t *p, uint32_t i, struct slice key, uint64_t head, bool or_equal)
+static bool is_before(const uint8_t *p, uint32_t i, struct slice key, uint64_t prefix,
+                      bool or_equal)
 {
-    int c = head_compare(page_key(p, i), key, head);
+    int c = prefix_compare(page_key(p, i), key, prefix);
     return c < 0 || (or_equal && c == 0);
 }
 
 /* The first element that is not before key: a guess, steps that double around it, then halves. */
-static uint32_t page_bound(const uint8_t *p, struct slice key, bool or_equal)
+static uint32_t page_lower_bound(const uint8_t *p, struct slice key, bool or_equal)
 {
     struct bounds b = {0, page_count(p)};
     if (b.hi == 0) {
         return 0;
     }
-    uint64_t head = head_of(key);
-    uint32_t at = page_guess(p, head);
+    uint64_t prefix = key_prefix(key);
+    uint32_t at = page_interpolate(p, prefix);
     ensure(at < b.hi);
     for (uint32_t step = 1; b.lo < b.hi; step *= 2) {
-        if (is_before(p, at, key, head, or_equal)) {
+        if (is_before(p, at, key, prefix, or_equal)) {
             b.lo = at + 1;
             at = b.hi - b.lo > step ? b.lo + step - 1 : b.lo + (b.hi - b.lo) / 2;
         } else {
@@ -114,13 +116,13 @@ static uint32_t page_bound(const uint8_t *p, struct slice key, bool or_equal)
 
 uint32_t page_leaf_search(const uint8_t *p, struct slice key, bool *out_exact)
 {
-    uint32_t i = page_bound(p, key, false);
+    uint32_t i = page_lower_bound(p, key, false);
     ensure(i <= page_count(p));
     *out_exact = i < page_count(p) && slice_equal(page_leaf_key(p, i), key);
     return i;
 }
 
-void page_leaf_fetch_ends(const uint8_t *p)
+void page_leaf_prefetch_ends(const uint8_t *p)
 {
     if (page_count(p) > 0) {
         __builtin_prefetch(page_leaf_key(p, 0).data);
@@ -128,9 +130,9 @@ void page_leaf_fetch_ends(const uint8_t *p)
     }
 }
 
-void page_leaf_fetch(const uint8_t *p, struct slice key)
+void page_leaf_prefetch(const uint8_t *p, struct slice key)
 {
-    uint32_t at = page_count(p) > 0 ? page_guess(p, head_of(key)) : 0;
+    uint32_t at = page_count(p) > 0 ? page_interpolate(p, key_prefix(key)) : 0;
     for (uint32_t i = at > 0 ? at - 1 : 0; i <= at + 1 && i < page_count(p); i++) {
         __builtin_prefetch(page_leaf_key(p, i).data);
     }
@@ -139,15 +141,15 @@ void page_leaf_fetch(const uint8_t *p, struct slice key)
 uint32_t page_branch_search(const uint8_t *p, struct slice key)
 {
     ensure(page_count(p) > 0);
-    uint32_t i = page_bound(p, key, true);
+    uint32_t i = page_lower_bound(p, key, true);
     return i == 0 ? 0 : i - 1;
 }
 
-bool page_branch_holds(const uint8_t *p, uint32_t i, struct slice key)
+bool page_branch_covers(const uint8_t *p, uint32_t i, struct slice key)
 {
-    uint64_t head = head_of(key);
-    return (i == 0 || head_compare(page_branch_key(p, i), key, head) <= 0) &&
-           (i + 1 == page_count(p) || head_compare(page_branch_key(p, i + 1), key, head) > 0);
+    uint64_t prefix = key_prefix(key);
+    return (i == 0 || prefix_compare(page_branch_key(p, i), key, prefix) <= 0) &&
+           (i + 1 == page_count(p) || prefix_compare(page_branch_key(p, i + 1), key, prefix) > 0);
 }
 
 /* ---- validation ---- */
@@ -163,134 +165,140 @@ void page_type_text(unsigned flags, char out[16])
     }
 }
 
-int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm, struct why *why)
+int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm, struct bolt_error *detail)
 {
     unsigned flags = page_flags(p);
     if (page_id(p) != id) {
-        return why_set(why, "says it is page %llu", (unsigned long long)page_id(p));
+        return bolt_error_set(detail, "says it is page %llu", (unsigned long long)page_id(p));
     }
     if (flags != PAGE_BRANCH && flags != PAGE_LEAF && flags != PAGE_META &&
         flags != PAGE_FREELIST) {
-        return why_set(why, "unknown type, flags 0x%x", flags);
+        return bolt_error_set(detail, "unknown type, flags 0x%x", flags);
     }
     if (id >= hwm || page_overflow(p) >= hwm - id) {
-        return why_set(why, "%u overflow pages reach beyond the high-water mark %llu",
-                       page_overflow(p), (unsigned long long)hwm);
+        return bolt_error_set(detail, "%u overflow pages reach beyond the high-water mark %llu",
+                              page_overflow(p), (unsigned long long)hwm);
     }
     return 0;
 }
 
-static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline, struct why *why);
+static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline,
+                                struct bolt_error *detail);
 
-static int validate_inline(struct slice image, struct why *why)
+static int validate_inline(struct slice image, struct bolt_error *detail)
 {
     if (image.len < PAGE_HEADER_BYTES) {
-        return why_set(why, "inline bucket of %zu bytes", image.len);
+        return bolt_error_set(detail, "inline bucket of %zu bytes", image.len);
     }
     if (page_flags(image.data) != PAGE_LEAF) {
-        return why_set(why, "inline bucket is no leaf, flags 0x%x", page_flags(image.data));
+        return bolt_error_set(detail, "inline bucket is no leaf, flags 0x%x",
+                              page_flags(image.data));
     }
-    return validate_leaf_bounds(image.data, image.len, true, why);
+    return validate_leaf_bounds(image.data, image.len, true, detail);
 }
 
-static int validate_bucket_value(struct slice value, struct why *why)
+static int validate_bucket_value(struct slice value, struct bolt_error *detail)
 {
     if (value.len < PAGE_BUCKET_HEADER_BYTES) {
-        return why_set(why, "bucket header of %zu bytes", value.len);
+        return bolt_error_set(detail, "bucket header of %zu bytes", value.len);
     }
     if (page_bucket_root(value).id != 0) {
         return 0;
     }
-    return validate_inline(slice_skip(value, PAGE_BUCKET_HEADER_BYTES), why);
+    return validate_inline(slice_skip(value, PAGE_BUCKET_HEADER_BYTES), detail);
 }
 
-static int validate_count(const uint8_t *p, size_t len, struct why *why)
+static int validate_count(const uint8_t *p, size_t len, struct bolt_error *detail)
 {
     uint32_t count = page_count(p);
     if (count > PAGE_COUNT_MAX || (len - PAGE_HEADER_BYTES) / PAGE_ELEMENT_BYTES < count) {
-        return why_set(why, "%u elements do not fit", count);
+        return bolt_error_set(detail, "%u elements do not fit", count);
     }
     return 0;
 }
 
 /* Elements that share bytes: rewritten, such a page could grow without bound. */
-static int validate_total(uint64_t total, size_t len, struct why *why)
+static int validate_total(uint64_t total, size_t len, struct bolt_error *detail)
 {
     return total <= len ? 0
-                        : why_set(why, "elements of %llu bytes overlap", (unsigned long long)total);
+                        : bolt_error_set(detail, "elements of %llu bytes overlap",
+                                         (unsigned long long)total);
 }
 
-static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline, struct why *why)
+static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline,
+                                struct bolt_error *detail)
 {
-    int err = validate_count(p, len, why);
+    int err = validate_count(p, len, detail);
     uint32_t count = page_count(p);
     uint64_t total = PAGE_HEADER_BYTES;
     for (uint32_t i = 0; err == 0 && i < count; i++) {
         const uint8_t *e = page_element(p, i);
-        size_t room = len - (size_t)(e - p);
+        size_t available = len - (size_t)(e - p);
         uint64_t pos = load_le32(e + 4);
         uint64_t ksize = load_le32(e + 8);
         uint64_t vsize = load_le32(e + 12);
         uint32_t flags = load_le32(e);
         if (ksize == 0 || ksize > BOLT_KEY_BYTES_MAX) {
-            return why_set(why, "element %u has a key of %llu bytes", i, (unsigned long long)ksize);
+            return bolt_error_set(detail, "element %u has a key of %llu bytes", i,
+                                  (unsigned long long)ksize);
         }
-        if (pos < PAGE_ELEMENT_BYTES || pos + ksize + vsize > room) {
-            return why_set(why, "element %u lies outside the page", i);
+        if (pos < PAGE_ELEMENT_BYTES || pos + ksize + vsize > available) {
+            return bolt_error_set(detail, "element %u lies outside the page", i);
         }
         total += PAGE_ELEMENT_BYTES + ksize + vsize;
         if ((flags & ~(uint32_t)ELEMENT_FLAGS_KNOWN) != 0 || (is_inline && flags != 0)) {
-            return why_set(why, "element %u has flags 0x%x", i, flags);
+            return bolt_error_set(detail, "element %u has flags 0x%x", i, flags);
         }
         if (flags == PAGE_ELEMENT_BUCKET) {
-            err = validate_bucket_value(slice_make(e + pos + ksize, (size_t)vsize), why);
+            err = validate_bucket_value(slice_make(e + pos + ksize, (size_t)vsize), detail);
         }
     }
-    return err != 0 ? err : validate_total(total, len, why);
+    return err != 0 ? err : validate_total(total, len, detail);
 }
 
-static int validate_branch_bounds(const uint8_t *p, size_t len, struct why *why)
+static int validate_branch_bounds(const uint8_t *p, size_t len, struct bolt_error *detail)
 {
-    int err = validate_count(p, len, why);
+    int err = validate_count(p, len, detail);
     if (err != 0) {
         return err;
     }
     uint32_t count = page_count(p);
     if (count == 0) {
-        return why_set(why, "branch without elements");
+        return bolt_error_set(detail, "branch without elements");
     }
     uint64_t total = PAGE_HEADER_BYTES;
     for (uint32_t i = 0; i < count; i++) {
         const uint8_t *e = page_element(p, i);
-        size_t room = len - (size_t)(e - p);
+        size_t available = len - (size_t)(e - p);
         uint64_t pos = load_le32(e);
         uint64_t ksize = load_le32(e + 4);
         if (ksize == 0 || ksize > BOLT_KEY_BYTES_MAX) {
-            return why_set(why, "element %u has a key of %llu bytes", i, (unsigned long long)ksize);
+            return bolt_error_set(detail, "element %u has a key of %llu bytes", i,
+                                  (unsigned long long)ksize);
         }
-        if (pos < PAGE_ELEMENT_BYTES || pos + ksize > room) {
-            return why_set(why, "element %u lies outside the page", i);
+        if (pos < PAGE_ELEMENT_BYTES || pos + ksize > available) {
+            return bolt_error_set(detail, "element %u lies outside the page", i);
         }
         total += PAGE_ELEMENT_BYTES + ksize;
     }
-    return validate_total(total, len, why);
+    return validate_total(total, len, detail);
 }
 
-int page_validate_elements(const uint8_t *p, size_t len, struct why *why)
+int page_validate_elements(const uint8_t *p, size_t len, struct bolt_error *detail)
 {
     ensure(len >= PAGE_HEADER_BYTES);
     switch (page_flags(p)) {
-    case PAGE_LEAF: return validate_leaf_bounds(p, len, false, why);
-    case PAGE_BRANCH: return validate_branch_bounds(p, len, why);
+    case PAGE_LEAF: return validate_leaf_bounds(p, len, false, detail);
+    case PAGE_BRANCH: return validate_branch_bounds(p, len, detail);
     default: {
         char type[16];
         page_type_text(page_flags(p), type);
-        return why_set(why, "a %s page where a tree page should be", type);
+        return bolt_error_set(detail, "a %s page where a tree page should be", type);
     }
     }
 }
 
-int page_validate_order(const uint8_t *p, struct why *why)
+int page_validate_order(const uint8_t *p, struct bolt_error *detail)
 {
     uint32_t count = page_count(p);
     bool is_leaf = page_is_leaf(p);
@@ -298,13 +306,13 @@ int page_validate_order(const uint8_t *p, struct why *why)
     for (uint32_t i = 0; i < count; i++) {
         struct slice key = is_leaf ? page_leaf_key(p, i) : page_branch_key(p, i);
         if (i > 0 && slice_compare(prev, key) >= 0) {
-            return why_set(why, "key %u is not above the key before it", i);
+            return bolt_error_set(detail, "key %u is not above the key before it", i);
         }
         prev = key;
         if (is_leaf && page_leaf_flags(p, i) == PAGE_ELEMENT_BUCKET) {
             struct slice value = page_leaf_value(p, i);
             if (page_bucket_root(value).id == 0) {
-                int err = page_validate_order(value.data + PAGE_BUCKET_HEADER_BYTES, why);
+                int err = page_validate_order(value.data + PAGE_BUCKET_HEADER_BYTES, detail);
                 if (err != 0) {
                     return err;
                 }
@@ -314,13 +322,14 @@ int page_validate_order(const uint8_t *p, struct why *why)
     return 0;
 }
 
-int page_validate(const uint8_t *p, size_t len, uint64_t id, uint64_t hwm, struct why *why)
+int page_validate(const uint8_t *p, size_t len, uint64_t id, uint64_t hwm,
+                  struct bolt_error *detail)
 {
-    int err = page_validate_header(p, id, hwm, why);
+    int err = page_validate_header(p, id, hwm, detail);
     if (err == 0) {
-        err = page_validate_elements(p, len, why);
+        err = page_validate_elements(p, len, detail);
     }
-    return err != 0 ? err : page_validate_order(p, why);
+    return err != 0 ? err : page_validate_order(p, detail);
 }
 
 /* ---- building ---- */
@@ -358,14 +367,14 @@ static void build_bytes(struct page_builder *b, struct slice s)
     }
 }
 
-void page_build_vouches(struct page_builder *b)
+void page_build_reserve_checksums(struct page_builder *b)
 {
-    size_t bytes = (size_t)page_count(b->page) * PAGE_VOUCH_BYTES;
+    size_t bytes = (size_t)page_count(b->page) * PAGE_CHECKSUM_BYTES;
     ensure(b->next == 0);
     ensure(!page_is_leaf(b->page));
     ensure(bytes <= b->len - b->data_off);
     b->data_off += bytes;
-    b->has_vouches = true;
+    b->has_checksums = true;
 }
 
 void page_build_branch(struct page_builder *b, struct slice key, struct page_ref child)
@@ -378,10 +387,10 @@ void page_build_branch(struct page_builder *b, struct slice key, struct page_ref
     store_le32(e, pos);
     store_le32(e + 4, (uint32_t)key.len);
     store_le64(e + 8, child.id);
-    if (b->has_vouches) {
-        uint8_t *vouches =
+    if (b->has_checksums) {
+        uint8_t *checksums =
             b->page + PAGE_HEADER_BYTES + (size_t)page_count(b->page) * PAGE_ELEMENT_BYTES;
-        page_vouch_put(vouches + (size_t)i * PAGE_VOUCH_BYTES, child);
+        page_ref_encode(checksums + (size_t)i * PAGE_CHECKSUM_BYTES, child);
     }
     build_bytes(b, key);
 }

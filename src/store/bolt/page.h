@@ -24,14 +24,14 @@
 
 #include "base/bytes.h"
 #include "base/slice.h"
-#include "bolt/why.h"
+#include "bolt/error.h"
 
 enum {
     PAGE_HEADER_BYTES = 16,
     PAGE_ELEMENT_BYTES = 16,
     PAGE_COUNT_MAX = 65534,
     PAGE_BUCKET_HEADER_BYTES = 16,
-    PAGE_VOUCH_BYTES = 5,
+    PAGE_CHECKSUM_BYTES = 5,
 };
 
 enum page_flag {
@@ -46,20 +46,20 @@ enum { PAGE_ELEMENT_BUCKET = 1 };
 /* A page run as who points to it knows it. */
 struct page_ref {
     uint64_t id;
-    uint32_t sum;  /* page_sum of the whole run; 0: nobody vouches for it */
-    uint8_t pages; /* 0: not known, or more than 255 */
+    uint32_t checksum; /* page_checksum of the whole run; 0: nobody vouches for it */
+    uint8_t pages;     /* 0: not known, or more than 255 */
 };
 
 /* Never 0. */
-uint32_t page_sum(const uint8_t *run, size_t len);
+uint32_t page_checksum(const uint8_t *extent, size_t len);
 
-static inline void page_vouch_put(uint8_t *p, struct page_ref ref)
+static inline void page_ref_encode(uint8_t *p, struct page_ref ref)
 {
-    store_le32(p, ref.sum);
+    store_le32(p, ref.checksum);
     p[4] = ref.pages;
 }
 
-static inline struct page_ref page_vouch_get(const uint8_t *p, uint64_t id)
+static inline struct page_ref page_ref_decode(const uint8_t *p, uint64_t id)
 {
     return (struct page_ref){id, load_le32(p), p[4]};
 }
@@ -108,13 +108,13 @@ static inline struct slice page_branch_key(const uint8_t *p, uint32_t i)
 
 static inline struct page_ref page_branch_child(const uint8_t *p, uint32_t i)
 {
-    const uint8_t *vouches = page_element(p, page_count(p));
+    const uint8_t *checksums = page_element(p, page_count(p));
     uint32_t first = load_le32(page_element(p, 0)); /* where the first key is */
     uint64_t id = load_le64(page_element(p, i) + 8);
-    if (first != page_count(p) * (PAGE_ELEMENT_BYTES + PAGE_VOUCH_BYTES)) {
+    if (first != page_count(p) * (PAGE_ELEMENT_BYTES + PAGE_CHECKSUM_BYTES)) {
         return (struct page_ref){.id = id};
     }
-    return page_vouch_get(vouches + (size_t)i * PAGE_VOUCH_BYTES, id);
+    return page_ref_decode(checksums + (size_t)i * PAGE_CHECKSUM_BYTES, id);
 }
 
 static inline uint32_t page_leaf_flags(const uint8_t *p, uint32_t i)
@@ -143,24 +143,25 @@ static inline struct slice page_key(const uint8_t *p, uint32_t i)
 uint32_t page_leaf_search(const uint8_t *p, struct slice key, bool *out_exact);
 /* Asks memory for what the search for key will look at: keys stand before their values, far apart.  Two
  * steps: the ends of the leaf, and with them where the key may be. */
-void page_leaf_fetch_ends(const uint8_t *p);
-void page_leaf_fetch(const uint8_t *p, struct slice key);
+void page_leaf_prefetch_ends(const uint8_t *p);
+void page_leaf_prefetch(const uint8_t *p, struct slice key);
 /* The child that key belongs to: the last element with a key <= key, or 0. count >= 1. */
 uint32_t page_branch_search(const uint8_t *p, struct slice key);
 /* Is it child i?  Cheaper than a search, where keys that are asked for are neighbours. */
-bool page_branch_holds(const uint8_t *p, uint32_t i, struct slice key);
+bool page_branch_covers(const uint8_t *p, uint32_t i, struct slice key);
 
 /* ---- validation ---- */
 
 /* The first page of a run: id, single flag, run inside [2, hwm). len >= PAGE_HEADER_BYTES. */
-MUST_USE int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm, struct why *why);
+MUST_USE int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm,
+                                  struct bolt_error *detail);
 /* Element bounds, bucket values and inline buckets in the whole run of len bytes. */
-MUST_USE int page_validate_elements(const uint8_t *p, size_t len, struct why *why);
+MUST_USE int page_validate_elements(const uint8_t *p, size_t len, struct bolt_error *detail);
 /* Keys strictly ascending, also in inline buckets. */
-MUST_USE int page_validate_order(const uint8_t *p, struct why *why);
+MUST_USE int page_validate_order(const uint8_t *p, struct bolt_error *detail);
 /* All three, of a branch or leaf run. */
 MUST_USE int page_validate(const uint8_t *p, size_t len, uint64_t id, uint64_t hwm,
-                           struct why *why);
+                           struct bolt_error *detail);
 /* "branch", "leaf", "meta", "freelist", "unknown<XX>": bbolt's words. */
 void page_type_text(unsigned flags, char out[16]);
 
@@ -170,10 +171,10 @@ void page_type_text(unsigned flags, char out[16]);
 static inline struct page_ref page_bucket_root(struct slice value)
 {
     uint64_t id = load_le64(value.data);
-    if (id == 0 || value.len != PAGE_BUCKET_HEADER_BYTES + PAGE_VOUCH_BYTES) {
+    if (id == 0 || value.len != PAGE_BUCKET_HEADER_BYTES + PAGE_CHECKSUM_BYTES) {
         return (struct page_ref){.id = id};
     }
-    return page_vouch_get(value.data + PAGE_BUCKET_HEADER_BYTES, id);
+    return page_ref_decode(value.data + PAGE_BUCKET_HEADER_BYTES, id);
 }
 
 static inline uint64_t page_bucket_sequence(struct slice value)
@@ -188,14 +189,14 @@ struct page_builder {
     size_t len;      /* of the run or image */
     size_t data_off; /* where the next key goes */
     uint32_t next;
-    bool has_vouches;
+    bool has_checksums;
 };
 
 /* page is zeroed memory of len bytes; exactly count elements follow. */
 void page_build_start(struct page_builder *b, uint8_t *page, size_t len, uint64_t id, bool is_leaf,
                       uint32_t count, uint32_t overflow);
 /* Of a branch, behind start: its children are vouched for, which takes room. */
-void page_build_vouches(struct page_builder *b);
+void page_build_reserve_checksums(struct page_builder *b);
 void page_build_branch(struct page_builder *b, struct slice key, struct page_ref child);
 void page_build_leaf(struct page_builder *b, uint32_t flags, struct slice key, struct slice value);
 

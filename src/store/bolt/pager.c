@@ -4,32 +4,33 @@
 #include "bolt/page.h"
 
 /* How the bytes of a page may come. */
-enum wait {
-    WAIT_FOR_DISK,
-    WAIT_GENTLY, /* upkeep */
-    DO_NOT_WAIT,
-    PAST_MEMORY, /* as they are on the disk */
+enum read_mode {
+    READ_BLOCKING,
+    READ_BACKGROUND, /* upkeep */
+    READ_NONBLOCKING,
+    READ_DIRECT, /* as they are on the disk */
 };
 
-static int read_bytes(struct bolt_db *db, enum wait wait, void *dst, size_t len, uint64_t off)
+static int read_bytes(struct bolt_db *db, enum read_mode mode, void *dst, size_t len, uint64_t off)
 {
     struct env_file *f = db->file;
     size_t n = 0;
-    if (wait == DO_NOT_WAIT) {
-        int err = f->ops->read_now != NULL ? f->ops->read_now(f, dst, len, off, &n) : ERR_COLD;
+    if (mode == READ_NONBLOCKING) {
+        int err =
+            f->ops->read_cached != NULL ? f->ops->read_cached(f, dst, len, off, &n) : ERR_COLD;
         return err == 0 && n < len ? ERR_COLD : err;
     }
-    if (wait == PAST_MEMORY && f->ops->forget != NULL) {
-        f->ops->forget(f, off, len);
+    if (mode == READ_DIRECT && f->ops->drop_cache != NULL) {
+        f->ops->drop_cache(f, off, len);
     }
-    int err = wait == WAIT_FOR_DISK ? f->ops->read_at(f, dst, len, off, &n)
-                                    : env_read_gently(db->disk, f, dst, len, off, &n);
+    int err = mode == READ_BLOCKING ? f->ops->read_at(f, dst, len, off, &n)
+                                    : env_read_background(db->disk, f, dst, len, off, &n);
     return err == 0 && n < len ? ERR_TRUNCATED : err;
 }
 
 int pager_read_bytes(struct bolt_db *db, void *dst, size_t len, uint64_t off)
 {
-    return read_bytes(db, WAIT_GENTLY, dst, len, off);
+    return read_bytes(db, READ_BACKGROUND, dst, len, off);
 }
 
 static int frame_alloc(struct bolt_tx *tx, uint64_t id, uint64_t pages, struct bolt_frame **out)
@@ -48,12 +49,12 @@ static int frame_alloc(struct bolt_tx *tx, uint64_t id, uint64_t pages, struct b
 }
 
 /* The first page is read: validates the header, then reads the rest of the run behind it. */
-static int read_rest(struct bolt_tx *tx, enum wait wait, struct bolt_frame *first, struct why *why,
-                     struct bolt_frame **out)
+static int read_overflow(struct bolt_tx *tx, enum read_mode mode, struct bolt_frame *first,
+                         struct bolt_error *detail, struct bolt_frame **out)
 {
     struct bolt_db *db = tx->db;
     ensure(first->page_count == 1);
-    int err = page_validate_header(first->data, first->id, tx->meta.hwm, why);
+    int err = page_validate_header(first->data, first->id, tx->meta.hwm, detail);
     if (err != 0) {
         return err;
     }
@@ -68,7 +69,7 @@ static int read_rest(struct bolt_tx *tx, enum wait wait, struct bolt_frame *firs
         return err;
     }
     memcpy(f->data, first->data, first->len);
-    err = read_bytes(db, wait, f->data + first->len, f->len - first->len,
+    err = read_bytes(db, mode, f->data + first->len, f->len - first->len,
                      first->id * db->page_size + first->len);
     if (err != 0) {
         frame_unpin(f);
@@ -79,22 +80,22 @@ static int read_rest(struct bolt_tx *tx, enum wait wait, struct bolt_frame *firs
 }
 
 /* Its length is known, so one call gets all of it. */
-static int read_known(struct bolt_tx *tx, enum wait wait, struct page_ref ref, struct why *why,
-                      struct bolt_frame **out)
+static int read_known_length(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref,
+                             struct bolt_error *detail, struct bolt_frame **out)
 {
     struct bolt_frame *f = NULL;
     int err = ref.pages <= tx->meta.hwm - ref.id
                   ? frame_alloc(tx, ref.id, ref.pages, &f)
-                  : why_set(why, "%u pages reach beyond the high-water mark", ref.pages);
+                  : bolt_error_set(detail, "%u pages reach beyond the high-water mark", ref.pages);
     if (err == 0) {
-        err = read_bytes(tx->db, wait, f->data, f->len, ref.id * tx->db->page_size);
+        err = read_bytes(tx->db, mode, f->data, f->len, ref.id * tx->db->page_size);
     }
     if (err == 0) {
-        err = page_validate_header(f->data, ref.id, tx->meta.hwm, why);
+        err = page_validate_header(f->data, ref.id, tx->meta.hwm, detail);
     }
     if (err == 0 && page_overflow(f->data) + 1 != ref.pages) {
-        err = why_set(why, "has %u overflow pages instead of %u", page_overflow(f->data),
-                      ref.pages - 1u);
+        err = bolt_error_set(detail, "has %u overflow pages instead of %u", page_overflow(f->data),
+                             ref.pages - 1u);
     }
     if (err != 0) {
         frame_unpin(f);
@@ -104,189 +105,191 @@ static int read_known(struct bolt_tx *tx, enum wait wait, struct page_ref ref, s
     return 0;
 }
 
-static int read_unknown(struct bolt_tx *tx, enum wait wait, uint64_t id, struct why *why,
-                        struct bolt_frame **out)
+static int read_unknown_length(struct bolt_tx *tx, enum read_mode mode, uint64_t id,
+                               struct bolt_error *detail, struct bolt_frame **out)
 {
     struct bolt_frame *first = NULL;
     int err = frame_alloc(tx, id, 1, &first);
     if (err != 0) {
         return err;
     }
-    err = read_bytes(tx->db, wait, first->data, first->len, id * tx->db->page_size);
+    err = read_bytes(tx->db, mode, first->data, first->len, id * tx->db->page_size);
     if (err == 0) {
-        err = read_rest(tx, wait, first, why, out);
+        err = read_overflow(tx, mode, first, detail, out);
     }
     frame_unpin(first);
     return err;
 }
 
-static int read_raw(struct bolt_tx *tx, enum wait wait, struct page_ref ref, struct why *why,
-                    struct bolt_frame **out)
+static int read_raw(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref,
+                    struct bolt_error *detail, struct bolt_frame **out)
 {
-    why->text[0] = '\0';
+    detail->text[0] = '\0';
     if (ref.id < 2 || ref.id >= tx->meta.hwm) {
-        return why_set(why, "out of bounds (%llu)", (unsigned long long)tx->meta.hwm);
+        return bolt_error_set(detail, "out of bounds (%llu)", (unsigned long long)tx->meta.hwm);
     }
-    int err = ref.pages > 0 ? read_known(tx, wait, ref, why, out)
-                            : read_unknown(tx, wait, ref.id, why, out);
-    return err == ERR_TRUNCATED ? why_set(why, "behind the end of the file") : err;
+    int err = ref.pages > 0 ? read_known_length(tx, mode, ref, detail, out)
+                            : read_unknown_length(tx, mode, ref.id, detail, out);
+    return err == ERR_TRUNCATED ? bolt_error_set(detail, "behind the end of the file") : err;
 }
 
-int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct why *why, struct bolt_frame **out)
+int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct bolt_error *detail,
+                   struct bolt_frame **out)
 {
-    return read_raw(tx, WAIT_FOR_DISK, (struct page_ref){.id = id}, why, out);
+    return read_raw(tx, READ_BLOCKING, (struct page_ref){.id = id}, detail, out);
 }
 
 /* ---- what is on the disk against what was written ---- */
 
 /* The whole run, so that no byte of it is believed that was not written there. */
-static int check_sum(const struct bolt_frame *f, uint32_t sum, struct why *why)
+static int verify_checksum(const struct bolt_frame *f, uint32_t checksum, struct bolt_error *detail)
 {
-    uint32_t found = sum != 0 ? page_sum(f->data, f->len) : 0;
-    if (found != sum) {
-        return why_set(why, "is not what was written there (checksum %08x instead of %08x)", found,
-                       sum);
+    uint32_t found = checksum != 0 ? page_checksum(f->data, f->len) : 0;
+    if (found != checksum) {
+        return bolt_error_set(detail,
+                              "is not what was written there (checksum %08x instead of %08x)",
+                              found, checksum);
     }
     return 0;
 }
 
-static int check_run(const struct bolt_frame *f, uint32_t sum, struct why *why)
+static int verify_extent(const struct bolt_frame *f, uint32_t checksum, struct bolt_error *detail)
 {
-    int err = check_sum(f, sum, why);
+    int err = verify_checksum(f, checksum, detail);
     if (err == 0) {
-        err = page_validate_elements(f->data, f->len, why);
+        err = page_validate_elements(f->data, f->len, detail);
     }
-    return err == 0 ? page_validate_order(f->data, why) : err;
+    return err == 0 ? page_validate_order(f->data, detail) : err;
 }
 
-static int read_valid(struct bolt_tx *tx, enum wait wait, struct page_ref ref, struct why *why,
-                      struct bolt_frame **out)
+static int read_valid(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref,
+                      struct bolt_error *detail, struct bolt_frame **out)
 {
     struct bolt_frame *f = NULL;
-    int err = read_raw(tx, wait, ref, why, &f);
+    int err = read_raw(tx, mode, ref, detail, &f);
     if (err != 0) {
         return err;
     }
-    err = check_run(f, ref.sum, why);
+    err = verify_extent(f, ref.checksum, detail);
     if (err != 0) {
         frame_unpin(f);
         return err;
     }
-    damage_forget(&tx->db->damage, ref.id);
+    corrupt_pages_forget(&tx->db->corrupt_pages, ref.id);
     *out = f;
     return 0;
 }
 
-static int report_read(struct bolt_tx *tx, uint64_t id, int err, const struct why *why)
+static int report_read(struct bolt_tx *tx, uint64_t id, int err, const struct bolt_error *detail)
 {
     ensure(err != 0);
     ensure(err != ERR_COLD);
     if (err == ERR_CORRUPT) {
-        return db_report_page(tx, id, why->text);
+        return db_report_page(tx, id, detail->text);
     }
     return db_report(tx->db, tx, err, "page %llu: %s", (unsigned long long)id, err_text(err));
 }
 
 /* The disk has given something else, or nothing: what should be there may be known all the same. Then it
  * is kept with the damage, not by the cache. */
-static int recover(struct bolt_tx *tx, struct page_ref ref, int err, const struct why *why,
-                   struct bolt_frame **out)
+static int recover(struct bolt_tx *tx, struct page_ref ref, int err,
+                   const struct bolt_error *detail, struct bolt_frame **out)
 {
     struct bolt_db *db = tx->db;
     struct bolt_frame *f = NULL;
     if (err != ERR_CORRUPT && err != ERR_IO) {
-        return report_read(tx, ref.id, err, why);
+        return report_read(tx, ref.id, err, detail);
     }
-    if (!damage_find(&db->damage, ref, &f)) {
+    if (!corrupt_pages_find(&db->corrupt_pages, ref, &f)) {
         f = cache_pin(&db->cache, ref.id);
-        if (f != NULL && ref.sum != 0 && page_sum(f->data, f->len) != ref.sum) {
+        if (f != NULL && ref.checksum != 0 && page_checksum(f->data, f->len) != ref.checksum) {
             frame_unpin(f);
             f = NULL;
         }
-        (void)report_read(tx, ref.id, err, why);
-        damage_add(&db->damage, ref, frame_pin(f));
+        (void)report_read(tx, ref.id, err, detail);
+        corrupt_pages_add(&db->corrupt_pages, ref, frame_pin(f));
     }
     *out = f;
-    return f != NULL ? 0 : report_read(tx, ref.id, err, why);
+    return f != NULL ? 0 : report_read(tx, ref.id, err, detail);
 }
 
-int pager_look(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
+int pager_read_direct(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
 {
-    struct why why;
+    struct bolt_error detail;
     if (ref.id < 2 || ref.id >= tx->meta.hwm) {
         return db_report_page(tx, ref.id, "referenced, but out of bounds");
     }
-    int err = read_valid(tx, PAST_MEMORY, ref, &why, out);
-    return err != 0 ? recover(tx, ref, err, &why, out) : 0;
+    int err = read_valid(tx, READ_DIRECT, ref, &detail, out);
+    return err != 0 ? recover(tx, ref, err, &detail, out) : 0;
 }
 
 int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
 {
-    struct why why;
+    struct bolt_error detail;
     struct bolt_frame *known;
-    int err = read_valid(tx, WAIT_GENTLY, ref, &why, out);
-    if (err != 0 && recover(tx, ref, err, &why, &known) == 0) {
+    int err = read_valid(tx, READ_BACKGROUND, ref, &detail, out);
+    if (err != 0 && recover(tx, ref, err, &detail, &known) == 0) {
         frame_unpin(known);
     }
     return err;
 }
 
 /* Upkeep changes a page and does not come back: clients would pay for the memory of all that it has read. */
-static enum cache_use cache_use(const struct bolt_tx *tx, enum wait wait, unsigned read_flags)
+static enum cache_use cache_use(const struct bolt_tx *tx, enum read_mode mode, unsigned read_flags)
 {
     if ((read_flags & BOLT_READ_SCAN) != 0) {
         return CACHE_SCAN;
     }
-    if (tx->is_gentle) {
-        return CACHE_LENT;
+    if (tx->is_low_priority) {
+        return CACHE_TEMPORARY;
     }
-    return wait == DO_NOT_WAIT ? CACHE_KEEP : CACHE_KEEP_MORE;
+    return mode == READ_NONBLOCKING ? CACHE_CHEAP_READ : CACHE_DISK_READ;
 }
 
 /* Who may not wait for the disk does not wait for another thread either: a copy of his own from the
  * kernel's memory costs some microseconds. */
-static int pin_now(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
-                   struct bolt_frame **out)
+static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
+                           struct bolt_frame **out)
 {
     struct bolt_db *db = tx->db;
-    struct why why;
+    struct bolt_error detail;
     struct bolt_frame *f = NULL;
-    bool is_free = cache_try_pin(&db->cache, ref.id, &f);
+    bool is_cache_available = cache_try_pin(&db->cache, ref.id, &f);
     if (f == NULL) {
-        if ((read_flags & BOLT_READ_GENTLE) != 0) {
-            env_expect_only(db->disk, db->file, ref.id * db->page_size,
-                            (ref.pages > 0 ? ref.pages : 1u) * (size_t)db->page_size);
+        if ((read_flags & BOLT_READ_LOW_PRIORITY) != 0) {
+            env_prefetch(db->disk, db->file, ref.id * db->page_size,
+                         (ref.pages > 0 ? ref.pages : 1u) * (size_t)db->page_size);
         }
-        if (read_valid(tx, DO_NOT_WAIT, ref, &why, &f) != 0) {
+        if (read_valid(tx, READ_NONBLOCKING, ref, &detail, &f) != 0) {
             return ERR_COLD; /* who may wait finds out what is wrong */
         }
-        f = is_free ? cache_insert(&db->cache, f, CACHE_KEEP) : f;
+        f = is_cache_available ? cache_insert(&db->cache, f, CACHE_CHEAP_READ) : f;
     }
     *out = f;
     return 0;
 }
 
-static int pin_waiting(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
-                       struct bolt_frame **out)
+static int pin_blocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
+                        struct bolt_frame **out)
 {
-    struct why why;
+    struct bolt_error detail;
     struct cache *cache = &tx->db->cache;
     *out = cache_pin(cache, ref.id);
     if (*out != NULL) {
         return 0;
     }
-    bool is_gentle = tx->is_gentle || (read_flags & BOLT_READ_GENTLE) != 0;
-    enum wait wait = is_gentle ? WAIT_GENTLY : DO_NOT_WAIT;
+    bool is_low_priority = tx->is_low_priority || (read_flags & BOLT_READ_LOW_PRIORITY) != 0;
+    enum read_mode mode = is_low_priority ? READ_BACKGROUND : READ_NONBLOCKING;
     struct bolt_frame *f;
-    int err = read_valid(tx, wait, ref, &why, &f);
-    if (err != 0 && !is_gentle) {
-        wait = WAIT_FOR_DISK;
-        err = read_valid(tx, wait, ref, &why, &f);
+    int err = read_valid(tx, mode, ref, &detail, &f);
+    if (err != 0 && !is_low_priority) {
+        mode = READ_BLOCKING;
+        err = read_valid(tx, mode, ref, &detail, &f);
     }
     if (err != 0) {
-        return recover(tx, ref, err, &why, out);
+        return recover(tx, ref, err, &detail, out);
     }
-    *out = cache_insert(cache, f, cache_use(tx, wait, read_flags));
+    *out = cache_insert(cache, f, cache_use(tx, mode, read_flags));
     return 0;
 }
 
@@ -296,8 +299,8 @@ int pager_pin(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags, stru
     if (ref.id < 2 || ref.id >= tx->meta.hwm) {
         return db_report_page(tx, ref.id, "referenced, but out of bounds");
     }
-    int err = (read_flags & BOLT_READ_CACHED) != 0 ? pin_now(tx, ref, read_flags, &f)
-                                                   : pin_waiting(tx, ref, read_flags, &f);
+    int err = (read_flags & BOLT_READ_CACHED) != 0 ? pin_nonblocking(tx, ref, read_flags, &f)
+                                                   : pin_blocking(tx, ref, read_flags, &f);
     if (err != 0) {
         return err;
     }

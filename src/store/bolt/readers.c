@@ -30,7 +30,7 @@ void readers_add(struct readers *r, uint64_t txid, uint64_t hwm)
         r->items[i].count++;
         return;
     }
-    ARRAY_ROOM(r->items, r->len, r->cap, 8);
+    ARRAY_RESERVE(r->items, r->len, r->cap, 8);
     memmove(r->items + i + 1, r->items + i, (r->len - i) * sizeof(*r->items));
     r->items[i] = (struct reader){.txid = txid, .hwm = hwm, .count = 1};
     r->len++;

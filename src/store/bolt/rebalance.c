@@ -16,26 +16,27 @@
 #include "bolt/node.h"
 #include "bolt/pager.h"
 
-enum { THIN_PERCENT = 25, THIN_PACKED_PERCENT = 45, THIN_LEAF_PERCENT = 80 };
+enum { UNDERFULL_PERCENT = 25, UNDERFULL_PACKED_PERCENT = 45, UNDERFULL_LEAF_PERCENT = 80 };
 
 /* What is more than a run is cut anew in any case: no more neighbours are needed for that. */
-static bool is_thin_packed(const struct bolt_node *n, size_t page_size)
+static bool is_packed_leaf_underfull(const struct bolt_node *n, size_t page_size)
 {
     size_t size = node_size(n, 0, n->count);
-    size_t run = (size + page_size - 1) / page_size * page_size;
-    return size <= pack_run_bytes(page_size) && size * 100 < run * THIN_LEAF_PERCENT;
+    size_t extent = (size + page_size - 1) / page_size * page_size;
+    return size <= packed_leaf_bytes_max(page_size) && size * 100 < extent * UNDERFULL_LEAF_PERCENT;
 }
 
-static bool is_thin(const struct bolt_bucket *b, const struct bolt_node *n)
+static bool is_underfull(const struct bolt_bucket *b, const struct bolt_node *n)
 {
     size_t page_size = b->tx->db->page_size;
     if (b->is_packed && n->is_leaf) {
-        return is_thin_packed(n, page_size);
+        return is_packed_leaf_underfull(n, page_size);
     }
     if (n->count <= (n->is_leaf ? 1u : 2u)) {
         return true;
     }
-    size_t threshold = page_size * (b->is_packed ? THIN_PACKED_PERCENT : THIN_PERCENT) / 100;
+    size_t threshold =
+        page_size * (b->is_packed ? UNDERFULL_PACKED_PERCENT : UNDERFULL_PERCENT) / 100;
     size_t size = PAGE_HEADER_BYTES;
     for (uint32_t i = 0; i < n->count; i++) {
         size += node_element_size(n, i);
@@ -55,11 +56,11 @@ static int drop_page(struct bolt_tx *tx, struct bolt_node *n)
     }
     uint64_t id = n->id;
     n->id = 0;
-    return tx_free_run(tx, id, n->page_count);
+    return tx_free_extent(tx, id, n->page_count);
 }
 
 /* Joins children left and left + 1 of n.  *out_done false: kinds differ, nothing was done. */
-static int join(struct bolt_tx *tx, struct bolt_node *n, uint32_t left, bool *out_done)
+static int merge_siblings(struct bolt_tx *tx, struct bolt_node *n, uint32_t left, bool *out_done)
 {
     struct bolt_node *a;
     struct bolt_node *b;
@@ -77,7 +78,7 @@ static int join(struct bolt_tx *tx, struct bolt_node *n, uint32_t left, bool *ou
         return 0;
     }
     if (a->count == 0) { /* not bbolt's: it has no empty leaves, nor trees of uneven depth */
-        b->is_shrunk = true;
+        b->is_unbalanced = true;
         node_remove(n, left);
         return drop_page(tx, a);
     }
@@ -85,7 +86,7 @@ static int join(struct bolt_tx *tx, struct bolt_node *n, uint32_t left, bool *ou
         node_insert(a, a->count, b->elements[i]);
     }
     b->count = 0;
-    a->is_shrunk = true; /* may still be thin */
+    a->is_unbalanced = true; /* may still be thin */
     err = drop_page(tx, b);
     node_remove(n, left + 1);
     return err;
@@ -116,19 +117,19 @@ static int rebalance_node(struct bolt_bucket *b, struct bolt_node *n, unsigned d
     while (err == 0 && i < n->count) {
         struct bolt_node *child = n->elements[i].child.node;
         /* An empty leaf may also come from a file that bbolt did not write. */
-        if (child == NULL || (!child->is_shrunk && child->count > 0)) {
+        if (child == NULL || (!child->is_unbalanced && child->count > 0)) {
             i++;
             continue;
         }
-        child->is_shrunk = false;
-        tx_worked(b->tx, TX_WORK_LITTLE);
+        child->is_unbalanced = false;
+        tx_maybe_yield(b->tx, TX_WORK_ELEMENT);
         if (child->count == 0) {
             err = drop_page(b->tx, child);
             node_remove(n, i);
-        } else if (n->count > 1 && is_thin(b, child)) {
+        } else if (n->count > 1 && is_underfull(b, child)) {
             bool is_done;
             uint32_t left = i > 0 ? i - 1 : 0;
-            err = join(b->tx, n, left, &is_done);
+            err = merge_siblings(b->tx, n, left, &is_done);
             i = err == 0 && is_done ? left : i + 1;
         } else {
             i++;

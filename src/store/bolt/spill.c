@@ -32,35 +32,35 @@ enum {
 /* Positions are 32 bits: no run may come near that, whatever the number of elements. */
 #define SPLIT_BYTES_MAX ((size_t)2 << 30)
 
-struct run_ref {
+struct spilled_extent {
     struct slice key;
     struct page_ref page;
 };
 
-struct run_refs {
-    struct run_ref *items;
+struct spilled_extents {
+    struct spilled_extent *items;
     uint32_t len;
     uint32_t cap;
 };
 
-static void refs_push(struct run_refs *r, struct run_ref ref)
+static void refs_push(struct spilled_extents *r, struct spilled_extent ref)
 {
     ensure(ref.page.id >= 2);
-    ARRAY_ROOM(r->items, r->len, r->cap, 8);
+    ARRAY_RESERVE(r->items, r->len, r->cap, 8);
     r->items[r->len++] = ref;
 }
 
 /* Of a branch, for a run. */
-static struct element element_of(const struct run_ref *ref)
+static struct element element_of(const struct spilled_extent *ref)
 {
-    struct element e = {.key = ref->key, .sum = ref->page.sum, .pages = ref->page.pages};
+    struct element e = {.key = ref->key, .checksum = ref->page.checksum, .pages = ref->page.pages};
     e.child.id = ref->page.id;
     return e;
 }
 
 /* ---- cutting ---- */
 
-static bool is_whole(const struct bolt_node *n, uint32_t lo, size_t page_size)
+static bool fits_unsplit(const struct bolt_node *n, uint32_t lo, size_t page_size)
 {
     ensure(lo <= n->count);
     uint32_t count = n->count - lo;
@@ -79,28 +79,28 @@ static bool is_whole(const struct bolt_node *n, uint32_t lo, size_t page_size)
 
 /* Per mille of the run that is used; each 4 KiB more must win 10, and an end that leaves no rest
  * behind may lose 30. */
-static int64_t pack_score(size_t size, size_t run, bool is_end)
+static int64_t pack_score(size_t size, size_t extent, bool is_end)
 {
-    ensure(size <= run);
-    return (int64_t)(size * 1000 / run) - (int64_t)(run * 10 / 4096) + (is_end ? 30 : 0);
+    ensure(size <= extent);
+    return (int64_t)(size * 1000 / extent) - (int64_t)(extent * 10 / 4096) + (is_end ? 30 : 0);
 }
 
-static uint32_t cut_packed(const struct bolt_node *n, uint32_t lo, size_t page_size)
+static uint32_t find_split_packed(const struct bolt_node *n, uint32_t lo, size_t page_size)
 {
     size_t size = PAGE_HEADER_BYTES;
-    size_t run_max = pack_run_bytes(page_size);
+    size_t extent_max = packed_leaf_bytes_max(page_size);
     int64_t best = INT64_MIN;
     uint32_t end = lo;
     for (uint32_t i = lo; i < n->count && i - lo < PAGE_COUNT_MAX; i++) {
         size += node_element_size(n, i);
-        size_t run = (size + page_size - 1) / page_size * page_size;
-        if (i == lo && run > run_max) {
-            run_max = run; /* small ones may fill its last page */
+        size_t extent = (size + page_size - 1) / page_size * page_size;
+        if (i == lo && extent > extent_max) {
+            extent_max = extent; /* small ones may fill its last page */
         }
-        if (run > run_max) {
+        if (extent > extent_max) {
             break;
         }
-        int64_t score = pack_score(size, run, i + 1 == n->count);
+        int64_t score = pack_score(size, extent, i + 1 == n->count);
         if (score >= best) {
             best = score;
             end = i + 1;
@@ -111,13 +111,13 @@ static uint32_t cut_packed(const struct bolt_node *n, uint32_t lo, size_t page_s
 }
 
 /* Where the part that starts at lo ends. */
-static uint32_t cut(const struct bolt_bucket *b, const struct bolt_node *n, uint32_t lo)
+static uint32_t find_split(const struct bolt_bucket *b, const struct bolt_node *n, uint32_t lo)
 {
     size_t page_size = b->tx->db->page_size;
     if (b->is_packed && n->is_leaf && lo < n->count) {
-        return cut_packed(n, lo, page_size);
+        return find_split_packed(n, lo, page_size);
     }
-    if (is_whole(n, lo, page_size)) {
+    if (fits_unsplit(n, lo, page_size)) {
         return n->count;
     }
     size_t threshold = page_size * (b->is_packed ? FILL_PACKED_PERCENT : FILL_PERCENT) / 100;
@@ -142,7 +142,7 @@ static uint32_t cut(const struct bolt_bucket *b, const struct bolt_node *n, uint
 /* ---- writing ---- */
 
 static int write_part(struct bolt_bucket *b, const struct bolt_node *n, uint32_t lo, uint32_t hi,
-                      struct run_refs *out)
+                      struct spilled_extents *out)
 {
     struct bolt_tx *tx = b->tx;
     size_t page_size = tx->db->page_size;
@@ -162,34 +162,34 @@ static int write_part(struct bolt_bucket *b, const struct bolt_node *n, uint32_t
     memset(f->data, 0, PAGE_HEADER_BYTES);
     memset(f->data + size, 0, f->len - size);
     node_build(n, lo, hi, f->data, size, id, (uint32_t)(pages - 1));
-    f->is_held = db_holds(tx->db, f->data, b->is_counted);
+    f->is_resident = db_keeps_resident(tx->db, f->data, b->is_record_bucket);
     tx_dirty_add(tx, f);
-    tx_worked(tx, TX_WORK_PAGE);
-    struct why why;
-    err = page_validate(f->data, f->len, id, tx->meta.hwm, &why);
+    tx_maybe_yield(tx, TX_WORK_PAGE);
+    struct bolt_error detail;
+    err = page_validate(f->data, f->len, id, tx->meta.hwm, &detail);
     if (err != 0) {
         /* Only a page that changed under us on the disk leads here. */
         return db_report(tx->db, tx, err, "page %llu, about to be written: %s",
-                         (unsigned long long)id, why.text);
+                         (unsigned long long)id, detail.text);
     }
     struct slice first = hi > lo ? n->elements[lo].key : SLICE_NULL;
-    refs_push(out,
-              (struct run_ref){
-                  first, {id, page_sum(f->data, f->len), pages <= UINT8_MAX ? (uint8_t)pages : 0}});
+    refs_push(out, (struct spilled_extent){first,
+                                           {id, page_checksum(f->data, f->len),
+                                            pages <= UINT8_MAX ? (uint8_t)pages : 0}});
     return 0;
 }
 
-static int write_node(struct bolt_bucket *b, struct bolt_node *n, struct run_refs *out)
+static int write_node(struct bolt_bucket *b, struct bolt_node *n, struct spilled_extents *out)
 {
     int err = 0;
     ensure(n->is_leaf || n->count > 0);
     if (n->id != 0) {
-        err = tx_free_run(b->tx, n->id, n->page_count);
+        err = tx_free_extent(b->tx, n->id, n->page_count);
         n->id = 0;
     }
     uint32_t lo = 0;
     while (err == 0) {
-        uint32_t hi = cut(b, n, lo);
+        uint32_t hi = find_split(b, n, lo);
         err = write_part(b, n, lo, hi, out);
         lo = hi;
         if (hi == n->count) {
@@ -200,7 +200,7 @@ static int write_node(struct bolt_bucket *b, struct bolt_node *n, struct run_ref
 }
 
 static int spill_node(struct bolt_bucket *b, struct bolt_node *n, unsigned depth,
-                      struct run_refs *out);
+                      struct spilled_extents *out);
 
 /* Replaces every child node of n by the runs that it became. */
 static int spill_children(struct bolt_bucket *b, struct bolt_node *n, unsigned depth)
@@ -214,7 +214,7 @@ static int spill_children(struct bolt_bucket *b, struct bolt_node *n, unsigned d
             node_insert(flat, flat->count, n->elements[i]);
             continue;
         }
-        struct run_refs refs = {0};
+        struct spilled_extents refs = {0};
         err = spill_node(b, child, depth + 1, &refs);
         for (uint32_t k = 0; err == 0 && k < refs.len; k++) {
             node_insert(flat, flat->count, element_of(&refs.items[k]));
@@ -233,7 +233,7 @@ static int spill_children(struct bolt_bucket *b, struct bolt_node *n, unsigned d
 }
 
 static int spill_node(struct bolt_bucket *b, struct bolt_node *n, unsigned depth,
-                      struct run_refs *out)
+                      struct spilled_extents *out)
 {
     ensure(depth < BOLT_DEPTH_MAX);
     int err = n->is_leaf ? 0 : spill_children(b, n, depth);
@@ -242,7 +242,7 @@ static int spill_node(struct bolt_bucket *b, struct bolt_node *n, unsigned depth
 }
 
 /* Branches on top of several runs until one is left. */
-static int grow_root(struct bolt_bucket *b, struct run_refs *refs)
+static int grow_root(struct bolt_bucket *b, struct spilled_extents *refs)
 {
     int err = 0;
     ensure(refs->len > 0);
@@ -261,7 +261,7 @@ int bucket_spill(struct bolt_bucket *b)
 {
     ensure(b->root_node != NULL);
     ensure(!b->is_deleted);
-    struct run_refs refs = {0};
+    struct spilled_extents refs = {0};
     int err = spill_node(b, b->root_node, 0, &refs);
     if (err == 0) {
         err = grow_root(b, &refs);
@@ -284,7 +284,7 @@ static bool can_inline(const struct bolt_bucket *b)
     size_t size = PAGE_HEADER_BYTES;
     size_t max = b->tx->db->page_size / INLINE_DIVISOR;
     ensure(n != NULL);
-    if (b->nest == 0 || !n->is_leaf) {
+    if (b->nesting == 0 || !n->is_leaf) {
         return false;
     }
     for (uint32_t i = 0; i < n->count; i++) {
@@ -300,14 +300,14 @@ static bool can_inline(const struct bolt_bucket *b)
 static int bucket_value(struct bolt_bucket *b, bool is_inline, struct slice *out)
 {
     const struct bolt_node *n = b->root_node;
-    size_t behind = is_inline ? node_size(n, 0, n->count) : PAGE_VOUCH_BYTES;
-    uint8_t *value = arena_zalloc(&b->tx->arena, PAGE_BUCKET_HEADER_BYTES + behind);
-    ensure(b->nest > 0);
+    size_t suffix_bytes = is_inline ? node_size(n, 0, n->count) : PAGE_CHECKSUM_BYTES;
+    uint8_t *value = arena_zalloc(&b->tx->arena, PAGE_BUCKET_HEADER_BYTES + suffix_bytes);
+    ensure(b->nesting > 0);
     ensure(!is_inline || n != NULL);
     if (is_inline) {
-        node_build(n, 0, n->count, value + PAGE_BUCKET_HEADER_BYTES, behind, 0, 0);
+        node_build(n, 0, n->count, value + PAGE_BUCKET_HEADER_BYTES, suffix_bytes, 0, 0);
         if (n->id != 0) {
-            int err = tx_free_run(b->tx, n->id, n->page_count);
+            int err = tx_free_extent(b->tx, n->id, n->page_count);
             if (err != 0) {
                 return err;
             }
@@ -316,11 +316,11 @@ static int bucket_value(struct bolt_bucket *b, bool is_inline, struct slice *out
         b->root_node = NULL;
         b->inline_page = value + PAGE_BUCKET_HEADER_BYTES;
     } else {
-        page_vouch_put(value + PAGE_BUCKET_HEADER_BYTES, bucket_root(b));
+        page_ref_encode(value + PAGE_BUCKET_HEADER_BYTES, bucket_root(b));
     }
     store_le64(value, b->root);
     store_le64(value + 8, b->sequence);
-    *out = slice_make(value, PAGE_BUCKET_HEADER_BYTES + behind);
+    *out = slice_make(value, PAGE_BUCKET_HEADER_BYTES + suffix_bytes);
     return 0;
 }
 
@@ -349,7 +349,7 @@ int bucket_commit(struct bolt_bucket *b)
     if (!is_inline) {
         err = bucket_spill(b);
     }
-    if (err == 0 && b->nest > 0) {
+    if (err == 0 && b->nesting > 0) {
         struct slice value;
         err = bucket_value(b, is_inline, &value);
         if (err == 0) {

@@ -3,9 +3,9 @@
 
 #include "bolt/pager.h"
 
-int place_root(const struct bolt_bucket *b, unsigned read_flags, struct place *out)
+int page_node_root(const struct bolt_bucket *b, unsigned read_flags, struct page_node *out)
 {
-    *out = (struct place){0};
+    *out = (struct page_node){0};
     if (b->root_node != NULL) {
         out->node = b->root_node;
         return 0;
@@ -23,11 +23,11 @@ int place_root(const struct bolt_bucket *b, unsigned read_flags, struct place *o
     return err;
 }
 
-int place_child(const struct bolt_bucket *b, const struct place *p, uint32_t i, unsigned read_flags,
-                struct place *out)
+int page_node_child(const struct bolt_bucket *b, const struct page_node *p, uint32_t i,
+                    unsigned read_flags, struct page_node *out)
 {
-    ensure(i < place_count(p));
-    *out = (struct place){0};
+    ensure(i < page_node_count(p));
+    *out = (struct page_node){0};
     struct page_ref ref;
     if (p->node != NULL) {
         const struct element *e = &p->node->elements[i];
@@ -46,25 +46,25 @@ int place_child(const struct bolt_bucket *b, const struct place *p, uint32_t i, 
     return err;
 }
 
-struct slice place_value(const struct place *p, uint32_t i)
+struct slice page_node_value(const struct page_node *p, uint32_t i)
 {
-    ensure(i < place_count(p));
+    ensure(i < page_node_count(p));
     return p->node != NULL ? p->node->elements[i].value : page_leaf_value(p->page, i);
 }
 
-uint32_t place_flags(const struct place *p, uint32_t i)
+uint32_t page_node_flags(const struct page_node *p, uint32_t i)
 {
-    ensure(i < place_count(p));
+    ensure(i < page_node_count(p));
     return p->node != NULL ? p->node->elements[i].flags : page_leaf_flags(p->page, i);
 }
 
-uint32_t place_leaf_search(const struct place *p, struct slice key, bool *out_exact)
+uint32_t page_node_leaf_search(const struct page_node *p, struct slice key, bool *out_exact)
 {
     return p->node != NULL ? node_leaf_search(p->node, key, out_exact)
                            : page_leaf_search(p->page, key, out_exact);
 }
 
-uint32_t place_branch_search(const struct place *p, struct slice key)
+uint32_t page_node_branch_search(const struct page_node *p, struct slice key)
 {
     return p->node != NULL ? node_branch_search(p->node, key) : page_branch_search(p->page, key);
 }
@@ -74,17 +74,18 @@ int tree_report_depth(const struct bolt_bucket *b)
     return db_report_page(b->tx, b->root, "its tree is too deep, or leads back to itself");
 }
 
-int tree_find(const struct bolt_bucket *b, unsigned read_flags, struct slice key, struct found *out)
+int tree_find(const struct bolt_bucket *b, unsigned read_flags, struct slice key,
+              struct tree_entry *out)
 {
     ensure(!b->is_deleted);
-    struct place at;
-    int err = place_root(b, read_flags, &at);
-    for (unsigned depth = 1; err == 0 && !place_is_leaf(&at); depth++) {
-        struct place child;
+    struct page_node at;
+    int err = page_node_root(b, read_flags, &at);
+    for (unsigned depth = 1; err == 0 && !page_node_is_leaf(&at); depth++) {
+        struct page_node child;
         err = depth < BOLT_DEPTH_MAX
-                  ? place_child(b, &at, place_branch_search(&at, key), read_flags, &child)
+                  ? page_node_child(b, &at, page_node_branch_search(&at, key), read_flags, &child)
                   : tree_report_depth(b);
-        place_release(&at);
+        page_node_release(&at);
         if (err == 0) {
             at = child;
         }
@@ -93,12 +94,13 @@ int tree_find(const struct bolt_bucket *b, unsigned read_flags, struct slice key
         return err;
     }
     bool is_exact;
-    uint32_t i = place_leaf_search(&at, key, &is_exact);
+    uint32_t i = page_node_leaf_search(&at, key, &is_exact);
     if (!is_exact) {
-        place_release(&at);
+        page_node_release(&at);
         return ERR_NOT_FOUND;
     }
-    *out = (struct found){place_value(&at, i), place_flags(&at, i), at.frame, at.node, i};
+    *out =
+        (struct tree_entry){page_node_value(&at, i), page_node_flags(&at, i), at.frame, at.node, i};
     return 0;
 }
 

@@ -9,7 +9,7 @@
  *             holds one place at a time and gives the parent back when it has the child.
  * Invariants  T1 either page or node is set; frame is set when page lies in one. T2 an element is
  *             asked for below the count (asserted).
- * Ownership   a place holds its pin until place_release.
+ * Ownership   a place holds its pin until page_node_release.
  * Thread      as the tx.
  */
 #ifndef BOLT_TREE_H
@@ -17,46 +17,47 @@
 
 #include "bolt/node.h"
 
-struct place {
+struct page_node {
     const uint8_t *page;
     struct bolt_frame *frame;
     struct bolt_node *node; /* in place of page */
 };
 
-MUST_USE int place_root(const struct bolt_bucket *b, unsigned read_flags, struct place *out);
-MUST_USE int place_child(const struct bolt_bucket *b, const struct place *p, uint32_t i,
-                         unsigned read_flags, struct place *out);
-static inline void place_release(struct place *p)
+MUST_USE int page_node_root(const struct bolt_bucket *b, unsigned read_flags,
+                            struct page_node *out);
+MUST_USE int page_node_child(const struct bolt_bucket *b, const struct page_node *p, uint32_t i,
+                             unsigned read_flags, struct page_node *out);
+static inline void page_node_release(struct page_node *p)
 {
     frame_unpin(p->frame);
     p->frame = NULL;
 }
 
-static inline bool place_is_leaf(const struct place *p)
+static inline bool page_node_is_leaf(const struct page_node *p)
 {
     return p->node != NULL ? p->node->is_leaf : page_is_leaf(p->page);
 }
 
-static inline uint32_t place_count(const struct place *p)
+static inline uint32_t page_node_count(const struct page_node *p)
 {
     return p->node != NULL ? p->node->count : page_count(p->page);
 }
 
-static inline struct slice place_key(const struct place *p, uint32_t i)
+static inline struct slice page_node_key(const struct page_node *p, uint32_t i)
 {
     return p->node != NULL ? p->node->elements[i].key : page_key(p->page, i);
 }
 
 /* Leaf only. */
-struct slice place_value(const struct place *p, uint32_t i);
-uint32_t place_flags(const struct place *p, uint32_t i);
-uint32_t place_leaf_search(const struct place *p, struct slice key, bool *out_exact);
-uint32_t place_branch_search(const struct place *p, struct slice key);
+struct slice page_node_value(const struct page_node *p, uint32_t i);
+uint32_t page_node_flags(const struct page_node *p, uint32_t i);
+uint32_t page_node_leaf_search(const struct page_node *p, struct slice key, bool *out_exact);
+uint32_t page_node_branch_search(const struct page_node *p, struct slice key);
 /* "tree deeper than ..." */
 int tree_report_depth(const struct bolt_bucket *b);
 
 /* What lies under a key: value borrowed from frame (pinned), or from the write tx. */
-struct found {
+struct tree_entry {
     struct slice value;
     uint32_t flags;
     struct bolt_frame *frame;
@@ -66,7 +67,7 @@ struct found {
 
 /* ERR_NOT_FOUND, ERR_COLD ... */
 MUST_USE int tree_find(const struct bolt_bucket *b, unsigned read_flags, struct slice key,
-                       struct found *out);
+                       struct tree_entry *out);
 
 /* Fills a bucket from the value of its element; nothing is owned by it but frame (taken). */
 void bucket_from_value(struct bolt_bucket *b, struct slice value, struct bolt_frame *frame);

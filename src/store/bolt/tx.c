@@ -14,8 +14,8 @@
 #include <stdio.h>
 
 #include "base/array.h"
-#include "base/lane.h"
-#include "bolt/free_find.h"
+#include "base/thread_role.h"
+#include "bolt/freelist_rebuild.h"
 #include "bolt/node.h"
 #include "bolt/page.h"
 
@@ -34,7 +34,7 @@ static struct bolt_tx *tx_create(struct bolt_db *db, bool is_writable)
 /* The db's mutex is held. */
 static int begin_write(struct bolt_db *db, struct bolt_tx *tx)
 {
-    ensure_lane(LANE_BACKEND | LANE_WORK | LANE_LOG);
+    assert_thread(THREAD_BACKEND | THREAD_WORKER | THREAD_WAL);
     if (db->is_read_only) {
         return ERR_ACCESS;
     }
@@ -48,9 +48,9 @@ static int begin_write(struct bolt_db *db, struct bolt_tx *tx)
     freelist_readers_set(&db->freelist, &db->readers);
     tx->meta = db->meta;
     tx->meta.txid++;
-    tx->meta.words.index = (struct bolt_index){.rev = 0};
-    if (db->counted == NULL) {
-        tx->meta.words.records = (struct bolt_records){.is_known = false};
+    tx->meta.ext.index = (struct bolt_index_ref){.rev = 0};
+    if (db->record_bucket == NULL) {
+        tx->meta.ext.records = (struct bolt_rolling_checksum){.is_known = false};
     }
     tx->hwm_before = db->meta.hwm;
     tx->keep_bytes = UINT64_MAX;
@@ -75,13 +75,13 @@ int bolt_tx_begin(struct bolt_db *db, bool is_writable, struct bolt_tx **out)
         return err;
     }
     if (is_writable) {
-        free_adopt(db);
-        freelist_release(&db->freelist, tx->meta.txid - 1);
+        freelist_scan_adopt(db);
+        freelist_release_pending(&db->freelist, tx->meta.txid - 1);
     }
     tx_bucket_init(tx, &tx->root);
-    const struct words *words = &tx->meta.words;
+    const struct meta_ext *ext = &tx->meta.ext;
     bucket_root_set(&tx->root,
-                    (struct page_ref){tx->meta.root, words->root_sum, words->root_pages});
+                    (struct page_ref){tx->meta.root, ext->root_checksum, ext->root_pages});
     tx->root.sequence = tx->meta.sequence;
     *out = tx;
     return 0;
@@ -98,14 +98,14 @@ static void tx_free(struct bolt_tx *tx)
     }
     LIST_FOREACH (&tx->nodes, n) {
         node_destroy(LIST_ENTRY(n, struct bolt_node, link));
-        tx_worked(tx, TX_WORK_LITTLE);
+        tx_maybe_yield(tx, TX_WORK_ELEMENT);
     }
     for (size_t i = 0; i < tx->dirty.len; i++) {
         frame_unpin(tx->dirty.frames[i]);
     }
     mem_free(tx->dirty.frames);
-    if (tx->is_gentle) {
-        cache_settle(&tx->db->cache);
+    if (tx->is_low_priority) {
+        cache_release_temporary(&tx->db->cache);
     }
     arena_deinit(&tx->arena);
     (void)pthread_mutex_destroy(&tx->mutex);
@@ -129,8 +129,8 @@ void bolt_tx_rollback(struct bolt_tx *tx)
     tx_free(tx);
 }
 
-int bolt_look_begin(struct env_disk *disk, const char *path, char error_text[BOLT_ERROR_TEXT_BYTES],
-                    struct bolt_tx **out)
+int bolt_open_readonly(struct env_disk *disk, const char *path,
+                       char error_text[BOLT_ERROR_TEXT_BYTES], struct bolt_tx **out)
 {
     const struct bolt_options o = {.disk = disk,
                                    .path = path,
@@ -150,7 +150,7 @@ int bolt_look_begin(struct env_disk *disk, const char *path, char error_text[BOL
     return err;
 }
 
-void bolt_look_end(struct bolt_tx *tx)
+void bolt_close_readonly(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
     bolt_tx_rollback(tx);
@@ -164,37 +164,37 @@ static void publish(struct bolt_tx *tx)
     ensure(tx->meta.txid == db->meta.txid + 1);
     (void)pthread_mutex_lock(&db->mutex);
     db->meta = tx->meta;
-    db->free_pages_seen = freelist_count(&db->freelist);
-    db->pending_pages_seen = db->freelist.pending_count;
-    db->held_pages_seen = freelist_held(&db->freelist);
-    db->freelist_run_pages = 0;
+    db->published_free_pages = freelist_count(&db->freelist);
+    db->published_pending_pages = db->freelist.pending_count;
+    db->published_held_pages = freelist_held(&db->freelist);
+    db->stored_freelist_pages = 0;
     db->has_writer = false;
     (void)pthread_mutex_unlock(&db->mutex);
 }
 
-void bolt_tx_hurry(struct bolt_tx *tx)
+void bolt_tx_set_urgent(struct bolt_tx *tx)
 {
     ensure(tx->is_writable);
     tx->is_urgent = true;
 }
 
-void bolt_tx_gentle(struct bolt_tx *tx, bool many_steps)
+void bolt_tx_set_low_priority(struct bolt_tx *tx, bool sync_often)
 {
     ensure(tx->is_writable);
-    tx->is_gentle = true;
-    tx->has_many_steps = many_steps;
+    tx->is_low_priority = true;
+    tx->sync_often = sync_often;
 }
 
-void tx_worked(struct bolt_tx *tx, enum tx_work work)
+void tx_maybe_yield(struct bolt_tx *tx, enum tx_work work)
 {
     tx->work += work;
-    if (tx->is_gentle && tx->work >= TX_WORK_TURN) {
+    if (tx->is_low_priority && tx->work >= TX_WORK_PER_YIELD) {
         tx->work = 0;
-        lane_give_way();
+        thread_yield();
     }
 }
 
-void bolt_tx_may_cut(struct bolt_tx *tx, uint64_t keep_bytes)
+void bolt_tx_allow_truncate(struct bolt_tx *tx, uint64_t keep_bytes)
 {
     ensure(tx->is_writable);
     tx->keep_bytes = keep_bytes;
@@ -206,18 +206,18 @@ static int spill(struct bolt_tx *tx)
     struct bolt_db *db = tx->db;
     int err = bucket_commit(&tx->root);
     if (err == 0 && tx->meta.freelist != META_NO_FREELIST) {
-        err = tx_free_run(tx, tx->meta.freelist, db->freelist_run_pages);
+        err = tx_free_extent(tx, tx->meta.freelist, db->stored_freelist_pages);
         tx->meta.freelist = META_NO_FREELIST;
     }
     if (err != 0) {
         return err;
     }
     tx->meta.root = tx->root.root;
-    tx->meta.words.root_sum = tx->root.root_sum;
-    tx->meta.words.root_pages = tx->root.root_pages;
+    tx->meta.ext.root_checksum = tx->root.root_checksum;
+    tx->meta.ext.root_pages = tx->root.root_pages;
     tx->meta.hwm = freelist_trim(&db->freelist);
-    tx->meta.words.free =
-        (struct free_count){bolt_db_free(db) != BOLT_FREE_WRONG,
+    tx->meta.ext.free =
+        (struct free_count){bolt_db_freelist_state(db) != BOLT_FREELIST_MISMATCH,
                             freelist_count(&db->freelist) + db->freelist.pending_count};
     ensure(tx->meta.root >= 2);
     ensure(tx->meta.root < tx->meta.hwm);
@@ -226,19 +226,19 @@ static int spill(struct bolt_tx *tx)
 }
 
 /* What is on the disk now is not known: no write is ever tried again. */
-static void fail(struct bolt_tx *tx, int err)
+static void fail_commit(struct bolt_tx *tx, int err)
 {
     db_fail(tx->db, err);
     bolt_tx_rollback(tx);
 }
 
-void bolt_tx_give_up(struct bolt_tx *tx)
+void bolt_tx_abort_commit(struct bolt_tx *tx)
 {
     ensure(tx->is_spilled);
-    fail(tx, ERR_NO_SPACE);
+    fail_commit(tx, ERR_NO_SPACE);
 }
 
-int bolt_tx_commit_patiently(struct bolt_tx *tx)
+int bolt_tx_try_commit(struct bolt_tx *tx)
 {
     ensure(tx->is_writable);
     int err = tx->is_spilled ? 0 : spill(tx);
@@ -251,11 +251,11 @@ int bolt_tx_commit_patiently(struct bolt_tx *tx)
         return err;
     }
     if (err != 0) {
-        fail(tx, err);
+        fail_commit(tx, err);
         return err;
     }
-    tx_cut(tx);
-    damage_settle(&tx->db->damage, &tx->db->freelist);
+    tx_truncate(tx);
+    corrupt_pages_on_commit(&tx->db->corrupt_pages, &tx->db->freelist);
     publish(tx);
     tx_free(tx);
     return 0;
@@ -263,9 +263,9 @@ int bolt_tx_commit_patiently(struct bolt_tx *tx)
 
 int bolt_tx_commit(struct bolt_tx *tx)
 {
-    int err = bolt_tx_commit_patiently(tx);
+    int err = bolt_tx_try_commit(tx);
     if (err == ERR_AGAIN) {
-        bolt_tx_give_up(tx);
+        bolt_tx_abort_commit(tx);
         err = ERR_NO_SPACE;
     }
     return err;
@@ -286,20 +286,20 @@ uint64_t bolt_tx_id(const struct bolt_tx *tx)
     return tx->meta.txid;
 }
 
-struct bolt_index bolt_tx_index(const struct bolt_tx *tx)
+struct bolt_index_ref bolt_tx_index(const struct bolt_tx *tx)
 {
-    return tx->meta.words.index;
+    return tx->meta.ext.index;
 }
 
-void bolt_tx_index_set(struct bolt_tx *tx, const struct bolt_index *index)
+void bolt_tx_index_set(struct bolt_tx *tx, const struct bolt_index_ref *index)
 {
     ensure(tx->is_writable);
-    tx->meta.words.index = *index;
+    tx->meta.ext.index = *index;
 }
 
-struct bolt_records bolt_tx_records(const struct bolt_tx *tx)
+struct bolt_rolling_checksum bolt_tx_rolling_checksum(const struct bolt_tx *tx)
 {
-    return tx->meta.words.records;
+    return tx->meta.ext.records;
 }
 
 uint64_t bolt_tx_size_bytes(const struct bolt_tx *tx)
@@ -308,9 +308,9 @@ uint64_t bolt_tx_size_bytes(const struct bolt_tx *tx)
     return tx->meta.hwm * tx->db->page_size;
 }
 
-struct bolt_damage bolt_tx_damage(const struct bolt_tx *tx)
+struct bolt_corruption bolt_tx_corruption(const struct bolt_tx *tx)
 {
-    return bolt_db_damage(tx->db);
+    return bolt_db_corruption(tx->db);
 }
 
 void bolt_tx_error(struct bolt_tx *tx, char *out, size_t size)
@@ -343,10 +343,10 @@ int tx_allocate(struct bolt_tx *tx, uint64_t count, uint64_t *out_id)
     return 0;
 }
 
-int tx_free_run(struct bolt_tx *tx, uint64_t id, uint64_t count)
+int tx_free_extent(struct bolt_tx *tx, uint64_t id, uint64_t count)
 {
     ensure(tx->is_writable);
-    cache_let_go(&tx->db->cache, id);
+    cache_clear_resident(&tx->db->cache, id);
     int err = freelist_free(&tx->db->freelist, tx->meta.txid, id, count);
     return err == 0 ? 0 : db_report_page(tx, id, "already freed");
 }
@@ -356,6 +356,6 @@ void tx_dirty_add(struct bolt_tx *tx, struct bolt_frame *f)
     struct dirty_list *d = &tx->dirty;
     ensure(!f->is_cached);
     ensure(f->id >= 2);
-    ARRAY_ROOM(d->frames, d->len, d->cap, 64);
+    ARRAY_RESERVE(d->frames, d->len, d->cap, 64);
     d->frames[d->len++] = f;
 }

@@ -19,11 +19,11 @@ struct lease_copy {
     struct lease_block **blocks;
     size_t block_count;
     /* Private: the next one. */
-    size_t at, slot;
+    size_t block_index, slot;
 };
 
 /* In byte order; valid as long as the copy.  False: that was the last. */
 bool lease_copy_next(struct lease_copy *c, struct slice *out_key);
-void lease_copy_end(struct lease_copy *c);
+void lease_copy_release(struct lease_copy *c);
 
 #endif

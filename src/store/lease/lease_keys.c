@@ -10,7 +10,7 @@
 enum { BLOCK_MIN_BYTES = 48 };
 
 struct slot {
-    uint32_t at; /* of data */
+    uint32_t offset; /* of data */
     uint32_t len;
 };
 
@@ -34,7 +34,7 @@ static struct slice key_of(const struct lease_block *b, size_t i)
 {
     const struct slot *s = &slots_of(b)[i];
     ensure(i < b->count);
-    return slice_make(b->data + s->at, s->len);
+    return slice_make(b->data + s->offset, s->len);
 }
 
 static struct lease_block *block_create(size_t cap)
@@ -54,7 +54,7 @@ static void block_unref(struct lease_block *b)
     }
 }
 
-static bool block_has_room(const struct lease_block *b, size_t len)
+static bool block_has_space(const struct lease_block *b, size_t len)
 {
     return (b->count + 1) * sizeof(struct slot) + len <= b->first;
 }
@@ -62,10 +62,10 @@ static bool block_has_room(const struct lease_block *b, size_t len)
 static void block_put(struct lease_block *b, size_t i, struct slice key)
 {
     struct slot *s = slots_of(b);
-    ensure(i <= b->count && block_has_room(b, key.len));
+    ensure(i <= b->count && block_has_space(b, key.len));
     memmove(s + i + 1, s + i, (b->count - i) * sizeof(*s));
     b->first -= (uint32_t)key.len;
-    s[i] = (struct slot){.at = b->first, .len = (uint32_t)key.len};
+    s[i] = (struct slot){.offset = b->first, .len = (uint32_t)key.len};
     if (key.len > 0) {
         memcpy(b->data + b->first, key.data, key.len);
     }
@@ -74,10 +74,10 @@ static void block_put(struct lease_block *b, size_t i, struct slice key)
 }
 
 /* Keys [lo, hi) in a block of their own, with so much room for more. */
-static struct lease_block *block_part(const struct lease_block *b, size_t lo, size_t hi,
-                                      size_t room)
+static struct lease_block *block_copy_range(const struct lease_block *b, size_t lo, size_t hi,
+                                            size_t extra_bytes)
 {
-    size_t bytes = room;
+    size_t bytes = extra_bytes;
     for (size_t i = lo; i < hi; i++) {
         bytes += sizeof(struct slot) + key_of(b, i).len;
     }
@@ -89,15 +89,15 @@ static struct lease_block *block_part(const struct lease_block *b, size_t lo, si
 }
 
 /* How many keys are below this one; *out_has: it is the next. */
-static size_t block_find(const struct lease_block *b, struct slice key, bool *out_has)
+static size_t block_find(const struct lease_block *b, struct slice key, bool *out_found)
 {
     size_t lo = 0, hi = b->count;
-    *out_has = false;
+    *out_found = false;
     while (lo < hi) {
         size_t mid = lo + (hi - lo) / 2;
         int order = slice_compare(key_of(b, mid), key);
         if (order == 0) {
-            *out_has = true;
+            *out_found = true;
             return mid;
         }
         if (order < 0) {
@@ -143,7 +143,7 @@ static size_t find_block(const struct lease_keys *k, struct slice key)
 static void insert_block(struct lease_keys *k, size_t at, struct lease_block *b)
 {
     ensure(at <= k->block_count);
-    ARRAY_ROOM(k->blocks, k->block_count, k->block_cap, 1);
+    ARRAY_RESERVE(k->blocks, k->block_count, k->block_cap, 1);
     memmove(k->blocks + at + 1, k->blocks + at, (k->block_count - at) * sizeof(*k->blocks));
     k->blocks[at] = b;
     k->block_count++;
@@ -156,24 +156,25 @@ static void replace_block(struct lease_keys *k, size_t at, struct lease_block *b
 }
 
 /* Where the key goes; the block is this lease's own and has room for it. */
-static void make_room(struct lease_keys *k, size_t *at, size_t *slot, size_t len)
+static void prepare_insert(struct lease_keys *k, size_t *at, size_t *slot, size_t len)
 {
     struct lease_block *b = k->blocks[*at];
-    size_t more = sizeof(struct slot) + len;
-    if (b->live + more <= LEASE_BLOCK_BYTES) {
-        size_t room = b->live + more; /* twice as large, so that few are copied often */
-        room = 2 * room > LEASE_BLOCK_BYTES ? LEASE_BLOCK_BYTES - b->live : room + more;
-        replace_block(k, *at, block_part(b, 0, b->count, room));
+    size_t needed = sizeof(struct slot) + len;
+    if (b->live + needed <= LEASE_BLOCK_BYTES) {
+        size_t extra_bytes = b->live + needed; /* twice as large, so that few are copied often */
+        extra_bytes = 2 * extra_bytes > LEASE_BLOCK_BYTES ? LEASE_BLOCK_BYTES - b->live
+                                                          : extra_bytes + needed;
+        replace_block(k, *at, block_copy_range(b, 0, b->count, extra_bytes));
     } else if (*slot == b->count) { /* most often keys come in order */
-        insert_block(k, ++*at, block_create(more));
+        insert_block(k, ++*at, block_create(needed));
         *slot = 0;
     } else if (*slot == 0) {
-        insert_block(k, *at, block_create(more));
+        insert_block(k, *at, block_create(needed));
     } else {
         size_t half = b->count / 2, cut = half == 0 ? 1 : half;
         bool is_right = *slot > cut;
-        insert_block(k, *at + 1, block_part(b, cut, b->count, is_right ? more : 0));
-        replace_block(k, *at, block_part(b, 0, cut, is_right ? 0 : more));
+        insert_block(k, *at + 1, block_copy_range(b, cut, b->count, is_right ? needed : 0));
+        replace_block(k, *at, block_copy_range(b, 0, cut, is_right ? 0 : needed));
         *at += is_right;
         *slot -= is_right ? cut : 0;
     }
@@ -181,20 +182,20 @@ static void make_room(struct lease_keys *k, size_t *at, size_t *slot, size_t len
 
 void lease_keys_add(struct lease_keys *k, struct slice key)
 {
-    bool has = false;
+    bool is_found = false;
     ensure(key.len <= UINT32_MAX / 2);
     if (k->block_count == 0) {
         insert_block(k, 0, block_create(sizeof(struct slot) + key.len));
     }
     size_t at = k->count == 0 ? 0 : find_block(k, key);
-    size_t slot = block_find(k->blocks[at], key, &has);
-    ensure(!has);
-    if (k->blocks[at]->refs > 1 || !block_has_room(k->blocks[at], key.len)) {
-        make_room(k, &at, &slot, key.len);
+    size_t slot = block_find(k->blocks[at], key, &is_found);
+    ensure(!is_found);
+    if (k->blocks[at]->refs > 1 || !block_has_space(k->blocks[at], key.len)) {
+        prepare_insert(k, &at, &slot, key.len);
     }
     block_put(k->blocks[at], slot, key);
     k->count++;
-    k->at = k->before_at = 0;
+    k->cursor_block = k->keys_before_cursor = 0;
 }
 
 static void remove_block(struct lease_keys *k, size_t at)
@@ -206,21 +207,21 @@ static void remove_block(struct lease_keys *k, size_t at)
 
 bool lease_keys_remove(struct lease_keys *k, struct slice key)
 {
-    bool has = false;
+    bool is_found = false;
     size_t at = k->count == 0 ? 0 : find_block(k, key);
-    size_t slot = k->count == 0 ? 0 : block_find(k->blocks[at], key, &has);
-    if (!has) {
+    size_t slot = k->count == 0 ? 0 : block_find(k->blocks[at], key, &is_found);
+    if (!is_found) {
         return false;
     }
     k->count--;
-    k->at = k->before_at = 0;
+    k->cursor_block = k->keys_before_cursor = 0;
     struct lease_block *b = k->blocks[at];
     if (b->count == 1) {
         remove_block(k, at);
         return true;
     }
     if (b->refs > 1 || b->live < b->cap / 4) { /* others have it, or most of it is empty */
-        b = block_part(b, 0, b->count, 0);
+        b = block_copy_range(b, 0, b->count, 0);
         replace_block(k, at, b);
     }
     struct slot *s = slots_of(b);
@@ -233,13 +234,13 @@ bool lease_keys_remove(struct lease_keys *k, struct slice key)
 struct slice lease_keys_at(struct lease_keys *k, size_t i)
 {
     ensure(i < k->count);
-    while (i < k->before_at) {
-        k->before_at -= k->blocks[--k->at]->count;
+    while (i < k->keys_before_cursor) {
+        k->keys_before_cursor -= k->blocks[--k->cursor_block]->count;
     }
-    while (i >= k->before_at + k->blocks[k->at]->count) {
-        k->before_at += k->blocks[k->at++]->count;
+    while (i >= k->keys_before_cursor + k->blocks[k->cursor_block]->count) {
+        k->keys_before_cursor += k->blocks[k->cursor_block++]->count;
     }
-    return key_of(k->blocks[k->at], i - k->before_at);
+    return key_of(k->blocks[k->cursor_block], i - k->keys_before_cursor);
 }
 
 void lease_keys_check(const struct lease_keys *k)
@@ -272,18 +273,18 @@ void lease_keys_copy(const struct lease_keys *k, struct lease_copy *out)
 
 bool lease_copy_next(struct lease_copy *c, struct slice *out_key)
 {
-    if (c->at < c->block_count && c->slot == c->blocks[c->at]->count) {
-        c->at++;
+    if (c->block_index < c->block_count && c->slot == c->blocks[c->block_index]->count) {
+        c->block_index++;
         c->slot = 0;
     }
-    if (c->at == c->block_count) {
+    if (c->block_index == c->block_count) {
         return false;
     }
-    *out_key = key_of(c->blocks[c->at], c->slot++);
+    *out_key = key_of(c->blocks[c->block_index], c->slot++);
     return true;
 }
 
-void lease_copy_end(struct lease_copy *c)
+void lease_copy_release(struct lease_copy *c)
 {
     for (size_t i = 0; i < c->block_count; i++) {
         block_unref(c->blocks[i]);

@@ -32,7 +32,7 @@ struct lease_keys {
     size_t block_cap;
     size_t count;
     /* The block of the last lease_keys_at, and how many keys are before it. */
-    size_t at, before_at;
+    size_t cursor_block, keys_before_cursor;
 };
 
 void lease_keys_init(struct lease_keys *k);

@@ -11,7 +11,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/heap.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/map.h"
@@ -21,16 +21,16 @@
 
 #define NEVER UINT64_MAX
 
-enum { MS_PER_S = 1000, LEASE_START_SLICE = 5000 };
+enum { MS_PER_S = 1000, PROMOTE_BATCH = 5000 };
 
 struct lease {
     struct list_node node;
     int64_t id;
     int64_t ttl_s;
     int64_t remaining_ttl_s;
-    uint64_t checkpoint; /* the newest of this leader, which may be on its way; 0: none */
-    uint64_t expiry_ms;  /* NEVER */
-    size_t at;           /* of times */
+    uint64_t last_checkpoint_seq; /* the newest of this leader, which may be on its way; 0: none */
+    uint64_t expiry_ms;           /* NEVER */
+    size_t times_index;           /* of times */
     struct heap_node in_expiry;
     struct heap_node in_checkpoint;
     struct lease_keys keys;
@@ -46,17 +46,17 @@ struct lessor {
     size_t times_cap;
     struct heap by_expiry; /* or the next try */
     struct heap by_checkpoint;
-    uint64_t checkpoints; /* handed out, and 1 */
+    uint64_t checkpoint_seq; /* handed out, and 1 */
     bool is_primary;
 
     /* From promote until all have begun. */
-    struct lease *starting; /* the next one; NULL: none */
-    uint64_t begun_ms;
+    struct lease *next_to_restart; /* the next one; NULL: none */
+    uint64_t promoted_ms;
     uint64_t extend_ms;
-    struct map seconds;
+    struct map expiries_per_second;
 };
 
-static struct lease *lease_behind(const struct lessor *l, const struct lease *lease)
+static struct lease *next_lease(const struct lessor *l, const struct lease *lease)
 {
     struct list_node *next = lease->node.next;
     return next == &l->all.head ? NULL : LIST_ENTRY(next, struct lease, node);
@@ -77,7 +77,7 @@ static void schedule(struct heap *h, struct heap_node *n, const struct lease *l,
 static void expiry_set(struct lessor *l, struct lease *lease, uint64_t expiry_ms)
 {
     lease->expiry_ms = expiry_ms;
-    l->times[lease->at].expiry_ms = expiry_ms;
+    l->times[lease->times_index].expiry_ms = expiry_ms;
 }
 
 static void expiry_schedule(struct lessor *l, struct lease *lease, uint64_t due_ms)
@@ -91,12 +91,12 @@ struct lessor *lessor_create(const struct lessor_options *opts)
 {
     struct lessor *l = mem_zalloc(sizeof(*l));
     l->opts = *opts;
-    l->checkpoints = 1;
+    l->checkpoint_seq = 1;
     if (l->opts.checkpoint_ms == 0) {
         l->opts.checkpoint_ms = LEASE_CHECKPOINT_MS;
     }
     map_init(&l->by_id);
-    map_init(&l->seconds);
+    map_init(&l->expiries_per_second);
     list_init(&l->all);
     return l;
 }
@@ -113,7 +113,7 @@ void lessor_reset(struct lessor *l)
     list_init(&l->all);
     map_deinit(&l->by_id);
     map_init(&l->by_id);
-    l->starting = NULL;
+    l->next_to_restart = NULL;
     l->count = 0;
 }
 
@@ -124,7 +124,7 @@ void lessor_destroy(struct lessor *l)
     }
     lessor_reset(l);
     mem_free(l->times);
-    map_deinit(&l->seconds);
+    map_deinit(&l->expiries_per_second);
     map_deinit(&l->by_id);
     heap_deinit(&l->by_expiry);
     heap_deinit(&l->by_checkpoint);
@@ -147,8 +147,8 @@ static struct lease *lease_add(struct lessor *l, int64_t id, int64_t ttl_s, int6
     lease->id = id;
     lease->ttl_s = ttl_s < l->opts.min_ttl_s ? l->opts.min_ttl_s : ttl_s;
     lease->remaining_ttl_s = remaining_s;
-    ARRAY_ROOM(l->times, l->count, l->times_cap, 16);
-    lease->at = l->count;
+    ARRAY_RESERVE(l->times, l->count, l->times_cap, 16);
+    lease->times_index = l->count;
     l->times[l->count].id = id;
     expiry_set(l, lease, NEVER);
     lease_keys_init(&lease->keys);
@@ -193,7 +193,7 @@ static void row_put(struct lessor *l, const struct lease *lease)
 /* ---- time ---- */
 
 /* What is left to run when the lease starts now. */
-static int64_t run_s(const struct lease *lease)
+static int64_t effective_ttl_s(const struct lease *lease)
 {
     return lease->remaining_ttl_s > 0 ? lease->remaining_ttl_s : lease->ttl_s;
 }
@@ -201,7 +201,7 @@ static int64_t run_s(const struct lease *lease)
 static void checkpoint_schedule(struct lessor *l, struct lease *lease, uint64_t now_ms)
 {
     bool is_due = l->opts.is_checkpointing && l->is_primary &&
-                  run_s(lease) > l->opts.checkpoint_ms / MS_PER_S;
+                  effective_ttl_s(lease) > l->opts.checkpoint_ms / MS_PER_S;
     schedule(&l->by_checkpoint, &lease->in_checkpoint, lease,
              is_due ? now_ms + l->opts.checkpoint_ms : NEVER);
 }
@@ -209,28 +209,29 @@ static void checkpoint_schedule(struct lessor *l, struct lease *lease, uint64_t 
 static void lease_start(struct lessor *l, struct lease *lease, uint64_t now_ms, uint64_t extend_ms)
 {
     expiry_set(l, lease,
-               l->is_primary ? now_ms + extend_ms + (uint64_t)run_s(lease) * MS_PER_S : NEVER);
+               l->is_primary ? now_ms + extend_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S
+                             : NEVER);
     expiry_schedule(l, lease, lease->expiry_ms);
 }
 
-static void seconds_forget(struct lessor *l)
+static void clear_expiry_counts(struct lessor *l)
 {
-    if (l->seconds.cap > 0) {
-        map_deinit(&l->seconds);
-        map_init(&l->seconds);
+    if (l->expiries_per_second.cap > 0) {
+        map_deinit(&l->expiries_per_second);
+        map_init(&l->expiries_per_second);
     }
 }
 
-static void all_stop(struct lessor *l)
+static void clear_all_timers(struct lessor *l)
 {
-    l->starting = NULL;
-    seconds_forget(l);
+    l->next_to_restart = NULL;
+    clear_expiry_counts(l);
     heap_clear(&l->by_expiry);
     heap_clear(&l->by_checkpoint);
     LIST_FOREACH (&l->all, n) {
         struct lease *lease = LIST_ENTRY(n, struct lease, node);
         expiry_set(l, lease, NEVER);
-        lease->checkpoint = 0;
+        lease->last_checkpoint_seq = 0;
     }
 }
 
@@ -238,65 +239,67 @@ static void all_stop(struct lessor *l)
 
 /* A second, from this one on, in which fewer than 3/4 of the revoke rate end: they would pile up.
  * What is known of a second is how many end in it or, when it is full, how far to look on. */
-static uint64_t second_with_room(struct lessor *l, uint64_t first)
+static uint64_t reserve_expiry_second(struct lessor *l, uint64_t first)
 {
-    const uintptr_t most = LEASE_REVOKE_RATE * 3 / 4;
+    const uintptr_t limit = LEASE_REVOKE_RATE * 3 / 4;
     uint64_t second = first;
-    uintptr_t known;
-    while ((known = (uintptr_t)map_get(&l->seconds, id_key(l, (int64_t)second))) > most) {
-        second += known - most;
+    uintptr_t stored;
+    while ((stored = (uintptr_t)map_get(&l->expiries_per_second, id_key(l, (int64_t)second))) >
+           limit) {
+        second += stored - limit;
     }
-    (void)map_put(&l->seconds, id_key(l, (int64_t)second), (void *)(known + 1));
+    (void)map_put(&l->expiries_per_second, id_key(l, (int64_t)second), (void *)(stored + 1));
     if (second > first) {
-        (void)map_put(&l->seconds, id_key(l, (int64_t)first), (void *)(most + second - first));
+        (void)map_put(&l->expiries_per_second, id_key(l, (int64_t)first),
+                      (void *)(limit + second - first));
     }
     return second;
 }
 
-static void start_again(struct lessor *l, struct lease *lease)
+static void restart_lease(struct lessor *l, struct lease *lease)
 {
-    uint64_t due_ms = l->begun_ms + l->extend_ms + (uint64_t)run_s(lease) * MS_PER_S;
+    uint64_t due_ms = l->promoted_ms + l->extend_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S;
     if (l->count >= LEASE_REVOKE_RATE) {
-        due_ms = second_with_room(l, due_ms / MS_PER_S) * MS_PER_S + due_ms % MS_PER_S;
+        due_ms = reserve_expiry_second(l, due_ms / MS_PER_S) * MS_PER_S + due_ms % MS_PER_S;
     }
     expiry_set(l, lease, due_ms);
     expiry_schedule(l, lease, due_ms);
-    checkpoint_schedule(l, lease, l->begun_ms);
+    checkpoint_schedule(l, lease, l->promoted_ms);
 }
 
-bool lessor_start_some(struct lessor *l)
+bool lessor_promote_step(struct lessor *l)
 {
-    ensure_lane(LANE_LOOP);
-    for (size_t i = 0; i < LEASE_START_SLICE && l->starting != NULL; i++) {
-        struct lease *lease = l->starting;
-        l->starting = lease_behind(l, lease);
+    assert_thread(THREAD_MAIN);
+    for (size_t i = 0; i < PROMOTE_BATCH && l->next_to_restart != NULL; i++) {
+        struct lease *lease = l->next_to_restart;
+        l->next_to_restart = next_lease(l, lease);
         if (lease->expiry_ms == NEVER) { /* else it was granted or renewed meanwhile */
-            start_again(l, lease);
+            restart_lease(l, lease);
         }
     }
-    if (l->starting == NULL) {
-        seconds_forget(l);
+    if (l->next_to_restart == NULL) {
+        clear_expiry_counts(l);
     }
-    return l->starting != NULL;
+    return l->next_to_restart != NULL;
 }
 
 void lessor_promote(struct lessor *l, uint64_t now_ms, uint64_t extend_ms)
 {
-    ensure_lane(LANE_LOOP);
-    all_stop(l);
+    assert_thread(THREAD_MAIN);
+    clear_all_timers(l);
     l->is_primary = true;
-    l->begun_ms = now_ms;
+    l->promoted_ms = now_ms;
     l->extend_ms = extend_ms;
-    l->starting =
+    l->next_to_restart =
         list_is_empty(&l->all) ? NULL : LIST_ENTRY(list_first(&l->all), struct lease, node);
-    (void)lessor_start_some(l);
+    (void)lessor_promote_step(l);
 }
 
 void lessor_demote(struct lessor *l)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     l->is_primary = false;
-    all_stop(l);
+    clear_all_timers(l);
 }
 
 bool lessor_is_primary(const struct lessor *l)
@@ -305,11 +308,11 @@ bool lessor_is_primary(const struct lessor *l)
 }
 
 int lessor_renew(struct lessor *l, int64_t id, uint64_t now_ms, int64_t *out_ttl_s,
-                 uint64_t *clears)
+                 uint64_t *checkpoint_seq)
 {
-    uint64_t cleared = *clears;
-    ensure_lane(LANE_LOOP);
-    *clears = 0;
+    uint64_t cleared_seq = *checkpoint_seq;
+    assert_thread(THREAD_MAIN);
+    *checkpoint_seq = 0;
     if (!l->is_primary) {
         return ERR_RPC_NOT_PRIMARY_LESSOR;
     }
@@ -322,10 +325,11 @@ int lessor_renew(struct lessor *l, int64_t id, uint64_t now_ms, int64_t *out_ttl
     }
     *out_ttl_s = lease->ttl_s;
     /* One that is still on its way would shorten, at the next leader, what is promised here. */
-    if (l->opts.is_checkpointing && (lease->remaining_ttl_s > 0 || lease->checkpoint > cleared)) {
-        *clears = l->checkpoints;
+    if (l->opts.is_checkpointing &&
+        (lease->remaining_ttl_s > 0 || lease->last_checkpoint_seq > cleared_seq)) {
+        *checkpoint_seq = l->checkpoint_seq;
     } else {
-        lease->checkpoint = 0;
+        lease->last_checkpoint_seq = 0;
         lease_start(l, lease, now_ms, 0);
     }
     return 0;
@@ -363,10 +367,10 @@ size_t lessor_checkpoints(struct lessor *l, uint64_t now_ms, struct lease_checkp
         if (now_ms >= lease->expiry_ms) {
             continue;
         }
-        int64_t left_s = (int64_t)((lease->expiry_ms - now_ms + MS_PER_S - 1) / MS_PER_S);
-        if (left_s < lease->ttl_s) {
-            out[n++] = (struct lease_checkpoint){lease->id, left_s};
-            lease->checkpoint = ++l->checkpoints;
+        int64_t expires_in_s = (int64_t)((lease->expiry_ms - now_ms + MS_PER_S - 1) / MS_PER_S);
+        if (expires_in_s < lease->ttl_s) {
+            out[n++] = (struct lease_checkpoint){lease->id, expires_in_s};
+            lease->last_checkpoint_seq = ++l->checkpoint_seq;
         }
     }
     return n;
@@ -392,7 +396,7 @@ const struct lease_ttls *lessor_ttls(const struct lessor *l)
 
 int lessor_grant(struct lessor *l, int64_t id, int64_t ttl_s, uint64_t now_ms, int64_t *out_ttl_s)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (id == 0) {
         return ERR_RPC_LEASE_NOT_FOUND;
     }
@@ -414,20 +418,20 @@ int lessor_grant(struct lessor *l, int64_t id, int64_t ttl_s, uint64_t now_ms, i
 int lessor_remove(struct lessor *l, int64_t id)
 {
     struct lease *lease = lease_find(l, id);
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (lease == NULL) {
         return ERR_RPC_LEASE_NOT_FOUND;
     }
     heap_remove(&l->by_expiry, &lease->in_expiry);
     heap_remove(&l->by_checkpoint, &lease->in_checkpoint);
     (void)map_remove(&l->by_id, id_key(l, id));
-    l->starting = l->starting == lease ? lease_behind(l, lease) : l->starting;
+    l->next_to_restart = l->next_to_restart == lease ? next_lease(l, lease) : l->next_to_restart;
     list_remove(&lease->node);
     ensure(l->count > 0);
     l->count--;
-    if (lease->at < l->count) { /* the last takes its place */
-        l->times[lease->at] = l->times[l->count];
-        lease_find(l, l->times[lease->at].id)->at = lease->at;
+    if (lease->times_index < l->count) { /* the last takes its place */
+        l->times[lease->times_index] = l->times[l->count];
+        lease_find(l, l->times[lease->times_index].id)->times_index = lease->times_index;
     }
     uint8_t key[SCHEMA_LEASE_KEY_BYTES];
     row_key(id, key);
@@ -461,7 +465,7 @@ bool lessor_has(const struct lessor *l, int64_t id)
 bool lessor_attach(struct lessor *l, int64_t id, struct slice key)
 {
     struct lease *lease = lease_find(l, id);
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (lease == NULL) {
         return false;
     }
@@ -505,11 +509,11 @@ int lessor_info(const struct lessor *l, int64_t id, uint64_t now_ms, struct leas
     if (lease == NULL) {
         return ERR_RPC_LEASE_NOT_FOUND;
     }
-    int64_t left_s = lease->ttl_s;
+    int64_t expires_in_s = lease->ttl_s;
     if (lease->expiry_ms != NEVER) {
-        left_s = ((int64_t)lease->expiry_ms - (int64_t)now_ms) / MS_PER_S;
+        expires_in_s = ((int64_t)lease->expiry_ms - (int64_t)now_ms) / MS_PER_S;
     }
-    *out = (struct lease_info){id, lease->ttl_s, lease->remaining_ttl_s, left_s};
+    *out = (struct lease_info){id, lease->ttl_s, lease->remaining_ttl_s, expires_in_s};
     return 0;
 }
 
@@ -550,9 +554,9 @@ void lessor_check(const struct lessor *l)
     LIST_FOREACH (&l->all, n) {
         const struct lease *lease = LIST_ENTRY(n, struct lease, node);
         ensure(lease_find(l, lease->id) == lease);
-        ensure(l->times[lease->at].id == lease->id);
-        ensure(l->times[lease->at].expiry_ms == lease->expiry_ms);
-        ensure((lease->expiry_ms != NEVER) == heap_has(&lease->in_expiry));
+        ensure(l->times[lease->times_index].id == lease->id);
+        ensure(l->times[lease->times_index].expiry_ms == lease->expiry_ms);
+        ensure((lease->expiry_ms != NEVER) == heap_contains(&lease->in_expiry));
         lease_keys_check(&lease->keys);
         count++;
     }

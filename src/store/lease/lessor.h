@@ -80,14 +80,14 @@ void lessor_detach(struct lessor *l, int64_t id, struct slice key);
 /* Attached keys in byte order; valid until the next attach or detach of this lease. */
 size_t lessor_key_count(struct lessor *l, int64_t id);
 struct slice lessor_key_at(struct lessor *l, int64_t id, size_t i);
-/* The lease is there.  To be ended with lease_copy_end; costs little, also of a million keys. */
+/* The lease is there.  To be ended with lease_copy_release; costs little, also of a million keys. */
 void lessor_keys_copy(struct lessor *l, int64_t id, struct lease_copy *out);
 
 /* ---- primary: time ---- */
 
 /* New leader: every lease starts again with its remaining (or full) TTL + extend_ms.  Some thousand at
- * once: the others have no end until lessor_start_some, again and again, has said that none is left. */
-bool lessor_start_some(struct lessor *l);
+ * once: the others have no end until lessor_promote_step, again and again, has said that none is left. */
+bool lessor_promote_step(struct lessor *l);
 void lessor_promote(struct lessor *l, uint64_t now_ms, uint64_t extend_ms);
 void lessor_demote(struct lessor *l);
 bool lessor_is_primary(const struct lessor *l);
@@ -97,7 +97,7 @@ bool lessor_is_primary(const struct lessor *l);
  * first call *clears is 0. ERR_RPC_NOT_PRIMARY_LESSOR, ERR_RPC_LEASE_NOT_FOUND; ERR_AGAIN: expired,
  * its revocation is under way: wait until it is gone, then answer TTL 0. */
 MUST_USE int lessor_renew(struct lessor *l, int64_t id, uint64_t now_ms, int64_t *out_ttl_s,
-                          uint64_t *clears);
+                          uint64_t *checkpoint_seq);
 /* Ids of expired leases, at most max (<= LEASE_EXPIRED_MAX); each is listed again after
  * LEASE_RETRY_MS if it is still there. */
 size_t lessor_expired(struct lessor *l, uint64_t now_ms, int64_t *out_ids, size_t max);
@@ -118,7 +118,7 @@ struct lease_info {
     int64_t id;
     int64_t granted_ttl_s;
     int64_t remaining_ttl_s; /* of the last checkpoint, 0 = none */
-    int64_t left_s;          /* truncated; the full TTL when there is no expiry */
+    int64_t expires_in_s;    /* truncated; the full TTL when there is no expiry */
 };
 
 MUST_USE int lessor_info(const struct lessor *l, int64_t id, uint64_t now_ms,

@@ -7,7 +7,7 @@
  * Design      mvcc_compact moves the compact revision and puts scheduledCompactRev. The physical
  *             part walks the index: the revisions that it drops are exactly the records to remove,
  *             so the file is not scanned. They are collected and removed in the order of the file
- *             (garbage.h). The last slice puts finishedCompactRev.
+ *             (removal_queue.h). The last slice puts finishedCompactRev.
  *
  *               IDLE -> [HASH] -> HELD <-> RUN ... -> IDLE or the next one
  *
@@ -18,19 +18,19 @@
  * Invariants  I1 removal starts when no pin lies below the target; later none can come there. I2
  *             the slice that puts finishedCompactRev comes after all removals.
  * Limits      MVCC_STEP_KEYS looked at, LIMIT_COMPACTION_BATCH removed from MVCC_STEP_BYTES in one
- *             step; GARBAGE_MAX.
+ *             step; REMOVAL_QUEUE_MAX.
  * See         storage-formats 6.4, 8 (C1-C4).
  */
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/failpoint.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
-#include "mvcc/store.h"
+#include "mvcc/internal.h"
 #include "schema/schema.h"
 
-enum { NEAR_REVS = 8 }; /* are taken for one leaf where leaves are not known */
+enum { REVS_PER_LEAF_GUESS = 8 }; /* are taken for one leaf where leaves are not known */
 /* A key that changes costs that much more than one that is looked at: 512 of them take half a millisecond. */
 enum { DROP_COST = 7, LEAF_COST = 8 /* none of whose keys has anything to drop */ };
 
@@ -42,7 +42,7 @@ void compact_init(struct mvcc_store *s)
 void compact_deinit(struct mvcc_store *s)
 {
     buf_deinit(&s->compaction.key);
-    garbage_deinit(&s->compaction.garbage);
+    removal_queue_deinit(&s->compaction.removals);
 }
 
 static void meta_put(struct mvcc_store *s, const char *name, int64_t rev)
@@ -57,20 +57,20 @@ static void start(struct mvcc_store *s, int64_t target, int64_t prev, bool needs
 {
     struct mvcc_compaction *c = &s->compaction;
     ensure(target > prev);
-    ensure(c->garbage.len == 0);
+    ensure(c->removals.len == 0);
     c->target = target;
     c->prev = prev;
     c->needs_hash = needs_hash;
     c->has_begun = false;
-    c->has_taken = false;
+    c->has_dropped = false;
     c->is_collected = false;
-    c->is_walk_over = false;
+    c->is_scan_done = false;
     buf_clear(&c->key);
 }
 
 int mvcc_compact(struct mvcc_store *s, int64_t rev)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(s->txn_main == 0);
     if (rev <= s->compact_rev) {
         return ERR_RPC_COMPACTED;
@@ -126,7 +126,8 @@ enum mvcc_compact_state mvcc_compact_state(const struct mvcc_store *s)
     if (c->needs_hash) {
         return MVCC_COMPACT_HASH;
     }
-    return s->holds > 0 || is_pinned_below(s, c->target) ? MVCC_COMPACT_HELD : MVCC_COMPACT_RUN;
+    return s->unattached_hashes > 0 || is_pinned_below(s, c->target) ? MVCC_COMPACT_BLOCKED
+                                                                     : MVCC_COMPACT_RUN;
 }
 
 int64_t mvcc_compact_target(const struct mvcc_store *s)
@@ -134,9 +135,9 @@ int64_t mvcc_compact_target(const struct mvcc_store *s)
     return s->compaction.target;
 }
 
-bool mvcc_compact_has_taken(const struct mvcc_store *s)
+bool mvcc_compact_has_dropped(const struct mvcc_store *s)
 {
-    return s->compaction.target >= 0 && s->compaction.has_taken;
+    return s->compaction.target >= 0 && s->compaction.has_dropped;
 }
 
 int64_t mvcc_compact_finished_rev(const struct mvcc_store *s)
@@ -155,7 +156,7 @@ static void finish(struct mvcc_store *s)
     struct mvcc_compaction *c = &s->compaction;
     int64_t done = c->target;
     ensure(c->target >= 0);
-    ensure(c->is_walk_over); /* I2 */
+    ensure(c->is_scan_done); /* I2 */
     FAILPOINT(compactBeforeSetFinishedCompact);
     meta_put(s, SCHEMA_META_FINISHED_COMPACT, done);
     FAILPOINT(compactAfterSetFinishedCompact);
@@ -175,9 +176,9 @@ static void finish(struct mvcc_store *s)
 static bool key_compact(struct mvcc_store *s, struct keyindex_pos *pos, uint32_t count)
 {
     const struct keyrev *revs = keyview_revs(&pos->view);
-    ensure(count <= garbage_room(&s->compaction.garbage));
+    ensure(count <= removal_queue_capacity_left(&s->compaction.removals));
     for (uint32_t i = 0; i < count; i++) {
-        garbage_add(&s->compaction.garbage, &revs[i]);
+        removal_queue_add(&s->compaction.removals, &revs[i]);
     }
     return keyindex_drop(&s->index, pos, count);
 }
@@ -189,18 +190,18 @@ static void collect(struct mvcc_store *s)
     struct keyindex_pos pos;
     ensure(c->target >= 0);
     ensure(!c->is_collected);
-    c->has_taken = true;
+    c->has_dropped = true;
     (void)keyindex_seek(&s->index, buf_slice(&c->key), &pos);
-    for (unsigned cost = 0; pos.is_known; cost++) {
-        size_t room = garbage_room(&c->garbage);
-        if (cost >= MVCC_STEP_KEYS || room == 0) {
-            keyview_key_to(&pos.view, &c->key);
-            c->is_collected = room == 0;
+    for (unsigned cost = 0; pos.is_found; cost++) {
+        size_t capacity = removal_queue_capacity_left(&c->removals);
+        if (cost >= MVCC_STEP_KEYS || capacity == 0) {
+            keyview_copy_key(&pos.view, &c->key);
+            c->is_collected = capacity == 0;
             return;
         }
         cost += LEAF_COST * keyindex_skip(&s->index, &pos, KEYINDEX_HISTORY,
                                           (MVCC_STEP_KEYS - cost) / LEAF_COST + 1);
-        if (!pos.is_known) {
+        if (!pos.is_found) {
             break;
         }
         uint32_t count = keyview_drop_count(&pos.view, c->target);
@@ -209,55 +210,55 @@ static void collect(struct mvcc_store *s)
             continue;
         }
         cost += DROP_COST;
-        keyview_key_to(&pos.view, &c->key);
-        bool is_part = count > room;
-        if (!key_compact(s, &pos, is_part ? (uint32_t)room : count)) {
+        keyview_copy_key(&pos.view, &c->key);
+        bool is_partial = count > capacity;
+        if (!key_compact(s, &pos, is_partial ? (uint32_t)capacity : count)) {
             (void)keyindex_seek(&s->index, buf_slice(&c->key), &pos);
-        } else if (!is_part) {
+        } else if (!is_partial) {
             (void)keyindex_next(&s->index, &pos);
         }
     }
     c->is_collected = true;
-    c->is_walk_over = true;
+    c->is_scan_done = true;
 }
 
 /* The leaf that holds the record; its bytes. */
 static uint64_t leaf_enter(struct mvcc_store *s, struct backend_rev rev)
 {
-    struct mvcc_leaves *l = &s->compaction.leaves;
-    while (l->at < l->len && rev.main >= l->next[l->at].end) {
+    struct compact_leaves *l = &s->compaction.leaves;
+    while (l->at < l->len && rev.main >= l->items[l->at].end) {
         l->at++;
     }
     if (l->at == l->len) {
         l->at = 0;
-        l->len = backend_leaves(s->opts.backend, rev, l->next, ARRAY_LEN(l->next));
+        l->len = backend_leaves(s->opts.backend, rev, l->items, ARRAY_LEN(l->items));
     }
     if (l->len == 0) {
-        l->next[l->len++] = (struct backend_leaf){rev.main + NEAR_REVS, MVCC_LEAF_BYTES};
+        l->items[l->len++] = (struct backend_leaf){rev.main + REVS_PER_LEAF_GUESS, MVCC_LEAF_BYTES};
     }
-    return l->next[l->at].bytes;
+    return l->items[l->at].bytes;
 }
 
 /* A leaf is written anew for the first record that it loses, but for what it loses.  How far revisions are
  * apart says nothing of that: where most are gone those that are left lie side by side.  Returns the bytes
  * that are read for this record. */
-static uint64_t leaf_pay(struct mvcc_store *s, struct backend_rev rev, uint64_t len,
-                         uint64_t *bytes)
+static uint64_t leaf_charge(struct mvcc_store *s, struct backend_rev rev, uint64_t len,
+                            uint64_t *bytes)
 {
-    struct mvcc_leaves *l = &s->compaction.leaves;
+    struct compact_leaves *l = &s->compaction.leaves;
     uint64_t leaf = 0;
-    if (l->at == l->len || rev.main >= l->next[l->at].end) {
+    if (l->at == l->len || rev.main >= l->items[l->at].end) {
         leaf = leaf_enter(s, rev);
-        l->left = u64_min(leaf, MVCC_LEAF_BYTES);
-        *bytes -= l->left;
+        l->charged_bytes = u64_min(leaf, MVCC_LEAF_BYTES);
+        *bytes -= l->charged_bytes;
     }
-    uint64_t gone = u64_min(len, l->left);
-    l->left -= gone;
-    *bytes += gone;
+    uint64_t refund = u64_min(len, l->charged_bytes);
+    l->charged_bytes -= refund;
+    *bytes += refund;
     return len > MVCC_LEAF_BYTES ? u64_max(leaf, len) : leaf; /* not every leaf's size is known */
 }
 
-static size_t remove_some(struct mvcc_store *s, size_t records_max, uint64_t *bytes)
+static size_t remove_batch(struct mvcc_store *s, size_t records_max, uint64_t *bytes)
 {
     struct mvcc_compaction *c = &s->compaction;
     struct keyrev r;
@@ -266,15 +267,15 @@ static size_t remove_some(struct mvcc_store *s, size_t records_max, uint64_t *by
     ensure(c->is_collected);
     for (; removed < records_max && *bytes >= MVCC_LEAF_BYTES && read < MVCC_STEP_BYTES;
          removed++) {
-        if (!garbage_take(&c->garbage, &r)) {
+        if (!removal_queue_pop(&c->removals, &r)) {
             c->is_collected = false;
-            if (c->is_walk_over) {
+            if (c->is_scan_done) {
                 finish(s);
             }
             break;
         }
         struct backend_rev rev = {r.main, keyrev_sub(&r), keyrev_is_tombstone(&r)};
-        uint64_t leaf = leaf_pay(s, rev, r.len, bytes);
+        uint64_t leaf = leaf_charge(s, rev, r.len, bytes);
         backend_record_remove(s->opts.backend, rev, leaf);
         read += leaf;
     }
@@ -283,8 +284,8 @@ static size_t remove_some(struct mvcc_store *s, size_t records_max, uint64_t *by
 
 size_t mvcc_compact_step(struct mvcc_store *s, size_t records_max, uint64_t *bytes)
 {
-    uint64_t all = UINT64_MAX / 2;
-    ensure_lane(LANE_LOOP);
+    uint64_t unlimited = UINT64_MAX / 2;
+    assert_thread(THREAD_MAIN);
     if (mvcc_compact_state(s) != MVCC_COMPACT_RUN) {
         return 0;
     }
@@ -295,12 +296,12 @@ size_t mvcc_compact_step(struct mvcc_store *s, size_t records_max, uint64_t *byt
         if (!c->is_collected) {
             return 0;
         }
-        garbage_sort(&c->garbage);
+        removal_queue_sort(&c->removals);
         c->leaves.at = c->leaves.len = 0;
     }
     FAILPOINT(compactAfterAcquiredBatchTxLock);
     FAILPOINT(compactBeforeCommitBatch);
-    size_t removed = remove_some(s, records_max, bytes != NULL ? bytes : &all);
+    size_t removed = remove_batch(s, records_max, bytes != NULL ? bytes : &unlimited);
     s->counts.compacted += removed;
     FAILPOINT(compactAfterCommitBatch);
     return removed;

@@ -8,9 +8,9 @@
 
 #include "base/err.h"
 #include "base/hash.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "mvcc/revset.h"
-#include "mvcc/store.h"
+#include "mvcc/internal.h"
 
 struct mvcc_hash {
     struct mvcc_store *store;
@@ -22,7 +22,7 @@ struct mvcc_hash {
     struct buf key;     /* the walk goes on here */
     bool is_compaction;
     bool is_keep_empty; /* the whole set, also what lies above compact_rev */
-    bool has_live;      /* a key lives at rev */
+    bool has_live_key;  /* a key lives at rev */
     bool is_collected;
     bool is_attached;
     bool is_running;
@@ -40,7 +40,7 @@ static struct mvcc_hash *hash_create(struct mvcc_store *s, int64_t rev, int64_t 
     h->is_keep_empty = true;
     h->is_collected = compact_rev < 0; /* then nothing is tested against the set */
     mvcc_pin_add(s, &h->pin, rev);
-    s->holds++;
+    s->unattached_hashes++;
     return h;
 }
 
@@ -58,7 +58,7 @@ int mvcc_hash_begin(struct mvcc_store *s, int64_t rev, struct mvcc_hash_value *c
                     struct mvcc_hash **out)
 {
     const struct mvcc_hash_value *known = cached != NULL ? cache_find(s, rev) : NULL;
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (known != NULL) {
         *cached = *known;
         return 1;
@@ -101,16 +101,16 @@ static void key_collect(struct mvcc_hash *h, const struct keyview *key)
     struct keyrev rev;
     bool any = false;
     ensure(!h->is_collected);
-    bool is_in = keyview_keep(key, h->rev, &rev, &any);
-    h->has_live = h->has_live || is_in;
-    if (h->is_keep_empty && (is_in || (any && h->is_compaction))) {
+    bool is_kept = keyview_keep_rev(key, h->rev, &rev, &any);
+    h->has_live_key = h->has_live_key || is_kept;
+    if (h->is_keep_empty && (is_kept || (any && h->is_compaction))) {
         h->is_keep_empty = false;
         revset_deinit(&h->keep);
     }
     if (h->is_keep_empty) {
-        is_in = keyview_keep(key, h->compact_rev, &rev, &any);
+        is_kept = keyview_keep_rev(key, h->compact_rev, &rev, &any);
     }
-    if (is_in && rev.main <= h->compact_rev) {
+    if (is_kept && rev.main <= h->compact_rev) {
         revset_add(&h->keep, rev.main, keyrev_sub(&rev));
     }
 }
@@ -124,9 +124,9 @@ int mvcc_hash_collect(struct mvcc_hash *h, size_t keys_max)
     const struct keyindex *x = &h->store->index;
     struct keyindex_pos pos;
     (void)keyindex_seek(x, buf_slice(&h->key), &pos);
-    for (size_t i = 0; pos.is_known; i++) {
+    for (size_t i = 0; pos.is_found; i++) {
         if (i == keys_max) {
-            keyview_key_to(&pos.view, &h->key);
+            keyview_copy_key(&pos.view, &h->key);
             return ERR_AGAIN;
         }
         key_collect(h, &pos.view);
@@ -139,9 +139,9 @@ int mvcc_hash_collect(struct mvcc_hash *h, size_t keys_max)
 void mvcc_hash_attach(struct mvcc_hash *h)
 {
     ensure(!h->is_attached);
-    ensure(h->store->holds > 0);
+    ensure(h->store->unattached_hashes > 0);
     h->is_attached = true;
-    h->store->holds--;
+    h->store->unattached_hashes--;
 }
 
 /* Records come in order.  ERR_END: this one and all others are newer than the hash. ERR_MALFORMED: not a
@@ -194,7 +194,8 @@ struct mvcc_hash_value mvcc_hash_result(const struct mvcc_hash *h)
     return (struct mvcc_hash_value){.hash = h->crc,
                                     .compact_rev = h->compact_rev,
                                     .rev = h->rev,
-                                    .is_by_progress = h->compact_rev > 0 && !h->has_live};
+                                    .depends_on_compaction =
+                                        h->compact_rev > 0 && !h->has_live_key};
 }
 
 void hashes_add(struct mvcc_store *s, struct mvcc_hash_value value)
@@ -217,7 +218,8 @@ void hashes_add(struct mvcc_store *s, struct mvcc_hash_value value)
     s->hashes_len++;
 }
 
-size_t mvcc_hash_cached(const struct mvcc_store *s, struct mvcc_hash_value out[MVCC_HASHES_MAX])
+size_t mvcc_hash_list_cached(const struct mvcc_store *s,
+                             struct mvcc_hash_value out[MVCC_HASHES_MAX])
 {
     ensure(s->hashes_len <= MVCC_HASHES_MAX);
     memcpy(out, s->hashes, s->hashes_len * sizeof(s->hashes[0]));
@@ -234,8 +236,8 @@ void mvcc_hash_end(struct mvcc_hash *h, bool is_ok)
 {
     struct mvcc_store *s = h->store;
     if (!h->is_attached) {
-        ensure(s->holds > 0);
-        s->holds--;
+        ensure(s->unattached_hashes > 0);
+        s->unattached_hashes--;
     }
     mvcc_pin_remove(&h->pin);
     if (h->is_compaction && s->compaction.target == h->rev) {

@@ -16,7 +16,7 @@
  *             then every record that is there counts, also those that lived at K; the compaction to
  *             that revision leaves them out when it keeps tombstones.  An etcd that has not ended
  *             the removal up to K gives a third one.  Each is what etcd answers; but it must not
- *             be compared between members (is_by_progress): a healthy cluster would be damaged.
+ *             be compared between members (depends_on_compaction): a healthy cluster would be damaged.
  * Invariants  H1 from begin to attach no record is removed (compaction is held). H2 the revision
  *             stays pinned until end. H3 the set is complete before the first record is hashed.
  * Ownership   struct mvcc_hash is the caller's from begin to end.
@@ -32,7 +32,8 @@ struct mvcc_hash_value {
     uint32_t hash;
     int64_t compact_rev;
     int64_t rev;
-    bool is_by_progress; /* goes by how far each member has compacted: equal data, other hashes */
+    bool
+        depends_on_compaction; /* goes by how far each member has compacted: equal data, other hashes */
 };
 
 struct mvcc_hash;
@@ -68,7 +69,8 @@ void mvcc_hash_end(struct mvcc_hash *h, bool is_ok);
 void mvcc_compact_hash_skip(struct mvcc_store *s);
 
 /* Cached compaction hashes, oldest first (compaction hash check). Returns the count. */
-size_t mvcc_hash_cached(const struct mvcc_store *s, struct mvcc_hash_value out[MVCC_HASHES_MAX]);
+size_t mvcc_hash_list_cached(const struct mvcc_store *s,
+                             struct mvcc_hash_value out[MVCC_HASHES_MAX]);
 
 /* HashKV of a file that nobody serves (cairnutl hashkv): rev 0 = newest; ERR_RPC_COMPACTED,
  * ERR_RPC_FUTURE_REV.  As of a member that has compacted up to compact_rev, or up to where the file

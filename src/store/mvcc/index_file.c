@@ -4,18 +4,18 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/hash.h"
-#include "base/lane.h"
-#include "base/strs.h"
-#include "mvcc/store.h"
+#include "base/thread_role.h"
+#include "base/strv.h"
+#include "mvcc/internal.h"
 
 enum {
     FILE_VERSION = 1,
-    HEAD_BYTES = 40,
-    BLOCK_HEAD = 8,
+    HEADER_BYTES = 40,
+    BLOCK_HEADER_BYTES = 8,
     END_BYTES = 8,
     FILE_MODE = 0600,
     DIR_MODE = 0700,
-    AHEAD_BYTES = 8 << 20,
+    READAHEAD_BYTES = 8 << 20,
 };
 #define END_BIT 0x80000000u
 #define MAGIC "cairnidx"
@@ -25,23 +25,23 @@ enum {
 struct mvcc_index_file {
     struct env_disk *disk;
     char *dir;
-    struct bolt_index index;
-    struct buf block; /* head and leaves */
-    size_t written;   /* of it */
-    struct buf next;  /* the key at which the walk goes on */
+    struct bolt_index_ref index;
+    struct buf block;    /* head and leaves */
+    size_t written;      /* of it */
+    struct buf next_key; /* the key at which the walk goes on */
     struct {
         uint32_t count; /* revisions of that key when its head was packed; 0: it is no long one */
         uint32_t packed;
     } history;
     uint64_t keys;
-    bool is_last; /* the walk is over */
+    bool is_scan_done; /* the walk is over */
     bool is_done;
     struct env_file *file;
     uint64_t bytes;
     uint32_t crc; /* of the block before */
 };
 
-char *mvcc_index_file_path(const char *dir, const struct bolt_index *index)
+char *mvcc_index_file_path(const char *dir, const struct bolt_index_ref *index)
 {
     struct buf name = BUF_INIT;
     buf_append_cstr(&name, PREFIX);
@@ -51,14 +51,14 @@ char *mvcc_index_file_path(const char *dir, const struct bolt_index *index)
     return path;
 }
 
-static uint32_t head_put(const struct bolt_index *index, uint8_t out[HEAD_BYTES])
+static uint32_t header_encode(const struct bolt_index_ref *index, uint8_t out[HEADER_BYTES])
 {
     memcpy(out, MAGIC, 8);
     store_le32(out + 8, FILE_VERSION);
     memcpy(out + 12, index->id, sizeof(index->id));
     store_le64(out + 28, (uint64_t)index->rev);
-    uint32_t crc = crc32c(0, out, HEAD_BYTES - 4);
-    store_le32(out + HEAD_BYTES - 4, crc);
+    uint32_t crc = crc32c(0, out, HEADER_BYTES - 4);
+    store_le32(out + HEADER_BYTES - 4, crc);
     return crc;
 }
 
@@ -68,9 +68,9 @@ struct mvcc_index_file *mvcc_index_file_begin(struct mvcc_store *s, struct env_d
                                               const char *dir,
                                               const uint8_t id[BOLT_INDEX_ID_BYTES])
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(s->txn_main == 0);
-    ensure(!mvcc_compact_has_taken(s)); /* X3 */
+    ensure(!mvcc_compact_has_dropped(s)); /* X3 */
     struct mvcc_index_file *f = mem_zalloc(sizeof(*f));
     f->disk = disk;
     f->dir = mem_strdup(dir);
@@ -80,13 +80,13 @@ struct mvcc_index_file *mvcc_index_file_begin(struct mvcc_store *s, struct env_d
 }
 
 /* The walk goes on at the path, or is over. */
-static void stand_at(struct mvcc_index_file *f, const struct keytree_path *path, bool has_key)
+static void save_position(struct mvcc_index_file *f, const struct keytree_path *path, bool has_key)
 {
-    f->is_last = !has_key;
+    f->is_scan_done = !has_key;
     if (has_key) {
         struct keyview v;
         keytree_view(path, &v);
-        keyview_key_to(&v, &f->next);
+        keyview_copy_key(&v, &f->next_key);
     }
 }
 
@@ -95,21 +95,21 @@ static bool pack_history(struct mvcc_index_file *f, const struct keytree *tree)
 {
     struct keytree_path path;
     struct keyview v;
-    bool has_key = keytree_seek(tree, buf_slice(&f->next), &path);
+    bool has_key = keytree_seek(tree, buf_slice(&f->next_key), &path);
     ensure(has_key);
     keytree_view(&path, &v);
-    ensure(v.rec != NULL && v.rec->count >= f->history.count); /* X3 */
+    ensure(v.history != NULL && v.history->count >= f->history.count); /* X3 */
     uint32_t left = f->history.count - f->history.packed;
     uint32_t to = f->history.packed + (left < MVCC_INDEX_LONG_REVS ? left : MVCC_INDEX_LONG_REVS);
-    keyrec_save_revs(v.rec, f->history.packed, to, &f->block);
+    keyhistory_save_revs(v.history, f->history.packed, to, &f->block);
     f->history.packed = to;
     if (to < f->history.count) {
         return false;
     }
-    buf_append_slice(&f->block, keyrec_key(v.rec));
+    buf_append_slice(&f->block, keyhistory_key(v.history));
     f->keys++;
     f->history.count = f->history.packed = 0;
-    stand_at(f, &path, keytree_next(tree, &path));
+    save_position(f, &path, keytree_next(tree, &path));
     return true;
 }
 
@@ -117,14 +117,14 @@ static bool pack_history(struct mvcc_index_file *f, const struct keytree *tree)
 static void pack_leaves(struct mvcc_index_file *f, const struct keytree *tree, size_t bytes)
 {
     struct keytree_path path;
-    bool has_key = keytree_seek(tree, buf_slice(&f->next), &path);
+    bool has_key = keytree_seek(tree, buf_slice(&f->next_key), &path);
     while (has_key && f->block.len < bytes) {
-        unsigned end = keyleaf_long(path.leaf, path.at, MVCC_INDEX_LONG_REVS);
+        unsigned end = keyleaf_next_long_history(path.leaf, path.at, MVCC_INDEX_LONG_REVS);
         if (end == path.at) {
             struct keyview v;
             keytree_view(&path, &v);
-            keyleaf_save_long(v.rec, &f->block);
-            f->history.count = v.rec->count;
+            keyleaf_save_long_header(v.history, &f->block);
+            f->history.count = v.history->count;
             break;
         }
         keyleaf_save(path.leaf, path.at, end, &f->block);
@@ -132,23 +132,23 @@ static void pack_leaves(struct mvcc_index_file *f, const struct keytree *tree, s
         path.at = end - 1;
         has_key = keytree_next(tree, &path);
     }
-    stand_at(f, &path, has_key);
+    save_position(f, &path, has_key);
 }
 
 bool mvcc_index_file_pack(struct mvcc_index_file *f, const struct mvcc_store *s, size_t bytes)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(!f->is_done);
     const struct keytree *tree = &s->index.tree;
     if (f->history.count > 0) {
         return pack_history(f, tree);
     }
-    if (f->written < f->block.len || f->is_last) {
+    if (f->written < f->block.len || f->is_scan_done) {
         return true;
     }
     buf_clear(&f->block);
     f->written = 0;
-    (void)buf_extend(&f->block, BLOCK_HEAD);
+    (void)buf_extend(&f->block, BLOCK_HEADER_BYTES);
     pack_leaves(f, tree, bytes);
     return f->history.count == 0;
 }
@@ -162,39 +162,39 @@ static int append(struct mvcc_index_file *f, struct slice bytes)
 
 static int open_new(struct mvcc_index_file *f)
 {
-    uint8_t head[HEAD_BYTES];
+    uint8_t head[HEADER_BYTES];
     char *path = env_path_join(f->dir, TMP_NAME);
     unsigned flags = ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC;
     int err = env_mkdir_all(f->disk, f->dir, DIR_MODE);
     err = err != 0 ? err : f->disk->ops->open(f->disk, path, flags, FILE_MODE, &f->file);
     if (err == 0) {
-        f->crc = head_put(&f->index, head);
+        f->crc = header_encode(&f->index, head);
         err = append(f, slice_make(head, sizeof(head)));
     }
     mem_free(path);
     return err;
 }
 
-static int block_head(struct mvcc_index_file *f, uint8_t *block, size_t len, uint32_t bits)
+static int block_header_encode(struct mvcc_index_file *f, uint8_t *block, size_t len, uint32_t bits)
 {
-    if (len - BLOCK_HEAD >= END_BIT) {
+    if (len - BLOCK_HEADER_BYTES >= END_BIT) {
         return ERR_TOO_LARGE;
     }
-    f->crc = crc32c(f->crc, block + BLOCK_HEAD, len - BLOCK_HEAD);
-    store_le32(block, (uint32_t)(len - BLOCK_HEAD) | bits);
+    f->crc = crc32c(f->crc, block + BLOCK_HEADER_BYTES, len - BLOCK_HEADER_BYTES);
+    store_le32(block, (uint32_t)(len - BLOCK_HEADER_BYTES) | bits);
     store_le32(block + 4, f->crc);
     return 0;
 }
 
 /* No sync of the log waits for more. */
-static int write_piece(struct mvcc_index_file *f)
+static int write_chunk(struct mvcc_index_file *f)
 {
     struct slice rest = slice_skip(buf_slice(&f->block), f->written);
-    int err = f->written == 0 ? block_head(f, f->block.data, f->block.len, 0) : 0;
+    int err = f->written == 0 ? block_header_encode(f, f->block.data, f->block.len, 0) : 0;
     rest.len = rest.len < MVCC_INDEX_WRITE_BYTES ? rest.len : MVCC_INDEX_WRITE_BYTES;
     err = err != 0 ? err : append(f, rest);
     f->written += rest.len;
-    env_way_give(&f->disk->way);
+    io_priority_yield(&f->disk->io_priority);
     return err != 0 ? err : f->file->ops->sync_data(f->file);
 }
 
@@ -209,9 +209,9 @@ static void close_file(struct mvcc_index_file *f)
 /* It gets its name when all of it is durable (X2). */
 static int finish(struct mvcc_index_file *f)
 {
-    uint8_t end[BLOCK_HEAD + END_BYTES];
-    store_le64(end + BLOCK_HEAD, f->keys);
-    int err = block_head(f, end, sizeof(end), END_BIT);
+    uint8_t end[BLOCK_HEADER_BYTES + END_BYTES];
+    store_le64(end + BLOCK_HEADER_BYTES, f->keys);
+    int err = block_header_encode(f, end, sizeof(end), END_BIT);
     err = err != 0 ? err : append(f, slice_make(end, sizeof(end)));
     err = err != 0 ? err : f->file->ops->sync(f->file);
     close_file(f);
@@ -230,14 +230,15 @@ static int finish(struct mvcc_index_file *f)
 
 int mvcc_index_file_write(struct mvcc_index_file *f)
 {
-    ensure_lane(LANE_WORK);
+    assert_thread(THREAD_WORKER);
     ensure(!f->is_done);
     int err = f->file == NULL ? open_new(f) : 0;
-    if (err == 0 && f->block.len > BLOCK_HEAD && f->written < f->block.len) {
-        err = write_piece(f);
+    if (err == 0 && f->block.len > BLOCK_HEADER_BYTES && f->written < f->block.len) {
+        err = write_chunk(f);
     }
-    bool is_over = f->is_last && (f->written == f->block.len || f->block.len == BLOCK_HEAD);
-    return err == 0 && is_over ? finish(f) : err;
+    bool is_all_written =
+        f->is_scan_done && (f->written == f->block.len || f->block.len == BLOCK_HEADER_BYTES);
+    return err == 0 && is_all_written ? finish(f) : err;
 }
 
 bool mvcc_index_file_is_done(const struct mvcc_index_file *f)
@@ -250,7 +251,7 @@ uint64_t mvcc_index_file_bytes(const struct mvcc_index_file *f)
     return f->bytes;
 }
 
-struct bolt_index mvcc_index_file_name(const struct mvcc_index_file *f)
+struct bolt_index_ref mvcc_index_file_id(const struct mvcc_index_file *f)
 {
     return f->index;
 }
@@ -260,7 +261,7 @@ void mvcc_index_file_end(struct mvcc_index_file *f)
     if (f != NULL) {
         close_file(f);
         buf_deinit(&f->block);
-        buf_deinit(&f->next);
+        buf_deinit(&f->next_key);
         mem_free(f->dir);
         mem_free(f);
     }
@@ -272,18 +273,18 @@ struct reader {
     struct env_file *file;
     uint64_t at;
     uint64_t size;
-    uint64_t expected; /* the device has been told of what is before it */
+    uint64_t prefetched; /* the device has been told of what is before it */
     uint32_t crc;
     struct buf block;
 };
 
 /* A block is read while the one before becomes leaves. */
-static void expect_more(struct reader *r)
+static void read_ahead(struct reader *r)
 {
-    if (r->file->ops->expect != NULL && r->expected < r->at + AHEAD_BYTES / 2) {
-        r->expected = r->expected > r->at ? r->expected : r->at;
-        r->file->ops->expect(r->file, r->expected, AHEAD_BYTES);
-        r->expected += AHEAD_BYTES;
+    if (r->file->ops->prefetch != NULL && r->prefetched < r->at + READAHEAD_BYTES / 2) {
+        r->prefetched = r->prefetched > r->at ? r->prefetched : r->at;
+        r->file->ops->prefetch(r->file, r->prefetched, READAHEAD_BYTES);
+        r->prefetched += READAHEAD_BYTES;
     }
 }
 
@@ -304,26 +305,26 @@ static int read_next(struct reader *r, size_t len)
     return 0;
 }
 
-static int read_head(struct reader *r, const struct bolt_index *index)
+static int read_header(struct reader *r, const struct bolt_index_ref *index)
 {
-    uint8_t want[HEAD_BYTES];
+    uint8_t expected_header[HEADER_BYTES];
     int err = r->file->ops->size(r->file, &r->size);
-    err = err != 0 ? err : read_next(r, HEAD_BYTES);
+    err = err != 0 ? err : read_next(r, HEADER_BYTES);
     if (err != 0) {
         return err;
     }
-    r->crc = head_put(index, want);
-    return memcmp(want, r->block.data, HEAD_BYTES) == 0 ? 0 : ERR_VERSION;
+    r->crc = header_encode(index, expected_header);
+    return memcmp(expected_header, r->block.data, HEADER_BYTES) == 0 ? 0 : ERR_VERSION;
 }
 
 /* *out_is_end: the last one. */
 static int read_block(struct reader *r, bool *out_is_end)
 {
-    int err = read_next(r, BLOCK_HEAD);
+    int err = read_next(r, BLOCK_HEADER_BYTES);
     if (err != 0) {
         return err;
     }
-    expect_more(r);
+    read_ahead(r);
     uint32_t len = load_le32(r->block.data);
     uint32_t crc = load_le32(r->block.data + 4);
     err = read_next(r, len & ~END_BIT);
@@ -350,10 +351,10 @@ int mvcc_index_block_load(struct slice block, struct keyindex *x)
     return 0;
 }
 
-static int load_all(struct reader *r, const struct bolt_index *index, struct keyindex *x)
+static int load_all(struct reader *r, const struct bolt_index_ref *index, struct keyindex *x)
 {
     bool is_end = false;
-    int err = read_head(r, index);
+    int err = read_header(r, index);
     while (err == 0 && !is_end) {
         err = read_block(r, &is_end);
         if (err == 0 && !is_end) {
@@ -363,12 +364,12 @@ static int load_all(struct reader *r, const struct bolt_index *index, struct key
     if (err != 0) {
         return err;
     }
-    bool is_whole = r->block.len == END_BYTES && load_le64(r->block.data) == x->tree.key_count &&
-                    r->at == r->size;
-    return is_whole ? 0 : ERR_CORRUPT;
+    bool is_complete = r->block.len == END_BYTES && load_le64(r->block.data) == x->tree.key_count &&
+                       r->at == r->size;
+    return is_complete ? 0 : ERR_CORRUPT;
 }
 
-int mvcc_index_file_load(struct env_disk *disk, const char *dir, const struct bolt_index *index,
+int mvcc_index_file_load(struct env_disk *disk, const char *dir, const struct bolt_index_ref *index,
                          struct keyindex *x)
 {
     ensure(x->tree.key_count == 0);
@@ -390,9 +391,10 @@ int mvcc_index_file_load(struct env_disk *disk, const char *dir, const struct bo
     return err;
 }
 
-void mvcc_index_file_sweep(struct env_disk *disk, const char *dir, const struct bolt_index *keep)
+void mvcc_index_file_prune(struct env_disk *disk, const char *dir,
+                           const struct bolt_index_ref *keep)
 {
-    struct strs names = {0};
+    struct strv names = {0};
     char *kept = mvcc_index_file_path(dir, keep);
     if (env_list_names(disk, dir, &names) == 0) {
         for (size_t i = 0; i < names.count; i++) {
@@ -404,6 +406,6 @@ void mvcc_index_file_sweep(struct env_disk *disk, const char *dir, const struct 
             mem_free(path);
         }
     }
-    strs_deinit(&names);
+    strv_deinit(&names);
     mem_free(kept);
 }

@@ -5,7 +5,7 @@
  *
  * Problem     Ten million keys are 8 GB of records and 0.3 GB of index; and the file is written
  *             while everything changes.
- * Design      A state of the database names its index file by id and revision R (bolt_index).  The
+ * Design      A state of the database names its index file by id and revision R (bolt_index_ref).  The
  *             leaves are packed one block after the other, each key as it is at that moment: it has
  *             at least what happened up to R.  What came later is in the records above R, which a
  *             start reads (mvcc_restore_tx) and a key that has them already skips.
@@ -51,19 +51,20 @@ MUST_USE int mvcc_index_file_write(struct mvcc_index_file *f);
 bool mvcc_index_file_is_done(const struct mvcc_index_file *f);
 /* Written so far. */
 uint64_t mvcc_index_file_bytes(const struct mvcc_index_file *f);
-struct bolt_index mvcc_index_file_name(const struct mvcc_index_file *f);
+struct bolt_index_ref mvcc_index_file_id(const struct mvcc_index_file *f);
 /* Of one that is not done nothing is left but what the next one writes over. */
 void mvcc_index_file_end(struct mvcc_index_file *f);
 
 /* Into an empty index.  ERR_NOT_FOUND, ERR_CORRUPT, ERR_CHECKSUM, ERR_VERSION ...: it is empty again.
  */
 MUST_USE int mvcc_index_file_load(struct env_disk *disk, const char *dir,
-                                  const struct bolt_index *index, struct keyindex *x);
+                                  const struct bolt_index_ref *index, struct keyindex *x);
 /* The leaves of one block, behind what is in the index. */
 MUST_USE int mvcc_index_block_load(struct slice block, struct keyindex *x);
 /* Where it is; freed by the caller. */
-char *mvcc_index_file_path(const char *dir, const struct bolt_index *index);
+char *mvcc_index_file_path(const char *dir, const struct bolt_index_ref *index);
 /* Deletes all others; keep: rev 0, none is kept. */
-void mvcc_index_file_sweep(struct env_disk *disk, const char *dir, const struct bolt_index *keep);
+void mvcc_index_file_prune(struct env_disk *disk, const char *dir,
+                           const struct bolt_index_ref *keep);
 
 #endif

@@ -21,25 +21,25 @@ struct keyrange keyrange_make(struct slice key, struct slice range_end)
     return (struct keyrange){key, range_end, range_end.len == 0, is_open_end};
 }
 
-bool keyindex_get(const struct keyindex *x, struct slice key, int64_t at, struct keyrec_state *out)
+bool keyindex_get(const struct keyindex *x, struct slice key, int64_t at, struct keystate *out)
 {
     struct keyindex_pos pos;
     keyindex_find(x, key, &pos);
-    return pos.is_known && keyview_state_at(&pos.view, at, out);
+    return pos.is_found && keyview_state_at(&pos.view, at, out);
 }
 
-static bool pos_view(struct keyindex_pos *pos, bool is_known)
+static bool pos_view(struct keyindex_pos *pos, bool is_found)
 {
-    pos->is_known = is_known;
-    if (is_known) {
+    pos->is_found = is_found;
+    if (is_found) {
         keytree_view(&pos->path, &pos->view);
     }
-    return is_known;
+    return is_found;
 }
 
 void keyindex_find(const struct keyindex *x, struct slice key, struct keyindex_pos *out)
 {
-    out->is_known = keytree_find(&x->tree, key, &out->path, &out->view);
+    out->is_found = keytree_find(&x->tree, key, &out->path, &out->view);
 }
 
 bool keyindex_seek(const struct keyindex *x, struct slice key, struct keyindex_pos *out)
@@ -52,18 +52,18 @@ bool keyindex_next(const struct keyindex *x, struct keyindex_pos *pos)
     return pos_view(pos, keytree_next(&x->tree, &pos->path));
 }
 
-void keyindex_to_record(struct keyindex *x, struct keyindex_pos *pos)
+void keyindex_to_history(struct keyindex *x, struct keyindex_pos *pos)
 {
-    ensure(pos->is_known);
-    if (pos->view.rec == NULL) {
-        keyview_to_record(&pos->view);
+    ensure(pos->is_found);
+    if (pos->view.history == NULL) {
+        keyview_to_history(&pos->view);
         keytree_replace(&x->tree, &pos->path, &pos->view, keyview_sum(&pos->view));
-        keyview_of_record(&pos->view, pos->view.rec);
+        keyview_from_history(&pos->view, pos->view.history);
     }
 }
 
 static void insert_first(struct keyindex *x, struct keyindex_pos *pos, struct slice key,
-                         const struct keyrec_state *first, int64_t lease)
+                         const struct keystate *first, int64_t lease)
 {
     keyview_init(&pos->view, key, first, lease);
     keytree_insert(&x->tree, &pos->path, &pos->view);
@@ -72,8 +72,8 @@ static void insert_first(struct keyindex *x, struct keyindex_pos *pos, struct sl
 void keyindex_put(struct keyindex *x, struct keyindex_pos *pos, struct slice key, int64_t main,
                   int64_t sub, uint32_t len, int64_t lease)
 {
-    if (!pos->is_known) {
-        const struct keyrec_state first = {main, sub, main, 1, len};
+    if (!pos->is_found) {
+        const struct keystate first = {main, sub, main, 1, len};
         insert_first(x, pos, key, &first, lease);
         return;
     }
@@ -86,7 +86,7 @@ void keyindex_put(struct keyindex *x, struct keyindex_pos *pos, struct slice key
 void keyindex_tombstone(struct keyindex *x, struct keyindex_pos *pos, int64_t main, int64_t sub,
                         uint32_t len)
 {
-    ensure(pos->is_known);
+    ensure(pos->is_found);
     ensure(keyview_is_live(&pos->view));
     struct keysum before = keyview_sum(&pos->view);
     keyview_tombstone(&pos->view, main, sub, len);
@@ -100,29 +100,29 @@ static bool can_follow(const struct keyview *v, int64_t main, int64_t sub)
     return main > last->main || (main == last->main && sub > keyrev_sub(last));
 }
 
-bool keyindex_has(const struct keyindex *x, struct slice key, int64_t main, int64_t sub)
+bool keyindex_has_rev(const struct keyindex *x, struct slice key, int64_t main, int64_t sub)
 {
     struct keyindex_pos pos;
     keyindex_find(x, key, &pos);
-    return pos.is_known && !can_follow(&pos.view, main, sub);
+    return pos.is_found && !can_follow(&pos.view, main, sub);
 }
 
 enum keyindex_restored keyindex_restore_put(struct keyindex *x, struct slice key,
-                                            const struct keyrec_state *state, int64_t lease)
+                                            const struct keystate *state, int64_t lease)
 {
     struct keyindex_pos pos;
     keyindex_find(x, key, &pos);
-    if (pos.is_known) {
+    if (pos.is_found) {
         if (!can_follow(&pos.view, state->main, state->sub)) {
-            return KEYINDEX_BROKEN;
+            return KEYINDEX_INVALID;
         }
         keyindex_put(x, &pos, key, state->main, state->sub, state->len, lease);
         return KEYINDEX_RESTORED;
     }
     /* The marker of `snapshot restore --bump-revision` has create revision and version 0. */
-    struct keyrec_state first = *state;
+    struct keystate first = *state;
     if (first.create_rev < 0 || first.create_rev > first.main || first.version < 0) {
-        return KEYINDEX_BROKEN;
+        return KEYINDEX_INVALID;
     }
     first.version = first.version == 0 ? 1 : first.version;
     insert_first(x, &pos, key, &first, lease);
@@ -134,13 +134,13 @@ enum keyindex_restored keyindex_restore_tombstone(struct keyindex *x, struct sli
 {
     struct keyindex_pos pos;
     keyindex_find(x, key, &pos);
-    if (!pos.is_known) {
-        keyview_of_record(&pos.view, keyrec_create_tombstone(key, main, sub, len));
+    if (!pos.is_found) {
+        keyview_from_history(&pos.view, keyhistory_create_tombstone(key, main, sub, len));
         keytree_insert(&x->tree, &pos.path, &pos.view);
         return KEYINDEX_RESTORED;
     }
     if (!can_follow(&pos.view, main, sub)) {
-        return KEYINDEX_BROKEN;
+        return KEYINDEX_INVALID;
     }
     if (!keyview_is_live(&pos.view)) {
         return KEYINDEX_IGNORED;
@@ -170,7 +170,7 @@ void keyindex_iter_init(struct keyindex_iter *it, const struct keyindex *x, stru
     }
 }
 
-bool keyindex_iter_any(struct keyindex_iter *it, struct keyview *key)
+bool keyindex_iter_next_entry(struct keyindex_iter *it, struct keyview *key)
 {
     if (!it->has_next) {
         return false;
@@ -187,9 +187,9 @@ bool keyindex_iter_any(struct keyindex_iter *it, struct keyview *key)
     return true;
 }
 
-bool keyindex_iter_next(struct keyindex_iter *it, struct keyview *key, struct keyrec_state *out)
+bool keyindex_iter_next(struct keyindex_iter *it, struct keyview *key, struct keystate *out)
 {
-    while (keyindex_iter_any(it, key)) {
+    while (keyindex_iter_next_entry(it, key)) {
         if (keyview_state_at(key, it->at, out)) {
             return true;
         }
@@ -202,7 +202,7 @@ bool keyindex_iter_save(const struct keyindex_iter *it, struct buf *key)
     struct keyview next;
     if (it->has_next) {
         keytree_view(&it->path, &next);
-        keyview_key_to(&next, key);
+        keyview_copy_key(&next, key);
     }
     return it->has_next;
 }
@@ -242,20 +242,20 @@ uint64_t keyindex_span(const struct keyindex *x, const struct keyrange *r, uint6
 
 bool keyindex_drop(struct keyindex *x, struct keyindex_pos *pos, uint32_t n)
 {
-    ensure(pos->is_known);
+    ensure(pos->is_found);
     ensure(n <= pos->view.count);
     struct keysum before = keyview_sum(&pos->view);
     if (n == pos->view.count) {
-        struct keyrec *rec = pos->view.rec;
+        struct keyhistory *history = pos->view.history;
         keytree_remove(&x->tree, &pos->path, before);
-        keyrec_destroy(rec);
-        pos->is_known = false;
+        keyhistory_destroy(history);
+        pos->is_found = false;
         return false;
     }
-    struct keyrec *old;
+    struct keyhistory *old;
     keyview_drop(&pos->view, n, &old);
     keytree_replace(&x->tree, &pos->path, &pos->view, before);
-    keyrec_destroy(old);
+    keyhistory_destroy(old);
     return pos_view(pos, true);
 }
 
@@ -269,9 +269,9 @@ unsigned keyindex_skip(const struct keyindex *x, struct keyindex_pos *pos, enum 
 {
     unsigned bits = kind == KEYINDEX_LEASED ? PACKED_MAY_HAVE_LEASE : PACKED_HAS_HISTORY;
     unsigned leaves = 0;
-    for (; pos->is_known && leaves < leaves_max; leaves++) {
+    for (; pos->is_found && leaves < leaves_max; leaves++) {
         const struct keyleaf *l = pos->path.leaf;
-        pos->path.at = keyleaf_next(l, pos->path.at, bits);
+        pos->path.at = keyleaf_next_flagged(l, pos->path.at, bits);
         if (pos->path.at < l->node.count) {
             (void)pos_view(pos, true);
             return leaves;
@@ -285,7 +285,7 @@ unsigned keyindex_skip(const struct keyindex *x, struct keyindex_pos *pos, enum 
 static bool find_history(const struct keyindex *x, struct keyindex_pos *pos)
 {
     (void)keyindex_skip(x, pos, KEYINDEX_HISTORY, UINT_MAX);
-    return pos->is_known;
+    return pos->is_found;
 }
 
 void keyindex_compact(struct keyindex *x, int64_t c)
@@ -296,7 +296,7 @@ void keyindex_compact(struct keyindex *x, int64_t c)
     while (find_history(x, &pos)) {
         uint32_t n = keyview_drop_count(&pos.view, c);
         if (n == pos.view.count) {
-            keyview_key_to(&pos.view, &key);
+            keyview_copy_key(&pos.view, &key);
         }
         if (n > 0 && !keyindex_drop(x, &pos, n)) {
             (void)keyindex_seek(x, buf_slice(&key), &pos);
@@ -308,10 +308,10 @@ void keyindex_compact(struct keyindex *x, int64_t c)
 }
 
 /* To the next key of which a compaction leaves something; *out_drop: what it drops of that. */
-static bool next_left(const struct keyindex *x, struct keyindex_pos *pos, int64_t c,
-                      uint32_t *out_drop)
+static bool next_surviving(const struct keyindex *x, struct keyindex_pos *pos, int64_t c,
+                           uint32_t *out_drop)
 {
-    for (; pos->is_known; (void)keyindex_next(x, pos)) {
+    for (; pos->is_found; (void)keyindex_next(x, pos)) {
         *out_drop = c < 0 ? 0 : keyview_drop_count(&pos->view, c);
         if (*out_drop < pos->view.count) {
             return true;
@@ -323,27 +323,27 @@ static bool next_left(const struct keyindex *x, struct keyindex_pos *pos, int64_
 /* The newest state of both at a revision. */
 static bool is_same_at(const struct keyview *a, const struct keyview *b, int64_t at)
 {
-    struct keyrec_state sa = {0};
-    struct keyrec_state sb = {0};
+    struct keystate sa = {0};
+    struct keystate sb = {0};
     return keyview_state_at(a, at, &sa) == keyview_state_at(b, at, &sb) && sa.main == sb.main &&
            sa.sub == sb.sub && sa.create_rev == sb.create_rev && sa.version == sb.version &&
            sa.len == sb.len;
 }
 
-static bool is_same_left(const struct keyview *a, uint32_t drop_a, const struct keyview *b,
-                         uint32_t drop_b)
+static bool is_same_after_drop(const struct keyview *a, uint32_t drop_a, const struct keyview *b,
+                               uint32_t drop_b)
 {
     const struct keyrev *ra = keyview_revs(a) + drop_a;
     const struct keyrev *rb = keyview_revs(b) + drop_b;
     uint32_t count = a->count - drop_a;
-    struct buf name = BUF_INIT;
+    struct buf key_buf = BUF_INIT;
     bool is_same = count == b->count - drop_b && a->lease == b->lease &&
-                   keyview_compare(a, keyview_key(b, &name)) == 0 &&
+                   keyview_compare(a, keyview_key(b, &key_buf)) == 0 &&
                    memcmp(ra, rb, count * sizeof(*ra)) == 0;
     for (uint32_t i = 0; is_same && i < count; i++) {
         is_same = is_same_at(a, b, ra[i].main);
     }
-    buf_deinit(&name);
+    buf_deinit(&key_buf);
     return is_same;
 }
 
@@ -355,13 +355,13 @@ bool keyindex_equal(const struct keyindex *a, const struct keyindex *b, int64_t 
     uint32_t drop_b;
     (void)keyindex_seek(a, SLICE_NULL, &pa);
     (void)keyindex_seek(b, SLICE_NULL, &pb);
-    bool has_a = next_left(a, &pa, c, &drop_a);
-    bool has_b = next_left(b, &pb, c, &drop_b);
-    while (has_a && has_b && is_same_left(&pa.view, drop_a, &pb.view, drop_b)) {
+    bool has_a = next_surviving(a, &pa, c, &drop_a);
+    bool has_b = next_surviving(b, &pb, c, &drop_b);
+    while (has_a && has_b && is_same_after_drop(&pa.view, drop_a, &pb.view, drop_b)) {
         (void)keyindex_next(a, &pa);
         (void)keyindex_next(b, &pb);
-        has_a = next_left(a, &pa, c, &drop_a);
-        has_b = next_left(b, &pb, c, &drop_b);
+        has_a = next_surviving(a, &pa, c, &drop_a);
+        has_b = next_surviving(b, &pb, c, &drop_b);
     }
     return !has_a && !has_b;
 }

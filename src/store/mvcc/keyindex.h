@@ -6,9 +6,9 @@
  *             them live, at which revision, are easy to get almost right.
  * Design      keytree (order, sums) of keys and their histories; this file is what the store
  *             calls. Lease is known for the newest revision only: nobody needs it for older ones.
- *             Records of a file pass the same rules as errors (KEYINDEX_BROKEN) that changes of
+ *             Records of a file pass the same rules as errors (KEYINDEX_INVALID) that changes of
  *             our own pass as assertions.
- * Invariants  see keyrec.h and keytree.h.
+ * Invariants  see keyhistory.h and keytree.h.
  * Ownership   Keys are copied in; slices handed out are valid until the next change of that key. A
  *             position is valid until the next insertion or removal of a key.
  * Thread      main loop.
@@ -39,11 +39,11 @@ struct keyrange {
 struct keyrange keyrange_make(struct slice key, struct slice range_end);
 
 /* False: not there at revision at. */
-bool keyindex_get(const struct keyindex *x, struct slice key, int64_t at, struct keyrec_state *out);
+bool keyindex_get(const struct keyindex *x, struct slice key, int64_t at, struct keystate *out);
 
 struct keyindex_pos {
     struct keytree_path path;
-    bool is_known;       /* the index has the key */
+    bool is_found;       /* the index has the key */
     struct keyview view; /* then: what it has, until the next change of any key */
 };
 
@@ -61,19 +61,19 @@ enum keyindex_kind {
 unsigned keyindex_skip(const struct keyindex *x, struct keyindex_pos *pos, enum keyindex_kind kind,
                        unsigned leaves_max);
 /* The key at pos gets a record, so that its name is in one piece (view.tail). */
-void keyindex_to_record(struct keyindex *x, struct keyindex_pos *pos);
+void keyindex_to_history(struct keyindex *x, struct keyindex_pos *pos);
 void keyindex_put(struct keyindex *x, struct keyindex_pos *pos, struct slice key, int64_t main,
                   int64_t sub, uint32_t len, int64_t lease);
 /* The key lives. The way of pos stays valid, for keyindex_next. */
 void keyindex_tombstone(struct keyindex *x, struct keyindex_pos *pos, int64_t main, int64_t sub,
                         uint32_t len);
 /* It has that revision of the key, or a later one. */
-bool keyindex_has(const struct keyindex *x, struct slice key, int64_t main, int64_t sub);
+bool keyindex_has_rev(const struct keyindex *x, struct slice key, int64_t main, int64_t sub);
 
 /* One record of the file, in order (storage-formats 6.3). */
-enum keyindex_restored { KEYINDEX_RESTORED, KEYINDEX_IGNORED, KEYINDEX_BROKEN };
+enum keyindex_restored { KEYINDEX_RESTORED, KEYINDEX_IGNORED, KEYINDEX_INVALID };
 enum keyindex_restored keyindex_restore_put(struct keyindex *x, struct slice key,
-                                            const struct keyrec_state *state, int64_t lease);
+                                            const struct keystate *state, int64_t lease);
 enum keyindex_restored keyindex_restore_tombstone(struct keyindex *x, struct slice key,
                                                   int64_t main, int64_t sub, uint32_t len);
 
@@ -91,9 +91,9 @@ struct keyindex_iter {
 void keyindex_iter_init(struct keyindex_iter *it, const struct keyindex *x, struct slice from,
                         struct slice end, bool is_open_end, int64_t at);
 /* The next key; false: none is left. */
-bool keyindex_iter_next(struct keyindex_iter *it, struct keyview *key, struct keyrec_state *out);
+bool keyindex_iter_next(struct keyindex_iter *it, struct keyview *key, struct keystate *out);
 /* The next key of the interval whether it exists at the revision or not. */
-bool keyindex_iter_any(struct keyindex_iter *it, struct keyview *key);
+bool keyindex_iter_next_entry(struct keyindex_iter *it, struct keyview *key);
 /* Where to go on later: the key that would be looked at next; false: there is none. */
 bool keyindex_iter_save(const struct keyindex_iter *it, struct buf *key);
 

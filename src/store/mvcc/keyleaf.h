@@ -6,7 +6,7 @@
  *             allocation.
  * Design      What all keys share stands once, then an entry a key (packed.h), in order and without
  *             gaps: a change moves what is behind it, a kilobyte at most. A key with a longer
- *             history is an entry that points to its record (keyrec.h).
+ *             history is an entry that points to its record (keyhistory.h).
  *
  *               node: skip count heads | at[] | shared bytes | entry entry entry ...  | spare
  *
@@ -25,7 +25,7 @@ enum { KEYTREE_FANOUT = 64, KEYNODE_HEAD_BYTES = 4 };
 
 /* What leaves and inner nodes begin with. */
 struct keynode {
-    uint32_t skip; /* bytes that all keys of the node share (inner: separators 1..count-1) */
+    uint32_t prefix_len; /* bytes that all keys of the node share (inner: separators 1..count-1) */
     uint16_t count;
     bool is_leaf;
     uint32_t heads[KEYTREE_FANOUT];
@@ -35,7 +35,7 @@ struct keyleaf {
     struct keynode node;
     uint16_t used; /* of data */
     uint16_t cap;  /* besides what may be read behind the last entry */
-    uint16_t at[KEYTREE_FANOUT];
+    uint16_t offsets[KEYTREE_FANOUT];
     uint8_t data[];
 };
 
@@ -44,21 +44,21 @@ enum { KEYLEAF_HEAD_BYTES = sizeof(struct keyleaf) + 64 };
 
 /* ---- heads: the first bytes behind what is shared, as a number ---- */
 
-static inline uint32_t keyhead_of(struct slice key, size_t skip)
+static inline uint32_t keyhead_of(struct slice key, size_t prefix_len)
 {
-    if (key.len >= skip + KEYNODE_HEAD_BYTES) {
-        return load_be32(key.data + skip);
+    if (key.len >= prefix_len + KEYNODE_HEAD_BYTES) {
+        return load_be32(key.data + prefix_len);
     }
-    if (key.len <= skip) {
+    if (key.len <= prefix_len) {
         return 0;
     }
     uint8_t b[KEYNODE_HEAD_BYTES] = {0};
-    memcpy(b, key.data + skip, key.len - skip);
+    memcpy(b, key.data + prefix_len, key.len - prefix_len);
     return load_be32(b);
 }
 
 /* The first of len heads that is >= head: no branch depends on the data. */
-static inline unsigned keyheads_bound(const uint32_t *heads, unsigned len, uint32_t head)
+static inline unsigned keyheads_lower_bound(const uint32_t *heads, unsigned len, uint32_t head)
 {
     const uint32_t *at = heads;
     ensure(len <= KEYTREE_FANOUT);
@@ -70,7 +70,7 @@ static inline unsigned keyheads_bound(const uint32_t *heads, unsigned len, uint3
     return (unsigned)(at - heads) + (len == 1 && *at < head ? 1 : 0);
 }
 
-static inline uint32_t shared_prefix(struct slice a, struct slice b)
+static inline uint32_t common_prefix_len(struct slice a, struct slice b)
 {
     size_t n = a.len < b.len ? a.len : b.len;
     size_t i = 0;
@@ -83,39 +83,39 @@ static inline uint32_t shared_prefix(struct slice a, struct slice b)
 /* ---- looking ---- */
 
 /* Where the entry ends. */
-static inline const uint8_t *keyleaf_end(const struct keyleaf *l, unsigned i)
+static inline const uint8_t *keyleaf_entry_end(const struct keyleaf *l, unsigned i)
 {
-    return l->data + (i + 1u < l->node.count ? l->at[i + 1] : l->used);
+    return l->data + (i + 1u < l->node.count ? l->offsets[i + 1] : l->used);
 }
 
 /* Of an entry that is one. */
-static inline struct keyrec *keyleaf_record(const uint8_t *end)
+static inline struct keyhistory *keyleaf_history(const uint8_t *end)
 {
-    struct keyrec *rec;
-    memcpy(&rec, end - PACKED_BITS - sizeof(rec), sizeof(rec));
-    return rec;
+    struct keyhistory *history;
+    memcpy(&history, end - PACKED_FLAGS_BYTES - sizeof(history), sizeof(history));
+    return history;
 }
 
 static inline void keyleaf_view(const struct keyleaf *l, unsigned i, struct keyview *out)
 {
-    const uint8_t *name = l->data + l->at[i];
-    const uint8_t *end = keyleaf_end(l, i);
+    const uint8_t *suffix = l->data + l->offsets[i];
+    const uint8_t *end = keyleaf_entry_end(l, i);
     ensure(i < l->node.count);
-    if (packed_is_record(end)) {
-        keyview_of_record(out, keyleaf_record(end));
+    if (packed_is_pointer(end)) {
+        keyview_from_history(out, keyleaf_history(end));
         return;
     }
     const uint8_t *fields = packed_decode(end, out);
-    out->head = slice_make(l->data, l->node.skip);
-    out->tail = slice_make(name, (size_t)(fields - name));
+    out->prefix = slice_make(l->data, l->node.prefix_len);
+    out->suffix = slice_make(suffix, (size_t)(fields - suffix));
 }
 
 /* The position of the key and what stands there, or false. */
 bool keyleaf_find(const struct keyleaf *l, struct slice key, unsigned *out_at, struct keyview *out);
 /* The first position whose key is >= key. */
-unsigned keyleaf_bound(const struct keyleaf *l, struct slice key);
+unsigned keyleaf_lower_bound(const struct keyleaf *l, struct slice key);
 /* The first position >= i whose entry has one of these bits; the count: there is none. */
-unsigned keyleaf_next(const struct keyleaf *l, unsigned i, unsigned bits);
+unsigned keyleaf_next_flagged(const struct keyleaf *l, unsigned i, unsigned bits);
 /* Over the living keys of [0, end). */
 struct keysum keyleaf_sum(const struct keyleaf *l, unsigned end);
 
@@ -138,9 +138,9 @@ struct keyleaf *keyleaf_merge(struct keyleaf *left, struct keyleaf *right);
 /* The keys of [from, to), for a file. */
 void keyleaf_save(const struct keyleaf *l, unsigned from, unsigned to, struct buf *out);
 /* The first position >= i whose key has more than so many revisions; the count: there is none. */
-unsigned keyleaf_long(const struct keyleaf *l, unsigned i, uint32_t revs);
-/* A leaf of one key, as far as the head of its record (keyrec_save_head). */
-void keyleaf_save_long(const struct keyrec *rec, struct buf *out);
+unsigned keyleaf_next_long_history(const struct keyleaf *l, unsigned i, uint32_t revs);
+/* A leaf of one key, as far as the head of its record (keyhistory_save_header). */
+void keyleaf_save_long_header(const struct keyhistory *history, struct buf *out);
 /* What keyleaf_save wrote; *in moves behind it.  NULL: it is damaged. */
 struct keyleaf *keyleaf_load(struct slice *in);
 

@@ -40,16 +40,16 @@ static struct slice sep_at(const struct keynode *n, unsigned i)
     return ((const struct keyinner *)(const void *)n)->seps[i];
 }
 
-static void heads_remake(struct keynode *n)
+static void heads_rebuild(struct keynode *n)
 {
     ensure(n->count <= FANOUT);
     if (n->count <= 1) {
-        n->skip = 0;
+        n->prefix_len = 0;
         return;
     }
-    n->skip = shared_prefix(sep_at(n, 1), sep_at(n, n->count - 1u));
+    n->prefix_len = common_prefix_len(sep_at(n, 1), sep_at(n, n->count - 1u));
     for (unsigned i = 1; i < n->count; i++) {
-        n->heads[i] = keyhead_of(sep_at(n, i), n->skip);
+        n->heads[i] = keyhead_of(sep_at(n, i), n->prefix_len);
     }
 }
 
@@ -58,10 +58,10 @@ static void head_added(struct keynode *n, unsigned i)
 {
     struct slice sep = sep_at(n, i);
     ensure(i < n->count);
-    if (n->count == 2 || shared_prefix(sep, sep_at(n, i == 1 ? 2 : 1)) < n->skip) {
-        heads_remake(n);
+    if (n->count == 2 || common_prefix_len(sep, sep_at(n, i == 1 ? 2 : 1)) < n->prefix_len) {
+        heads_rebuild(n);
     } else {
-        n->heads[i] = keyhead_of(sep, n->skip);
+        n->heads[i] = keyhead_of(sep, n->prefix_len);
     }
 }
 
@@ -70,10 +70,10 @@ static void head_added(struct keynode *n, unsigned i)
 /* Is key below (-1) or above (1) everything that has the prefix of the node, or does it have it? */
 static int prefix_compare(const struct keynode *n, struct slice first, struct slice key)
 {
-    if (key.len < n->skip) {
-        return slice_compare(key, slice_make(first.data, n->skip));
+    if (key.len < n->prefix_len) {
+        return slice_compare(key, slice_make(first.data, n->prefix_len));
     }
-    return n->skip == 0 ? 0 : memcmp(key.data, first.data, n->skip);
+    return n->prefix_len == 0 ? 0 : memcmp(key.data, first.data, n->prefix_len);
 }
 
 /* The child below which a key belongs: the last one whose separator is <= key. */
@@ -86,8 +86,8 @@ static unsigned child_of(const struct keynode *n, struct slice key)
     if (side != 0) {
         return side < 0 ? 0 : n->count - 1u;
     }
-    uint32_t head = keyhead_of(key, n->skip);
-    unsigned lo = 1 + keyheads_bound(n->heads + 1, n->count - 1u, head);
+    uint32_t head = keyhead_of(key, n->prefix_len);
+    unsigned lo = 1 + keyheads_lower_bound(n->heads + 1, n->count - 1u, head);
     unsigned hi = lo;
     while (hi < n->count && n->heads[hi] == head) {
         hi++;
@@ -107,8 +107,8 @@ static unsigned child_of(const struct keynode *n, struct slice key)
  * that has the prefix; for another the way ends in some leaf, where the key is not found. */
 static unsigned child_guess(const struct keynode *n, struct slice key)
 {
-    uint32_t head = keyhead_of(key, n->skip);
-    unsigned i = n->count <= 1 ? 1 : 1 + keyheads_bound(n->heads + 1, n->count - 1u, head);
+    uint32_t head = keyhead_of(key, n->prefix_len);
+    unsigned i = n->count <= 1 ? 1 : 1 + keyheads_lower_bound(n->heads + 1, n->count - 1u, head);
     while (i < n->count && n->heads[i] == head && slice_compare(sep_at(n, i), key) <= 0) {
         i++;
     }
@@ -126,11 +126,12 @@ static void descend(const struct keytree *t, struct slice key, struct keytree_pa
         n = inner_of(n)->children[c];
     }
     out->leaf = leaf_of(n);
-    out->at = keyleaf_bound(out->leaf, key);
+    out->at = keyleaf_lower_bound(out->leaf, key);
 }
 
 /* The way of the guesses; the leaf at its end is not looked at. */
-static struct keynode *guess(const struct keytree *t, struct slice key, struct keytree_path *out)
+static struct keynode *descend_optimistic(const struct keytree *t, struct slice key,
+                                          struct keytree_path *out)
 {
     struct keynode *n = t->root;
     for (unsigned i = 0; i < t->height; i++) {
@@ -142,8 +143,8 @@ static struct keynode *guess(const struct keytree *t, struct slice key, struct k
     return n;
 }
 
-void keytree_guess(const struct keytree *t, const struct slice *keys, size_t count,
-                   const struct keynode **out)
+void keytree_prefetch_leaves(const struct keytree *t, const struct slice *keys, size_t count,
+                             const struct keynode **out)
 {
     for (size_t i = 0; i < count; i++) {
         out[i] = t->root;
@@ -152,9 +153,9 @@ void keytree_guess(const struct keytree *t, const struct slice *keys, size_t cou
         for (size_t i = 0; i < count; i++) {
             const struct keyinner *n = (const struct keyinner *)(const void *)out[i];
             unsigned c = child_guess(&n->node, keys[i]);
-            bytes_fetch(&n->sums[c], 1);
+            bytes_prefetch(&n->sums[c], 1);
             out[i] = n->children[c];
-            bytes_fetch(out[i], h > 1 ? sizeof(struct keynode) : KEYLEAF_HEAD_BYTES);
+            bytes_prefetch(out[i], h > 1 ? sizeof(struct keynode) : KEYLEAF_HEAD_BYTES);
         }
     }
 }
@@ -162,7 +163,7 @@ void keytree_guess(const struct keytree *t, const struct slice *keys, size_t cou
 bool keytree_find(const struct keytree *t, struct slice key, struct keytree_path *out,
                   struct keyview *out_view)
 {
-    out->leaf = leaf_of(guess(t, key, out));
+    out->leaf = leaf_of(descend_optimistic(t, key, out));
     if (keyleaf_find(out->leaf, key, &out->at, out_view)) {
         return true;
     }
@@ -253,7 +254,7 @@ void keytree_at_byte(const struct keytree *t, uint64_t offset, struct keyview *o
 static struct keyinner *inner_create(void)
 {
     struct keyinner *n = mem_alloc(sizeof(*n));
-    n->node.skip = 0;
+    n->node.prefix_len = 0;
     n->node.count = 0;
     n->node.is_leaf = false;
     return n;
@@ -346,28 +347,28 @@ static struct slice sep_between(const struct keyleaf *left, const struct keyleaf
     struct buf last = BUF_INIT;
     struct buf first = BUF_INIT;
     keyleaf_view(left, left->node.count - 1u, &v);
-    keyview_key_to(&v, &last);
+    keyview_copy_key(&v, &last);
     keyleaf_view(right, 0, &v);
-    keyview_key_to(&v, &first);
+    keyview_copy_key(&v, &first);
     ensure(slice_compare(buf_slice(&last), buf_slice(&first)) < 0);
-    size_t len = shared_prefix(buf_slice(&last), buf_slice(&first)) + 1u;
+    size_t len = common_prefix_len(buf_slice(&last), buf_slice(&first)) + 1u;
     struct slice sep = sep_copy(slice_make(first.data, len));
     buf_deinit(&last);
     buf_deinit(&first);
     return sep;
 }
 
-static void inner_put(struct keyinner *n, unsigned at, struct slice sep, struct keynode *child,
-                      struct keysum sum)
+static void inner_insert(struct keyinner *n, unsigned at, struct slice sep, struct keynode *child,
+                         struct keysum sum)
 {
     ensure(at > 0);
     ensure(at <= n->node.count);
     ensure(n->node.count < FANOUT);
-    unsigned tail = n->node.count - at;
-    memmove(&n->children[at + 1], &n->children[at], tail * sizeof(n->children[0]));
-    memmove(&n->sums[at + 1], &n->sums[at], tail * sizeof(n->sums[0]));
-    memmove(&n->seps[at + 1], &n->seps[at], tail * sizeof(n->seps[0]));
-    memmove(&n->node.heads[at + 1], &n->node.heads[at], tail * sizeof(n->node.heads[0]));
+    unsigned moved = n->node.count - at;
+    memmove(&n->children[at + 1], &n->children[at], moved * sizeof(n->children[0]));
+    memmove(&n->sums[at + 1], &n->sums[at], moved * sizeof(n->sums[0]));
+    memmove(&n->seps[at + 1], &n->seps[at], moved * sizeof(n->seps[0]));
+    memmove(&n->node.heads[at + 1], &n->node.heads[at], moved * sizeof(n->node.heads[0]));
     n->children[at] = child;
     n->sums[at] = sum;
     n->seps[at] = sep;
@@ -389,8 +390,8 @@ static struct keyinner *inner_split(struct keyinner *n, unsigned from, struct sl
     r->seps[0] = SLICE_NULL;
     r->node.count = (uint16_t)moved;
     n->node.count = (uint16_t)from;
-    heads_remake(&n->node);
-    heads_remake(&r->node);
+    heads_rebuild(&n->node);
+    heads_rebuild(&r->node);
     return r;
 }
 
@@ -402,7 +403,7 @@ static void root_grow(struct keytree *t, struct slice sep, struct keynode *right
     root->sums[0] = node_sum(t->root);
     root->seps[0] = SLICE_NULL;
     root->node.count = 1;
-    inner_put(root, 1, sep, right, node_sum(right));
+    inner_insert(root, 1, sep, right, node_sum(right));
     t->root = &root->node;
     t->height++;
 }
@@ -419,7 +420,7 @@ static void split_up(struct keytree *t, struct keytree_path *path, struct slice 
         n->sums[at - 1].count -= sum.count;
         n->sums[at - 1].bytes -= sum.bytes;
         if (n->node.count < FANOUT) {
-            inner_put(n, at, sep, right, sum);
+            inner_insert(n, at, sep, right, sum);
             return;
         }
         if (at == FANOUT) {
@@ -435,9 +436,9 @@ static void split_up(struct keytree *t, struct keytree_path *path, struct slice 
         struct slice up;
         struct keyinner *r = inner_split(n, FANOUT / 2, &up);
         if (at <= FANOUT / 2) {
-            inner_put(n, at, sep, right, sum);
+            inner_insert(n, at, sep, right, sum);
         } else {
-            inner_put(r, at - FANOUT / 2, sep, right, sum);
+            inner_insert(r, at - FANOUT / 2, sep, right, sum);
         }
         sep = up;
         right = &r->node;
@@ -469,15 +470,15 @@ void keytree_insert(struct keytree *t, struct keytree_path *path, struct keyview
     split_up(t, path, sep_between(l, r), &r->node, node_sum(&r->node));
 }
 
-static bool is_behind(const struct keyleaf *left, const struct keyleaf *right)
+static bool leaves_are_ordered(const struct keyleaf *left, const struct keyleaf *right)
 {
     struct keyview last;
     struct keyview first;
-    struct buf name = BUF_INIT;
+    struct buf key_buf = BUF_INIT;
     keyleaf_view(left, left->node.count - 1u, &last);
     keyleaf_view(right, 0, &first);
-    bool is_less = keyview_compare(&first, keyview_key(&last, &name)) > 0;
-    buf_deinit(&name);
+    bool is_less = keyview_compare(&first, keyview_key(&last, &key_buf)) > 0;
+    buf_deinit(&key_buf);
     return is_less;
 }
 
@@ -492,7 +493,7 @@ bool keytree_append(struct keytree *t, struct keyleaf *leaf)
         n = inner_of(n)->children[path.child[i]];
     }
     path.leaf = leaf_of(n);
-    if (n->count > 0 && !is_behind(path.leaf, leaf)) {
+    if (n->count > 0 && !leaves_are_ordered(path.leaf, leaf)) {
         return false;
     }
     t->key_count += leaf->node.count;
@@ -509,20 +510,20 @@ bool keytree_append(struct keytree *t, struct keyleaf *leaf)
 
 /* ---- removal ---- */
 
-static void inner_drop(struct keyinner *n, unsigned at)
+static void inner_remove(struct keyinner *n, unsigned at)
 {
     ensure(at < n->node.count);
-    unsigned tail = n->node.count - at - 1u;
+    unsigned moved = n->node.count - at - 1u;
     mem_free((void *)(uintptr_t)n->seps[at].data);
-    memmove(&n->children[at], &n->children[at + 1], tail * sizeof(n->children[0]));
-    memmove(&n->sums[at], &n->sums[at + 1], tail * sizeof(n->sums[0]));
-    memmove(&n->seps[at], &n->seps[at + 1], tail * sizeof(n->seps[0]));
+    memmove(&n->children[at], &n->children[at + 1], moved * sizeof(n->children[0]));
+    memmove(&n->sums[at], &n->sums[at + 1], moved * sizeof(n->sums[0]));
+    memmove(&n->seps[at], &n->seps[at + 1], moved * sizeof(n->seps[0]));
     n->node.count--;
     if (at == 0 && n->node.count > 0) {
         mem_free((void *)(uintptr_t)n->seps[0].data);
         n->seps[0] = SLICE_NULL;
     }
-    heads_remake(&n->node);
+    heads_rebuild(&n->node);
 }
 
 /* sep: what stands between l and r. */
@@ -535,7 +536,7 @@ static void inner_merge(struct keyinner *l, struct keyinner *r, struct slice sep
     memcpy(&l->seps[at], r->seps, r->node.count * sizeof(r->seps[0]));
     l->seps[at] = sep_copy(sep);
     l->node.count = (uint16_t)(at + r->node.count);
-    heads_remake(&l->node);
+    heads_rebuild(&l->node);
     mem_free(r);
 }
 
@@ -554,7 +555,7 @@ static bool maybe_merge(struct keyinner *p, unsigned left)
         inner_merge(inner_of(l), inner_of(r), p->seps[left + 1]);
     }
     p->sums[left] = sum_add(p->sums[left], p->sums[left + 1]);
-    inner_drop(p, left + 1);
+    inner_remove(p, left + 1);
     return true;
 }
 
@@ -567,7 +568,7 @@ static void shrink_up(struct keytree *t, struct keytree_path *path)
         struct keynode *n = p->children[at];
         if (n->count == 0) {
             mem_free(n);
-            inner_drop(p, at);
+            inner_remove(p, at);
         } else if (n->count < MERGE_BELOW) {
             bool is_merged = at + 1u < p->node.count && maybe_merge(p, at);
             if (!is_merged && at > 0) {
@@ -609,8 +610,8 @@ static void heads_check(const struct keynode *n)
 {
     for (unsigned i = 1; i < n->count; i++) {
         struct slice sep = sep_at(n, i);
-        ensure(slice_has_prefix(sep, slice_make(sep_at(n, 1).data, n->skip)));
-        ensure(n->heads[i] == keyhead_of(sep, n->skip));
+        ensure(slice_has_prefix(sep, slice_make(sep_at(n, 1).data, n->prefix_len)));
+        ensure(n->heads[i] == keyhead_of(sep, n->prefix_len));
     }
 }
 
@@ -622,7 +623,7 @@ static struct keysum leaf_check(const struct keyleaf *l, struct check *c)
         keyleaf_view(l, 0, &v);
         ensure(!c->has_last || keyview_compare(&v, buf_slice(&c->last)) > 0);
         keyleaf_view(l, l->node.count - 1u, &v);
-        keyview_key_to(&v, &c->last);
+        keyview_copy_key(&v, &c->last);
         c->has_last = true;
     }
     c->key_count += l->node.count;

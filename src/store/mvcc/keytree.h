@@ -48,8 +48,8 @@ bool keytree_find(const struct keytree *t, struct slice key, struct keytree_path
                   struct keyview *out_view);
 /* The leaves where keys are that are there; another key may belong to another one.  All go down together, so
  * that what each needs next is on its way from memory: in the end the head of its leaf. */
-void keytree_guess(const struct keytree *t, const struct slice *keys, size_t count,
-                   const struct keynode **out);
+void keytree_prefetch_leaves(const struct keytree *t, const struct slice *keys, size_t count,
+                             const struct keynode **out);
 /* To the first key >= key; false: there is none. */
 bool keytree_seek(const struct keytree *t, struct slice key, struct keytree_path *out);
 bool keytree_next(const struct keytree *t, struct keytree_path *path);

@@ -10,84 +10,84 @@ struct keysum keyview_sum(const struct keyview *v)
 
 /* ---- the key ---- */
 
-void keyview_key_to(const struct keyview *v, struct buf *buf)
+void keyview_copy_key(const struct keyview *v, struct buf *buf)
 {
     buf_clear(buf);
-    buf_append_slice(buf, v->head);
-    buf_append_slice(buf, v->tail);
+    buf_append_slice(buf, v->prefix);
+    buf_append_slice(buf, v->suffix);
 }
 
 struct slice keyview_key(const struct keyview *v, struct buf *buf)
 {
-    if (v->head.len == 0) {
-        return v->tail;
+    if (v->prefix.len == 0) {
+        return v->suffix;
     }
-    keyview_key_to(v, buf);
+    keyview_copy_key(v, buf);
     return buf_slice(buf);
 }
 
 int keyview_compare(const struct keyview *v, struct slice key)
 {
-    if (v->head.len == 0) {
-        return slice_compare(v->tail, key);
+    if (v->prefix.len == 0) {
+        return slice_compare(v->suffix, key);
     }
-    size_t n = v->head.len < key.len ? v->head.len : key.len;
-    int c = slice_compare(v->head, slice_make(key.data, n));
-    return c != 0 ? c : slice_compare(v->tail, slice_make(key.data + n, key.len - n));
+    size_t n = v->prefix.len < key.len ? v->prefix.len : key.len;
+    int c = slice_compare(v->prefix, slice_make(key.data, n));
+    return c != 0 ? c : slice_compare(v->suffix, slice_make(key.data + n, key.len - n));
 }
 
 /* ---- history ---- */
 
-void keyview_of_record(struct keyview *out, struct keyrec *rec)
+void keyview_from_history(struct keyview *out, struct keyhistory *history)
 {
-    out->head = SLICE_NULL;
-    out->tail = keyrec_key(rec);
-    out->rec = rec;
-    out->lease = rec->lease;
-    out->create_rev = rec->create_rev;
-    out->version = rec->version;
-    out->count = rec->count;
+    out->prefix = SLICE_NULL;
+    out->suffix = keyhistory_key(history);
+    out->history = history;
+    out->lease = history->lease;
+    out->create_rev = history->create_rev;
+    out->version = history->version;
+    out->count = history->count;
 }
 
 /* Number of revisions with main <= at, where there is no record. */
 static uint32_t revs_up_to(const struct keyview *v, int64_t at)
 {
     uint32_t n = v->count;
-    ensure(v->rec == NULL);
+    ensure(v->history == NULL);
     while (n > 0 && v->revs[n - 1].main > at) {
         n--;
     }
     return n;
 }
 
-bool keyview_state_before(const struct keyview *v, int64_t at, struct keyrec_state *out)
+bool keyview_state_at_slow(const struct keyview *v, int64_t at, struct keystate *out)
 {
-    if (v->rec != NULL) {
-        return keyrec_state_at(v->rec, at, out);
+    if (v->history != NULL) {
+        return keyhistory_state_at(v->history, at, out);
     }
     uint32_t n = revs_up_to(v, at);
     if (n == 0) {
         return false;
     }
     const struct keyrev *r = &v->revs[n - 1];
-    *out = (struct keyrec_state){r->main, keyrev_sub(r), v->create_rev,
-                                 v->version - (int64_t)(v->count - n), r->len};
+    *out = (struct keystate){r->main, keyrev_sub(r), v->create_rev,
+                             v->version - (int64_t)(v->count - n), r->len};
     return true;
 }
 
 uint32_t keyview_drop_count(const struct keyview *v, int64_t c)
 {
-    if (v->rec != NULL) {
-        return keyrec_drop_count(v->rec, c);
+    if (v->history != NULL) {
+        return keyhistory_drop_count(v->history, c);
     }
     uint32_t n = v->count == 1 ? 0 : revs_up_to(v, c);
     return n == 0 ? 0 : n - 1;
 }
 
-bool keyview_keep(const struct keyview *v, int64_t at, struct keyrev *out, bool *out_any)
+bool keyview_keep_rev(const struct keyview *v, int64_t at, struct keyrev *out, bool *out_any)
 {
-    if (v->rec != NULL) {
-        return keyrec_keep(v->rec, at, out, out_any);
+    if (v->history != NULL) {
+        return keyhistory_keep_rev(v->history, at, out, out_any);
     }
     uint32_t n = revs_up_to(v, at);
     if (n == 0) {
@@ -100,24 +100,23 @@ bool keyview_keep(const struct keyview *v, int64_t at, struct keyrev *out, bool 
 
 /* ---- changes ---- */
 
-void keyview_to_record(struct keyview *v)
+void keyview_to_history(struct keyview *v)
 {
-    if (v->rec == NULL) {
-        const struct keyrec head = {.count = v->count,
-                                    .lease = v->lease,
-                                    .create_rev = v->create_rev,
-                                    .version = v->version};
-        v->rec = keyrec_make(v->head, v->tail, &head, v->revs);
+    if (v->history == NULL) {
+        const struct keyhistory fields = {.count = v->count,
+                                          .lease = v->lease,
+                                          .create_rev = v->create_rev,
+                                          .version = v->version};
+        v->history = keyhistory_create(v->prefix, v->suffix, &fields, v->revs);
     }
 }
 
-void keyview_init(struct keyview *v, struct slice key, const struct keyrec_state *first,
-                  int64_t lease)
+void keyview_init(struct keyview *v, struct slice key, const struct keystate *first, int64_t lease)
 {
     ensure(first->version > 0);
-    v->head = SLICE_NULL;
-    v->tail = key;
-    v->rec = NULL;
+    v->prefix = SLICE_NULL;
+    v->suffix = key;
+    v->history = NULL;
     v->lease = lease;
     v->create_rev = first->create_rev;
     v->version = first->version;
@@ -127,8 +126,8 @@ void keyview_init(struct keyview *v, struct slice key, const struct keyrec_state
 
 void keyview_put(struct keyview *v, int64_t main, int64_t sub, uint32_t len, int64_t lease)
 {
-    if (v->rec != NULL) {
-        keyview_of_record(v, keyrec_put(v->rec, main, sub, len, lease));
+    if (v->history != NULL) {
+        keyview_from_history(v, keyhistory_put(v->history, main, sub, len, lease));
         return;
     }
     ensure(v->count <= KEYVIEW_REVS_MAX);
@@ -138,27 +137,27 @@ void keyview_put(struct keyview *v, int64_t main, int64_t sub, uint32_t len, int
     v->version++;
     v->lease = lease;
     if (v->count > KEYVIEW_REVS_MAX) {
-        keyview_to_record(v);
+        keyview_to_history(v);
     }
 }
 
 void keyview_tombstone(struct keyview *v, int64_t main, int64_t sub, uint32_t len)
 {
-    keyview_to_record(v);
-    keyview_of_record(v, keyrec_tombstone(v->rec, main, sub, len));
+    keyview_to_history(v);
+    keyview_from_history(v, keyhistory_tombstone(v->history, main, sub, len));
 }
 
-void keyview_drop(struct keyview *v, uint32_t n, struct keyrec **out_old)
+void keyview_drop(struct keyview *v, uint32_t n, struct keyhistory **out_old)
 {
     ensure(n < v->count);
     *out_old = NULL;
-    if (v->rec != NULL) {
-        struct keyrec *rec = keyrec_drop(v->rec, n);
-        keyview_of_record(v, rec);
-        if (v->count <= KEYVIEW_REVS_AGAIN && !rec->has_tombstone) {
-            memcpy(v->revs, keyrec_revs(rec), v->count * sizeof(*v->revs));
-            v->rec = NULL;
-            *out_old = rec;
+    if (v->history != NULL) {
+        struct keyhistory *history = keyhistory_drop(v->history, n);
+        keyview_from_history(v, history);
+        if (v->count <= KEYVIEW_REVS_REPACK && !history->has_tombstone) {
+            memcpy(v->revs, keyhistory_revs(history), v->count * sizeof(*v->revs));
+            v->history = NULL;
+            *out_old = history;
         }
         return;
     }

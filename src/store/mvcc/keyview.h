@@ -4,7 +4,7 @@
  *
  * Problem     Most keys have one revision or two and live: a record of their own costs them four
  *             times what they say. Who asks for a history must not see which form it has.
- * Design      The index fills a view. Behind it is a record (keyrec.h), or no more than a few
+ * Design      The index fills a view. Behind it is a record (keyhistory.h), or no more than a few
  *             revisions of one living generation, which are in the view itself. What is asked of a
  *             history is asked of a view; a change makes the view what the key is to be, and the
  *             tree takes it back (keytree_replace).
@@ -18,18 +18,18 @@
 #define MVCC_KEYVIEW_H
 
 #include "base/buf.h"
-#include "mvcc/keyrec.h"
+#include "mvcc/keyhistory.h"
 
 enum {
-    KEYVIEW_REVS_MAX = 4,   /* more make a record */
-    KEYVIEW_REVS_AGAIN = 2, /* a record with no more becomes none again */
+    KEYVIEW_REVS_MAX = 4,    /* more make a record */
+    KEYVIEW_REVS_REPACK = 2, /* a record with no more becomes none again */
 };
 
 struct keyview {
-    struct slice head;  /* the key: what it shares with its neighbours, ... */
-    struct slice tail;  /* ... and the rest */
-    struct keyrec *rec; /* or NULL: revs */
-    int64_t lease;      /* as in struct keyrec */
+    struct slice prefix;        /* the key: what it shares with its neighbours, ... */
+    struct slice suffix;        /* ... and the rest */
+    struct keyhistory *history; /* or NULL: revs */
+    int64_t lease;              /* as in struct keyrec */
     int64_t create_rev;
     int64_t version;
     uint32_t count;
@@ -44,7 +44,7 @@ struct keysum {
 
 static inline const struct keyrev *keyview_revs(const struct keyview *v)
 {
-    return v->rec != NULL ? keyrec_revs(v->rec) : v->revs;
+    return v->history != NULL ? keyhistory_revs(v->history) : v->revs;
 }
 
 static inline const struct keyrev *keyview_last(const struct keyview *v)
@@ -70,40 +70,38 @@ struct keysum keyview_sum(const struct keyview *v);
 /* In one piece: where it lies, or in buf, which is overwritten. */
 struct slice keyview_key(const struct keyview *v, struct buf *buf);
 /* buf becomes the key. */
-void keyview_key_to(const struct keyview *v, struct buf *buf);
+void keyview_copy_key(const struct keyview *v, struct buf *buf);
 int keyview_compare(const struct keyview *v, struct slice key);
 
-/* ---- its history: as the functions of keyrec.h with these names ---- */
+/* ---- its history: as the functions of keyhistory.h with these names ---- */
 
-void keyview_of_record(struct keyview *out, struct keyrec *rec);
+void keyview_from_history(struct keyview *out, struct keyhistory *history);
 /* keyview_state_at where it is not simply the newest revision. */
-bool keyview_state_before(const struct keyview *v, int64_t at, struct keyrec_state *out);
+bool keyview_state_at_slow(const struct keyview *v, int64_t at, struct keystate *out);
 
-static inline bool keyview_state_at(const struct keyview *v, int64_t at, struct keyrec_state *out)
+static inline bool keyview_state_at(const struct keyview *v, int64_t at, struct keystate *out)
 {
     const struct keyrev *last = &v->revs[v->count - 1];
-    if (v->rec != NULL || last->main > at) {
-        return keyview_state_before(v, at, out);
+    if (v->history != NULL || last->main > at) {
+        return keyview_state_at_slow(v, at, out);
     }
-    *out =
-        (struct keyrec_state){last->main, keyrev_sub(last), v->create_rev, v->version, last->len};
+    *out = (struct keystate){last->main, keyrev_sub(last), v->create_rev, v->version, last->len};
     return true;
 }
 
 uint32_t keyview_drop_count(const struct keyview *v, int64_t c);
-bool keyview_keep(const struct keyview *v, int64_t at, struct keyrev *out, bool *out_any);
+bool keyview_keep_rev(const struct keyview *v, int64_t at, struct keyrev *out, bool *out_any);
 
 /* ---- changes of the value; a record that it makes belongs to whoever takes the view ---- */
 
-void keyview_init(struct keyview *v, struct slice key, const struct keyrec_state *first,
-                  int64_t lease);
+void keyview_init(struct keyview *v, struct slice key, const struct keystate *first, int64_t lease);
 void keyview_put(struct keyview *v, int64_t main, int64_t sub, uint32_t len, int64_t lease);
 /* The key lives. */
 void keyview_tombstone(struct keyview *v, int64_t main, int64_t sub, uint32_t len);
 /* n < count.  *out_old: a record that is not needed any more, to be destroyed when the index has
  * taken the view; or NULL. */
-void keyview_drop(struct keyview *v, uint32_t n, struct keyrec **out_old);
+void keyview_drop(struct keyview *v, uint32_t n, struct keyhistory **out_old);
 /* It becomes a record, if it is none. */
-void keyview_to_record(struct keyview *v);
+void keyview_to_history(struct keyview *v);
 
 #endif

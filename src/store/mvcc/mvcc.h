@@ -22,7 +22,7 @@
  * Ownership   Requests are borrowed for the call, but for range plans of many keys, which copy
  *             what they need. A plan is the caller's struct; mvcc_plan_end gives back memory and
  *             pin, once.
- * Thread      main loop (asserted); mvcc_slice_read and mvcc_fetch_run: work lane.
+ * Thread      main loop (asserted); mvcc_fragment_read and mvcc_fetch_run: work lane.
  * Limits      LIMIT_RESPONSE_BYTES (also of all values for a sort by VALUE),
  *             LIMIT_PLAN_CHUNK_BYTES, LIMIT_COMPACTION_BATCH; MVCC_*_MAX below.
  * Failure     ERR_RPC_* go to the client, ERR_COLD as above; ERR_CORRUPT: the file contradicts the
@@ -39,8 +39,8 @@
 #include "wire/kv.h"
 
 struct lessor;
-struct level_now;
-struct level_rules;
+struct compat_state;
+struct compat_rules;
 struct mvcc_store;
 struct mvcc_values;
 
@@ -52,7 +52,8 @@ enum {
     MVCC_STEP_KEYS = 4096,     /* keys looked at in one compaction step */
     MVCC_STEP_BYTES = 8 << 20, /* of leaves that it removes records from, and one more */
     MVCC_WRITE_KEYS = 2048,    /* keys that a write deletes in one step: 2 ms */
-    MVCC_WARM_MAX = 8,         /* keys looked up together: more of them push each other out again */
+    MVCC_PREFETCH_KEYS_MAX =
+        8, /* keys looked up together: more of them push each other out again */
     MVCC_LEAF_BYTES =
         16 << 10, /* at most, of the leaves that a compaction has the file write anew */
 };
@@ -67,16 +68,16 @@ struct mvcc_event {
     int64_t version;
     struct backend_rev prev_rev; /* main 0: the key did not exist */
     uint32_t prev_len;
-    bool is_part; /* of a write in steps (ERR_AGAIN): the revision is not there yet */
+    bool is_multistep; /* of a write in steps (ERR_AGAIN): the revision is not there yet */
 };
 
 struct mvcc_options {
     struct backend *backend;
     struct lessor *lessor;
-    unsigned bucket_meta;          /* backend's id of the bucket `meta` */
-    const struct level_now *level; /* outlives the store; NULL: LEVEL_NEW */
-    uint32_t refill_items;         /* of a plan, looked ahead; 0: MVCC_REFILL_ITEMS */
-    uint32_t write_keys;           /* 0: MVCC_WRITE_KEYS */
+    unsigned bucket_meta;              /* backend's id of the bucket `meta` */
+    const struct compat_state *compat; /* outlives the store; NULL: COMPAT_LATEST */
+    uint32_t refill_items;             /* of a plan, looked ahead; 0: MVCC_REFILL_ITEMS */
+    uint32_t write_keys;               /* 0: MVCC_WRITE_KEYS */
     /* One call a change, in order of revision; may be NULL. */
     void (*on_event)(void *arg, const struct mvcc_event *event);
     void *on_event_arg;
@@ -101,26 +102,25 @@ MUST_USE int mvcc_restore(struct mvcc_store *s, const struct mvcc_source *record
 /* What is known of the records of a file when it has been opened (bolt_options.items of the bucket
  * `key`), so that a start reads it once; or not at all, when there is the index file that its state
  * names (mvcc/index_file).  What is wrong with a record is told by mvcc_restore_tx. */
-struct mvcc_records;
+struct mvcc_loader;
 /* disk, index_dir: where index files are; NULL: they are not looked for. */
-struct mvcc_records *mvcc_records_create(struct env_disk *disk, const char *index_dir);
-bool mvcc_records_are_wanted(void *records, const struct bolt_index *named);
-void mvcc_records_add(void *records, const struct bolt_item *item);
+struct mvcc_loader *mvcc_loader_create(struct env_disk *disk, const char *index_dir);
+bool mvcc_loader_needs_records(void *loader, const struct bolt_index_ref *index);
+void mvcc_loader_add_record(void *loader, const struct bolt_item *item);
 /* records may be NULL. */
-void mvcc_records_destroy(struct mvcc_records *records);
+void mvcc_loader_destroy(struct mvcc_loader *loader);
 /* As mvcc_restore, from them and a transaction of that file; no index is left in records.  An index
  * file that is not right after all does not matter: then all records are read. */
-MUST_USE int mvcc_restore_tx(struct mvcc_store *s, struct bolt_tx *tx,
-                             struct mvcc_records *records);
+MUST_USE int mvcc_restore_tx(struct mvcc_store *s, struct bolt_tx *tx, struct mvcc_loader *loader);
 /* Records, puts and tombstones, and their bytes as they are stored. */
 struct mvcc_written {
     uint64_t records;
     uint64_t bytes;
 };
 /* The index file that a restore was made from; rev 0: none.  *out_err: why one that was named was
- * not used; *out_later: the records read besides. */
-struct bolt_index mvcc_records_index(const struct mvcc_records *records, int *out_err,
-                                     struct mvcc_written *out_later);
+ * not used; *out_replayed: the records read besides. */
+struct bolt_index_ref mvcc_loader_index_used(const struct mvcc_loader *loader, int *out_err,
+                                             struct mvcc_written *out_replayed);
 
 /* The records of a transaction as a source, for this, mvcc_hash_run and mvcc_check_records: one
  * thread at a time; close before the transaction ends. */
@@ -147,7 +147,7 @@ struct mvcc_counts {
     struct mvcc_written written;
 };
 const struct mvcc_counts *mvcc_counts(const struct mvcc_store *s);
-/* ---- what takes the room (weight.c) ---- */
+/* ---- what takes the room (prefix_stats.c) ---- */
 
 /* Keys that begin alike, up to their third '/' (their last one, when there are fewer), at the newest
  * revision. "": all keys; a shorter prefix counts what the longer ones below it count, too. */
@@ -160,15 +160,16 @@ struct mvcc_prefix {
  * hundredth of all bytes may be missing.  texts is overwritten with what they point to.  The index
  * knows sums: 1 ms, whatever there is. */
 enum { MVCC_PREFIXES_MAX = 64 };
-size_t mvcc_heavy_prefixes(const struct mvcc_store *s, struct buf *texts, struct mvcc_prefix *out,
-                           size_t max);
+size_t mvcc_largest_prefixes(const struct mvcc_store *s, struct buf *storage,
+                             struct mvcc_prefix *out, size_t max);
 /* Of all keys, as an mvcc_prefix counts. */
 uint64_t mvcc_live_bytes(const struct mvcc_store *s);
 /* Would it make what lives now larger: a new key, or a value more than spare bytes longer than the
  * newest one?  (For txn: mvcc/txn.h.)  What Kubernetes begins its compactions with never does; with
- * MVCC_NO_CHANGE every other put does. */
-#define MVCC_NO_CHANGE INT64_MIN
-bool mvcc_put_grows(const struct mvcc_store *s, const struct wire_put_req *req, int64_t spare);
+ * MVCC_ANY_PUT_GROWS every other put does. */
+#define MVCC_ANY_PUT_GROWS INT64_MIN
+bool mvcc_put_grows(const struct mvcc_store *s, const struct wire_put_req *req,
+                    int64_t slack_bytes);
 /* Estimates the bytes that the tombstones of this delete would add to the file. O(log keys). Main loop. */
 uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
 
@@ -198,7 +199,7 @@ void mvcc_fetch_finish(struct mvcc_fetch *f, struct mvcc_values *v);
 /* ---- writes ---- */
 
 /* Whoever writes these keys soon finds their place in the index in the CPU's cache. */
-void mvcc_warm(const struct mvcc_store *s, const struct slice *keys, size_t count);
+void mvcc_prefetch_index(const struct mvcc_store *s, const struct slice *keys, size_t count);
 
 /* Collects the values that applying req needs.  0: apply in the same turn of the loop. ERR_COLD:
  * see mvcc_fetch; then call again.  has_waiter: somebody wants the response (prev_kv, ranges). */
@@ -220,13 +221,13 @@ MUST_USE int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req
 MUST_USE int mvcc_apply_delete(struct mvcc_store *s, const struct wire_delete_req *req,
                                struct mvcc_values *v, struct buf *body);
 /* A write has returned ERR_AGAIN last. */
-bool mvcc_is_half_written(const struct mvcc_store *s);
+bool mvcc_write_is_suspended(const struct mvcc_store *s);
 /* The newest revision that was written in steps; 0: none.  It may have millions of records. */
-int64_t mvcc_large_rev(const struct mvcc_store *s);
+int64_t mvcc_last_multistep_rev(const struct mvcc_store *s);
 /* What the answer would be long, at least, if the request were applied now: for who may still
  * refuse it (for txn: mvcc/txn.h). */
-uint64_t mvcc_put_answer_bytes(const struct mvcc_store *s, const struct wire_put_req *req);
-uint64_t mvcc_delete_answer_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
+uint64_t mvcc_put_response_bytes(const struct mvcc_store *s, const struct wire_put_req *req);
+uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
 /* Deletes the keys of the lease in byte order as one revision, and the lease.
  * ERR_RPC_LEASE_NOT_FOUND. */
 MUST_USE int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id);
@@ -262,10 +263,10 @@ struct mvcc_plan {
     int64_t header_rev;
     int64_t count;
     bool more;
-    bool is_built;     /* false: call mvcc_plan_build */
-    bool needs_values; /* true: call mvcc_plan_values, then mvcc_plan_sort_values */
-    bool sorts_later;  /* in, behind begin: a long sort is a job: */
-    bool needs_sort;   /* true: mvcc_plan_sort_begin, then mvcc_plan_sort_run on a work thread */
+    bool is_built;       /* false: call mvcc_plan_build */
+    bool needs_values;   /* true: call mvcc_plan_values, then mvcc_plan_sort_values */
+    bool may_defer_sort; /* in, behind begin: a long sort is a job: */
+    bool needs_sort;     /* true: mvcc_plan_sort_begin, then mvcc_plan_sort_run on a work thread */
     uint64_t item_count;
     uint64_t body_bytes; /* kvs, more, count: the response without its header */
 
@@ -278,9 +279,9 @@ struct mvcc_plan {
     int64_t max_mod, min_mod, max_create, min_create;
     int32_t sort_target;
     bool is_descending;
-    bool keys_only;   /* items are made from the index, or were cut out of the value (kv_bytes) */
-    bool cut_values;  /* keys_only sorted by VALUE */
-    bool keeps_lease; /* keys_only of 3.5 and 3.6, but for VALUE: see plan_sort.c */
+    bool keys_only;     /* items are made from the index, or were cut out of the value (kv_bytes) */
+    bool strips_values; /* keys_only sorted by VALUE */
+    bool keeps_lease;   /* keys_only of 3.5 and 3.6, but for VALUE: see plan_sort.c */
     bool count_only;
     bool is_open_end;
     bool is_count_known;
@@ -302,7 +303,7 @@ struct mvcc_plan {
     struct buf kv_bytes; /* keys_only: the KeyValues of items[], in order */
     size_t kv_at;        /* where the one being sent starts */
     struct buf range_end;
-    struct buf walk_key;              /* build goes on here */
+    struct buf scan_key;              /* build goes on here */
     struct buf load_key;              /* loading items goes on here */
     struct plan_rows *rows;           /* while they are sorted */
     const struct mvcc_values *values; /* looked at before the backend, or NULL */
@@ -342,18 +343,19 @@ MUST_USE int mvcc_plan_next(struct mvcc_plan *plan, struct mvcc_sink *sink);
 /* The backend that the plan reads from: slices are read through a view of it. */
 struct backend *mvcc_plan_backend(const struct mvcc_plan *plan);
 /* A piece of the body with holes where pages must be read first. */
-struct mvcc_slice;
+struct mvcc_fragment;
 /* The next items up to about bytes_max (at least one); the plan moves behind them. ERR_END: no
  * items are left (the trailer may be: mvcc_plan_next). */
-MUST_USE int mvcc_plan_slice(struct mvcc_plan *plan, size_t bytes_max, struct mvcc_slice **out);
+MUST_USE int mvcc_plan_fragment(struct mvcc_plan *plan, size_t bytes_max,
+                                struct mvcc_fragment **out);
 /* Fills the holes: any thread.  The view must be the backend's newest when the slice was made, or a
  * newer one. */
-MUST_USE int mvcc_slice_read(struct mvcc_slice *slice, struct backend_view *view);
-struct slice mvcc_slice_bytes(const struct mvcc_slice *slice);
-void mvcc_slice_destroy(struct mvcc_slice *slice);
+MUST_USE int mvcc_fragment_read(struct mvcc_fragment *fragment, struct backend_view *view);
+struct slice mvcc_fragment_bytes(const struct mvcc_fragment *fragment);
+void mvcc_fragment_destroy(struct mvcc_fragment *fragment);
 
 /* RangeStream (client-api 2.1.2): cuts the next chunk.  The kvs of the chunk are then written with
- * mvcc_plan_next (which returns 0 at its end) or mvcc_plan_slice. */
+ * mvcc_plan_next (which returns 0 at its end) or mvcc_plan_fragment. */
 struct mvcc_chunk {
     uint64_t item_count;
     uint64_t kvs_bytes;
@@ -368,7 +370,7 @@ size_t mvcc_plan_trailer(const struct mvcc_plan *plan, uint8_t out[MVCC_TRAILER_
 void mvcc_range_stream_normalize(struct wire_range_req *req);
 
 /* Key and sort options; stream: RangeStream's additional rules. Pure. */
-MUST_USE int mvcc_range_validate(const struct wire_range_req *req, const struct level_rules *rules,
+MUST_USE int mvcc_range_validate(const struct wire_range_req *req, const struct compat_rules *rules,
                                  bool is_stream);
 MUST_USE int mvcc_put_validate(const struct wire_put_req *req);
 MUST_USE int mvcc_delete_validate(const struct wire_delete_req *req);
@@ -380,10 +382,10 @@ MUST_USE int mvcc_compact(struct mvcc_store *s, int64_t rev);
 
 enum mvcc_compact_state {
     MVCC_COMPACT_IDLE,
-    MVCC_COMPACT_HASH, /* waits for mvcc_compact_hash_done (mvcc/hash.h) or _skip */
-    MVCC_COMPACT_HELD, /* waits for a pin below the compact revision, or for a hash being prepared
+    MVCC_COMPACT_HASH,    /* waits for mvcc_compact_hash_done (mvcc/hash.h) or _skip */
+    MVCC_COMPACT_BLOCKED, /* waits for a pin below the compact revision, or for a hash being prepared
                         */
-    MVCC_COMPACT_RUN,  /* mvcc_compact_step has work */
+    MVCC_COMPACT_RUN,     /* mvcc_compact_step has work */
 };
 
 enum mvcc_compact_state mvcc_compact_state(const struct mvcc_store *s);
@@ -394,7 +396,7 @@ size_t mvcc_compact_step(struct mvcc_store *s, size_t records_max, uint64_t *byt
 /* Revision of the one whose physical part is not done, or -1. */
 int64_t mvcc_compact_target(const struct mvcc_store *s);
 /* It has taken revisions out of the index whose records are still there. */
-bool mvcc_compact_has_taken(const struct mvcc_store *s);
+bool mvcc_compact_has_dropped(const struct mvcc_store *s);
 /* Revision of the newest compaction whose physical part is done (in the open segment), or -1: a
  * client that asked for physical=true waits for this and for the commit. */
 int64_t mvcc_compact_finished_rev(const struct mvcc_store *s);

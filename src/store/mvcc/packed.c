@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "mvcc/packed.h"
 
-enum { REV_BYTES = sizeof(struct keyrev), NARROW_MAX = 7 };
+enum { REV_BYTES = sizeof(struct keyrev), MAIN_WIDTH_MAX = 7 };
 
 _Static_assert(REV_BYTES == 16, "older revisions");
-_Static_assert(KEYVIEW_REVS_MAX - 1 < PACKED_IS_RECORD >> 13, "a record is told by their number");
+_Static_assert(KEYVIEW_REVS_MAX - 1 < PACKED_IS_POINTER >> 13, "a record is told by their number");
 
 const uint64_t packed_masks[9] = {
     0,
@@ -18,12 +18,12 @@ const uint64_t packed_masks[9] = {
     0xffffffffffffffff,
 };
 
-static unsigned code_of(uint64_t v)
+static unsigned width_code(uint64_t v)
 {
     return v == 0 ? 0 : (v <= UINT8_MAX ? 1 : (v <= UINT16_MAX ? 2 : 3));
 }
 
-static unsigned bytes_of(uint64_t v)
+static unsigned byte_width(uint64_t v)
 {
     return v == 0 ? 0 : (71u - (unsigned)__builtin_clzll(v)) / 8;
 }
@@ -31,8 +31,8 @@ static unsigned bytes_of(uint64_t v)
 bool packed_fits(const struct keyview *v)
 {
     const struct keyrev *last = keyview_last(v);
-    return v->rec == NULL && v->head.len + v->tail.len <= PACKED_KEY_MAX &&
-           (uint64_t)last->main <= packed_masks[NARROW_MAX] && v->create_rev >= 0 &&
+    return v->history == NULL && v->prefix.len + v->suffix.len <= PACKED_KEY_MAX &&
+           (uint64_t)last->main <= packed_masks[MAIN_WIDTH_MAX] && v->create_rev >= 0 &&
            v->create_rev <= last->main && v->version <= UINT32_MAX;
 }
 
@@ -48,28 +48,28 @@ size_t packed_encode(const struct keyview *v, uint8_t *out)
     uint64_t distance = (uint64_t)(last->main - v->create_rev);
     uint64_t versions = (uint64_t)v->version - 1;
     uint64_t sub = (uint64_t)keyrev_sub(last);
-    unsigned len = last->len == 0 ? 1 : bytes_of(last->len);
-    unsigned bits = (len - 1) | bytes_of((uint64_t)last->main) << 2 | bytes_of(distance) << 5 |
-                    code_of(versions) << 8 | code_of(sub) << 10 | (v->lease != 0 ? 1u << 12 : 0) |
-                    (v->count - 1) << 13;
+    unsigned len = last->len == 0 ? 1 : byte_width(last->len);
+    unsigned flags = (len - 1) | byte_width((uint64_t)last->main) << 2 | byte_width(distance) << 5 |
+                     width_code(versions) << 8 | width_code(sub) << 10 |
+                     (v->lease != 0 ? 1u << 12 : 0) | (v->count - 1) << 13;
     uint8_t *p = out;
-    ensure(v->rec == NULL);
+    ensure(v->history == NULL);
     ensure(v->count <= KEYVIEW_REVS_MAX);
     for (uint32_t i = 0; i + 1 < v->count; i++) {
         keyrev_store(&v->revs[i], p);
         p += REV_BYTES;
     }
     p = put(p, (uint64_t)v->lease, v->lease != 0 ? 8 : 0);
-    p = put(p, sub, packed_width(bits >> 10));
-    p = put(p, versions, packed_width(bits >> 8));
-    p = put(p, distance, bits >> 5 & 7);
-    p = put(p, (uint64_t)last->main, bits >> 2 & 7);
+    p = put(p, sub, packed_width(flags >> 10));
+    p = put(p, versions, packed_width(flags >> 8));
+    p = put(p, distance, flags >> 5 & 7);
+    p = put(p, (uint64_t)last->main, flags >> 2 & 7);
     p = put(p, last->len, len);
-    store_le16(p, (uint16_t)bits);
-    return (size_t)(p - out) + PACKED_BITS;
+    store_le16(p, (uint16_t)flags);
+    return (size_t)(p - out) + PACKED_FLAGS_BYTES;
 }
 
-const uint8_t *packed_older(const uint8_t *p, unsigned count, struct keyrev *out)
+const uint8_t *packed_decode_older(const uint8_t *p, unsigned count, struct keyrev *out)
 {
     ensure(count < KEYVIEW_REVS_MAX);
     p -= (size_t)count * REV_BYTES;
@@ -79,14 +79,15 @@ const uint8_t *packed_older(const uint8_t *p, unsigned count, struct keyrev *out
     return p;
 }
 
-bool packed_is_valid(struct slice entry, size_t skip)
+bool packed_is_valid(struct slice entry, size_t prefix_len)
 {
     const uint8_t *end = entry.data + entry.len;
-    if (entry.len < PACKED_BITS || load_le16(end - PACKED_BITS) >> 13 >= KEYVIEW_REVS_MAX) {
+    if (entry.len < PACKED_FLAGS_BYTES ||
+        load_le16(end - PACKED_FLAGS_BYTES) >> 13 >= KEYVIEW_REVS_MAX) {
         return false;
     }
     size_t fields = packed_fields_bytes(end);
-    if (fields > entry.len || skip + (entry.len - fields) > PACKED_KEY_MAX) {
+    if (fields > entry.len || prefix_len + (entry.len - fields) > PACKED_KEY_MAX) {
         return false;
     }
     struct keyview v;

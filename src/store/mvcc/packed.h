@@ -28,11 +28,11 @@
 #include "mvcc/keyview.h"
 
 enum {
-    PACKED_BITS = 2,
-    PACKED_FIELDS_MAX = PACKED_BITS + 4 + 7 + 7 + 4 + 4 + 8 + (KEYVIEW_REVS_MAX - 1) * 16,
-    PACKED_SPARE = 8, /* P1 */
+    PACKED_FLAGS_BYTES = 2,
+    PACKED_FIELDS_MAX = PACKED_FLAGS_BYTES + 4 + 7 + 7 + 4 + 4 + 8 + (KEYVIEW_REVS_MAX - 1) * 16,
+    PACKED_PADDING = 8, /* P1 */
     PACKED_KEY_MAX = 512,
-    PACKED_IS_RECORD = 7 << 13,
+    PACKED_IS_POINTER = 7 << 13,
     PACKED_HAS_HISTORY = 7 << 13,                         /* more than one revision, or dead */
     PACKED_MAY_HAVE_LEASE = 1 << 12 | PACKED_HAS_HISTORY, /* a record says it itself */
 };
@@ -40,9 +40,9 @@ enum {
 extern const uint64_t packed_masks[9]; /* by number of bytes */
 
 /* Here and below: end is where the entry ends. */
-static inline bool packed_is_record(const uint8_t *end)
+static inline bool packed_is_pointer(const uint8_t *end)
 {
-    return load_le16(end - PACKED_BITS) == PACKED_IS_RECORD;
+    return load_le16(end - PACKED_FLAGS_BYTES) == PACKED_IS_POINTER;
 }
 
 /* Of a code of two bits: 0 1 2 4. */
@@ -52,54 +52,54 @@ static inline unsigned packed_width(unsigned code)
 }
 
 /* Length of the newest record. */
-static inline uint32_t packed_len(const uint8_t *end)
+static inline uint32_t packed_record_len(const uint8_t *end)
 {
-    unsigned width = (load_le16(end - PACKED_BITS) & 3) + 1u;
-    return load_le32(end - PACKED_BITS - width) & (uint32_t)packed_masks[width];
+    unsigned width = (load_le16(end - PACKED_FLAGS_BYTES) & 3) + 1u;
+    return load_le32(end - PACKED_FLAGS_BYTES - width) & (uint32_t)packed_masks[width];
 }
 
 static inline size_t packed_fields_bytes(const uint8_t *end)
 {
-    unsigned bits = load_le16(end - PACKED_BITS);
-    return PACKED_BITS + 1u + (bits & 3) + (bits >> 2 & 7) + (bits >> 5 & 7) +
-           packed_width(bits >> 8) + packed_width(bits >> 10) + (bits >> 12 & 1) * 8 +
-           (size_t)(bits >> 13) * sizeof(struct keyrev);
+    unsigned flags = load_le16(end - PACKED_FLAGS_BYTES);
+    return PACKED_FLAGS_BYTES + 1u + (flags & 3) + (flags >> 2 & 7) + (flags >> 5 & 7) +
+           packed_width(flags >> 8) + packed_width(flags >> 10) + (flags >> 12 & 1) * 8 +
+           (size_t)(flags >> 13) * sizeof(struct keyrev);
 }
 
-static inline uint64_t packed_take(const uint8_t **p, unsigned width)
+static inline uint64_t packed_read_back(const uint8_t **p, unsigned width)
 {
     *p -= width;
     return load_le64(*p) & packed_masks[width];
 }
 
 /* The older revisions of an entry whose other fields begin at p. */
-const uint8_t *packed_older(const uint8_t *p, unsigned count, struct keyrev *out);
+const uint8_t *packed_decode_older(const uint8_t *p, unsigned count, struct keyrev *out);
 
 /* All of a view but its key; returns where the fields begin. */
 static inline const uint8_t *packed_decode(const uint8_t *end, struct keyview *out)
 {
-    const uint8_t *p = end - PACKED_BITS;
-    unsigned bits = load_le16(p);
-    unsigned older = bits >> 13;
+    const uint8_t *p = end - PACKED_FLAGS_BYTES;
+    unsigned flags = load_le16(p);
+    unsigned older = flags >> 13;
     struct keyrev *last = &out->revs[older];
-    last->len = (uint32_t)packed_take(&p, (bits & 3) + 1);
-    last->main = (int64_t)packed_take(&p, bits >> 2 & 7);
-    out->create_rev = last->main - (int64_t)packed_take(&p, bits >> 5 & 7);
-    out->version = (int64_t)packed_take(&p, packed_width(bits >> 8)) + 1;
-    last->sub_mark = (uint32_t)packed_take(&p, packed_width(bits >> 10)) * 2;
-    out->lease = (int64_t)packed_take(&p, (bits >> 12 & 1) * 8);
-    out->rec = NULL;
+    last->len = (uint32_t)packed_read_back(&p, (flags & 3) + 1);
+    last->main = (int64_t)packed_read_back(&p, flags >> 2 & 7);
+    out->create_rev = last->main - (int64_t)packed_read_back(&p, flags >> 5 & 7);
+    out->version = (int64_t)packed_read_back(&p, packed_width(flags >> 8)) + 1;
+    last->sub_tombstone = (uint32_t)packed_read_back(&p, packed_width(flags >> 10)) * 2;
+    out->lease = (int64_t)packed_read_back(&p, (flags >> 12 & 1) * 8);
+    out->history = NULL;
     out->count = older + 1;
-    return older == 0 ? p : packed_older(p, older, out->revs);
+    return older == 0 ? p : packed_decode_older(p, older, out->revs);
 }
 
 /* Whether this form is for that history, and a name so long. */
 bool packed_fits(const struct keyview *v);
-/* The fields of an entry; returns their number of bytes, PACKED_SPARE more may be touched.  The view
+/* The fields of an entry; returns their number of bytes, PACKED_PADDING more may be touched.  The view
  * fits. */
 size_t packed_encode(const struct keyview *v, uint8_t *out);
 /* False: bytes that are no entry.  They lie where those of P1 can be read; skip: what its name
  * shares. */
-bool packed_is_valid(struct slice entry, size_t skip);
+bool packed_is_valid(struct slice entry, size_t prefix_len);
 
 #endif

@@ -17,14 +17,14 @@
  */
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
-#include "mvcc/store.h"
-#include "schema/level.h"
+#include "mvcc/internal.h"
+#include "schema/compat_version.h"
 
 /* ---- validation ---- */
 
-int mvcc_range_validate(const struct wire_range_req *req, const struct level_rules *rules,
+int mvcc_range_validate(const struct wire_range_req *req, const struct compat_rules *rules,
                         bool is_stream)
 {
     if (req->key.len == 0) {
@@ -32,8 +32,8 @@ int mvcc_range_validate(const struct wire_range_req *req, const struct level_rul
     }
     bool is_order_known = req->sort_order >= WIRE_SORT_NONE && req->sort_order <= WIRE_SORT_DESCEND;
     /* An unknown target ends 3.5 (client-api 8.1): refused at every level. */
-    if ((!is_order_known && !rules->takes_any_sort_order) || req->sort_target < WIRE_SORT_KEY ||
-        req->sort_target > WIRE_SORT_VALUE) {
+    if ((!is_order_known && !rules->accepts_unknown_sort_order) ||
+        req->sort_target < WIRE_SORT_KEY || req->sort_target > WIRE_SORT_VALUE) {
         return ERR_RPC_INVALID_SORT_OPTION;
     }
     if (!is_stream) {
@@ -82,7 +82,7 @@ static bool has_filters(const struct mvcc_plan *p)
     return p->max_mod != 0 || p->min_mod != 0 || p->max_create != 0 || p->min_create != 0;
 }
 
-static bool passes(const struct mvcc_plan *p, const struct keyrec_state *s)
+static bool passes_filters(const struct mvcc_plan *p, const struct keystate *s)
 {
     return (p->max_mod == 0 || s->main <= p->max_mod) &&
            (p->min_mod == 0 || s->main >= p->min_mod) &&
@@ -98,9 +98,9 @@ static void sort_set(struct mvcc_plan *p, const struct wire_range_req *req)
     p->sort_target = is_known ? req->sort_target : WIRE_SORT_KEY;
     p->is_descending = is_known && req->sort_order == WIRE_SORT_DESCEND;
     bool is_sorted = p->sort_target != WIRE_SORT_KEY || p->is_descending;
-    p->cut_values = req->keys_only && p->sort_target == WIRE_SORT_VALUE;
-    p->keys_only = req->keys_only && !p->cut_values;
-    p->keeps_lease = p->keys_only && p->store->opts.level->rules->keys_only_keeps_lease;
+    p->strips_values = req->keys_only && p->sort_target == WIRE_SORT_VALUE;
+    p->keys_only = req->keys_only && !p->strips_values;
+    p->keeps_lease = p->keys_only && p->store->opts.compat->rules->keys_only_keeps_lease;
     p->mode = is_sorted || p->keeps_lease ? MVCC_PLAN_SORTED : MVCC_PLAN_LAZY;
     p->is_limit_first = !is_sorted || (req->sort_order == WIRE_SORT_NONE && !has_filters(p));
 }
@@ -108,12 +108,12 @@ static void sort_set(struct mvcc_plan *p, const struct wire_range_req *req)
 /* False: the lease must be taken out of the value. */
 static bool single_build(struct mvcc_plan *p, struct slice key)
 {
-    struct keyrec_state state;
+    struct keystate state;
     struct keyindex_pos pos;
     keyindex_find(&p->store->index, key, &pos);
     ensure(!p->is_built);
     ensure(p->items == NULL);
-    if (!pos.is_known || !keyview_state_at(&pos.view, p->rev, &state)) {
+    if (!pos.is_found || !keyview_state_at(&pos.view, p->rev, &state)) {
         p->is_built = true;
         plan_totals_set(p);
         return true;
@@ -123,7 +123,7 @@ static bool single_build(struct mvcc_plan *p, struct slice key)
     }
     p->is_built = true;
     p->count = 1;
-    if (p->count_only || !passes(p, &state)) {
+    if (p->count_only || !passes_filters(p, &state)) {
         plan_totals_set(p);
         return true;
     }
@@ -148,7 +148,7 @@ static void interval_begin(struct mvcc_plan *p, const struct keyrange *r)
     ensure(!p->is_built);
     p->is_open_end = r->is_open_end;
     buf_append_slice(&p->range_end, r->end);
-    buf_append_slice(&p->walk_key, r->key);
+    buf_append_slice(&p->scan_key, r->key);
     buf_append_slice(&p->load_key, r->key);
     if (p->rev < store_index_rev(p->store)) {
         return;
@@ -156,9 +156,9 @@ static void interval_begin(struct mvcc_plan *p, const struct keyrange *r)
     struct keysum sum = keyindex_sum(&p->store->index, r);
     p->is_count_known = true;
     p->count = (int64_t)sum.count;
-    bool is_whole = p->mode == MVCC_PLAN_LAZY && !p->keys_only && !has_filters(p) &&
-                    (p->limit == 0 || sum.count <= (uint64_t)p->limit);
-    if (is_whole || p->count_only || sum.count == 0) {
+    bool needs_no_scan = p->mode == MVCC_PLAN_LAZY && !p->keys_only && !has_filters(p) &&
+                         (p->limit == 0 || sum.count <= (uint64_t)p->limit);
+    if (needs_no_scan || p->count_only || sum.count == 0) {
         p->is_built = true;
         p->item_count = p->count_only ? 0 : sum.count;
         p->kvs_bytes = p->count_only ? 0 : sum.bytes;
@@ -167,9 +167,9 @@ static void interval_begin(struct mvcc_plan *p, const struct keyrange *r)
 }
 
 int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
-                  const struct plan_time *now, struct mvcc_plan *plan)
+                  const struct read_snapshot *now, struct mvcc_plan *plan)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     int64_t current = now->rev;
     if (req->revision > current) {
         return ERR_RPC_FUTURE_REV;
@@ -194,7 +194,7 @@ int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
     sort_set(plan, req);
     mvcc_pin_add(s, &plan->pin, rev);
     struct keyrange r = keyrange_make(req->key, req->range_end);
-    if (r.is_single && !plan->cut_values && single_build(plan, req->key)) {
+    if (r.is_single && !plan->strips_values && single_build(plan, req->key)) {
         plan->mode = MVCC_PLAN_SINGLE;
         return 0;
     }
@@ -217,7 +217,7 @@ int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
 static int plan_begin(struct mvcc_store *s, const struct wire_range_req *req,
                       struct mvcc_plan *plan)
 {
-    const struct plan_time now = {store_read_rev(s), s->compact_rev};
+    const struct read_snapshot now = {store_read_rev(s), s->compact_rev};
     return plan_begin_at(s, req, &now, plan);
 }
 
@@ -230,7 +230,7 @@ void mvcc_plan_end(struct mvcc_plan *plan)
     }
     buf_deinit(&plan->kv_bytes);
     buf_deinit(&plan->range_end);
-    buf_deinit(&plan->walk_key);
+    buf_deinit(&plan->scan_key);
     buf_deinit(&plan->load_key);
     plan_rows_destroy(plan);
     plan->store = NULL; /* a second end would take somebody else's pin */
@@ -239,18 +239,18 @@ void mvcc_plan_end(struct mvcc_plan *plan)
 
 /* ---- build ---- */
 
-static void lazy_take(struct mvcc_plan *p, const struct keyview *v, const struct keyrec_state *s)
+static void lazy_add(struct mvcc_plan *p, const struct keyview *v, const struct keystate *s)
 {
-    uint32_t ahead = p->store->opts.refill_items;
+    uint32_t buffered_max = p->store->opts.refill_items;
     ensure(p->mode == MVCC_PLAN_LAZY);
     p->matched++;
     if (p->limit > 0 && p->matched > (uint64_t)p->limit) {
         return;
     }
     struct mvcc_item item = {s->main, (uint32_t)s->sub, s->len};
-    bool is_kept = p->items_len < ahead;
+    bool is_kept = p->items_len < buffered_max;
     if (p->keys_only) {
-        struct slice key = keyview_key(v, &p->store->name);
+        struct slice key = keyview_key(v, &p->store->key_buf);
         item.len =
             (uint32_t)(is_kept ? plan_kv_append(&p->kv_bytes, key, s, 0) : plan_kv_size(key, s));
     }
@@ -258,30 +258,30 @@ static void lazy_take(struct mvcc_plan *p, const struct keyview *v, const struct
     if (is_kept) {
         plan_items_add(p, item);
         p->loaded++;
-    } else if (p->loaded == ahead && p->matched == (uint64_t)ahead + 1) {
-        keyview_key_to(v, &p->load_key);
+    } else if (p->loaded == buffered_max && p->matched == (uint64_t)buffered_max + 1) {
+        keyview_copy_key(v, &p->load_key);
     }
 }
 
 /* What lies behind the limit is only counted. */
-static bool is_enough(const struct mvcc_plan *p)
+static bool can_stop_scan(const struct mvcc_plan *p)
 {
     ensure(!p->is_built);
     return p->is_count_known && (p->mode == MVCC_PLAN_LAZY || p->is_limit_first) && p->limit > 0 &&
            p->matched > (uint64_t)p->limit;
 }
 
-static int walk_take(struct mvcc_plan *p, const struct keyview *v, const struct keyrec_state *s)
+static int scan_add(struct mvcc_plan *p, const struct keyview *v, const struct keystate *s)
 {
     ensure(!p->is_built);
     if (!p->is_count_known) {
         p->count++;
     }
-    if (p->count_only || !passes(p, s)) {
+    if (p->count_only || !passes_filters(p, s)) {
         return 0;
     }
     if (p->mode == MVCC_PLAN_LAZY) {
-        lazy_take(p, v, s);
+        lazy_add(p, v, s);
         return 0;
     }
     p->matched++;
@@ -295,14 +295,14 @@ static int build_finish(struct mvcc_plan *p)
 {
     ensure(!p->is_built);
     p->is_built = true;
-    buf_deinit(&p->walk_key);
+    buf_deinit(&p->scan_key);
     if (p->count_only) {
         plan_totals_set(p);
         return 0;
     }
     p->more = p->limit > 0 && p->matched > (uint64_t)p->limit;
     if (p->mode == MVCC_PLAN_SORTED) {
-        p->needs_sort = p->sorts_later && plan_rows_are_many(p);
+        p->needs_sort = p->may_defer_sort && plan_sort_is_large(p);
         if (p->needs_sort) {
             return 0;
         }
@@ -323,28 +323,28 @@ int mvcc_plan_build(struct mvcc_plan *plan, uint64_t keys_max)
     return plan_build(plan, &keys_max);
 }
 
-int plan_build(struct mvcc_plan *plan, uint64_t *left)
+int plan_build(struct mvcc_plan *plan, uint64_t *keys_left)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     if (plan->is_built) {
         return 0;
     }
     struct keyindex_iter it;
-    keyindex_iter_init(&it, &plan->store->index, buf_slice(&plan->walk_key),
+    keyindex_iter_init(&it, &plan->store->index, buf_slice(&plan->scan_key),
                        buf_slice(&plan->range_end), plan->is_open_end, plan->rev);
     int err = 0;
-    while (err == 0 && !is_enough(plan)) {
-        if (*left == 0 && keyindex_iter_save(&it, &plan->walk_key)) {
+    while (err == 0 && !can_stop_scan(plan)) {
+        if (*keys_left == 0 && keyindex_iter_save(&it, &plan->scan_key)) {
             return ERR_AGAIN;
         }
-        *left -= *left > 0;
+        *keys_left -= *keys_left > 0;
         struct keyview key;
-        if (!keyindex_iter_any(&it, &key)) {
+        if (!keyindex_iter_next_entry(&it, &key)) {
             break;
         }
-        struct keyrec_state state;
+        struct keystate state;
         if (keyview_state_at(&key, plan->rev, &state)) {
-            err = walk_take(plan, &key, &state);
+            err = scan_add(plan, &key, &state);
         }
     }
     err = err != 0 ? err : build_finish(plan);
@@ -398,20 +398,20 @@ void plan_load(struct mvcc_plan *plan, uint64_t want)
     struct keyindex_iter it;
     keyindex_iter_init(&it, &plan->store->index, buf_slice(&plan->load_key),
                        buf_slice(&plan->range_end), plan->is_open_end, plan->rev);
-    uint32_t ahead = plan->store->opts.refill_items;
-    want = want < ahead ? ahead : want;
+    uint32_t buffered_max = plan->store->opts.refill_items;
+    want = want < buffered_max ? buffered_max : want;
     while (left > 0 && plan->items_len < want) {
-        struct keyrec_state state;
+        struct keystate state;
         struct keyview key;
         bool has_key = keyindex_iter_next(&it, &key, &state);
         ensure(has_key); /* the pin keeps what was counted */
-        if (!passes(plan, &state)) {
+        if (!passes_filters(plan, &state)) {
             continue;
         }
         struct mvcc_item item = {state.main, (uint32_t)state.sub, state.len};
         if (plan->keys_only) {
-            struct slice name = keyview_key(&key, &plan->store->name);
-            item.len = (uint32_t)plan_kv_append(&plan->kv_bytes, name, &state, 0);
+            struct slice joined_key = keyview_key(&key, &plan->store->key_buf);
+            item.len = (uint32_t)plan_kv_append(&plan->kv_bytes, joined_key, &state, 0);
         }
         plan_items_add(plan, item);
         plan->loaded++;
@@ -425,14 +425,14 @@ void plan_load(struct mvcc_plan *plan, uint64_t want)
 
 /* ---- what a range inside a txn needs ---- */
 
-int plan_need(struct mvcc_store *s, const struct wire_range_req *req, uint64_t extra,
-              struct mvcc_values *v)
+int plan_prefetch(struct mvcc_store *s, const struct wire_range_req *req, uint64_t extra,
+                  struct mvcc_values *v)
 {
     ensure(extra <= INT64_MAX);
     struct wire_range_req r = *req;
     bool by_value = r.sort_target == WIRE_SORT_VALUE;
     /* With its lease, at a revision that an earlier op of the txn may make an old one. */
-    bool keeps_lease = s->opts.level->rules->keys_only_keeps_lease && r.revision > 0;
+    bool keeps_lease = s->opts.compat->rules->keys_only_keeps_lease && r.revision > 0;
     if (r.count_only || (r.keys_only && !by_value && !keeps_lease)) {
         return 0;
     }
@@ -451,11 +451,11 @@ int plan_need(struct mvcc_store *s, const struct wire_range_req *req, uint64_t e
         return err;
     }
     if (plan.needs_values) {
-        err = plan_rows_need(&plan, v);
+        err = plan_rows_prefetch(&plan, v);
     }
     for (uint64_t i = 0; err == 0 && !plan.needs_values && i < plan.item_count; i++) {
         plan_load(&plan, 1);
-        err = values_need(v, plan.items[plan.item_at].main, plan.items[plan.item_at].sub);
+        err = values_prefetch(v, plan.items[plan.item_at].main, plan.items[plan.item_at].sub);
         plan.item_at++;
     }
     mvcc_plan_end(&plan);

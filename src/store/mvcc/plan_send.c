@@ -14,35 +14,38 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
-#include "mvcc/store.h"
+#include "mvcc/internal.h"
 
 enum { TAG_KVS = 0x12, TAG_MORE = 0x18, TAG_COUNT = 0x20 };
-enum { ITEM_HEAD_MAX = 1 + VARINT_BYTES_MAX, ITEMS_MIN = 16, SLICE_ITEMS_MAX = 65536 };
-enum { AHEAD_ITEMS = 2, AHEAD_BYTES = 1088 }; /* in a longer value the CPU looks ahead by itself */
+enum { ITEM_HEADER_MAX = 1 + VARINT_BYTES_MAX, ITEMS_MIN = 16, FRAGMENT_ITEMS_MAX = 65536 };
+enum {
+    PREFETCH_ITEMS = 2,
+    PREFETCH_BYTES = 1088
+}; /* in a longer value the CPU looks ahead by itself */
 
 /* ---- items ---- */
 
 void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item)
 {
     ensure(plan->items != &plan->inline_item);
-    ARRAY_ROOM(plan->items, plan->items_len, plan->items_cap, ITEMS_MIN);
+    ARRAY_RESERVE(plan->items, plan->items_len, plan->items_cap, ITEMS_MIN);
     plan->items[plan->items_len++] = item;
 }
 
-static struct wire_kv key_kv(struct slice key, const struct keyrec_state *s, int64_t lease)
+static struct wire_kv key_kv(struct slice key, const struct keystate *s, int64_t lease)
 {
     return (struct wire_kv){key, s->create_rev, s->main, s->version, SLICE_NULL, lease};
 }
 
-size_t plan_kv_size(struct slice key, const struct keyrec_state *state)
+size_t plan_kv_size(struct slice key, const struct keystate *state)
 {
     struct wire_kv kv = key_kv(key, state, 0);
     return wire_kv_size(&kv);
 }
 
-size_t plan_kv_append(struct buf *out, struct slice key, const struct keyrec_state *state,
+size_t plan_kv_append(struct buf *out, struct slice key, const struct keystate *state,
                       int64_t lease)
 {
     struct wire_kv kv = key_kv(key, state, lease);
@@ -52,7 +55,7 @@ size_t plan_kv_append(struct buf *out, struct slice key, const struct keyrec_sta
     return len;
 }
 
-static size_t item_head(const struct mvcc_item *item, uint8_t out[ITEM_HEAD_MAX])
+static size_t item_header(const struct mvcc_item *item, uint8_t out[ITEM_HEADER_MAX])
 {
     out[0] = TAG_KVS;
     return 1 + varint_put(out + 1, item->len);
@@ -86,8 +89,8 @@ static void sink_put(struct mvcc_sink *sink, const uint8_t *src, size_t len, siz
 {
     ensure(sink->len <= sink->cap);
     ensure(*offset <= len);
-    size_t room = sink->cap - sink->len;
-    size_t n = len - *offset < room ? len - *offset : room;
+    size_t capacity = sink->cap - sink->len;
+    size_t n = len - *offset < capacity ? len - *offset : capacity;
     if (n > 0) {
         memcpy(sink->data + sink->len, src + *offset, n);
     }
@@ -95,17 +98,17 @@ static void sink_put(struct mvcc_sink *sink, const uint8_t *src, size_t len, siz
     *offset += n;
 }
 
-/* The bytes of the item being sent; out_ref is to be released.  warm: what look_ahead has, or NULL. */
+/* The bytes of the item being sent; out_ref is to be released.  warm: what lookup_batch has, or NULL. */
 static int item_bytes(const struct mvcc_plan *p, const struct mvcc_item *item,
-                      struct backend_record *warm, struct value_ref *out_ref)
+                      struct backend_record *cached, struct value_ref *out_ref)
 {
     int err = 0;
     ensure(!p->keys_only || p->kv_at + item->len <= p->kv_bytes.len);
     if (p->keys_only) {
         *out_ref = (struct value_ref){.bytes = {p->kv_bytes.data + p->kv_at, item->len}};
-    } else if (warm != NULL && warm->value.data != NULL) {
-        *out_ref = (struct value_ref){.bytes = warm->value, .record = *warm};
-        *warm = (struct backend_record){0};
+    } else if (cached != NULL && cached->value.data != NULL) {
+        *out_ref = (struct value_ref){.bytes = cached->value, .record = *cached};
+        *cached = (struct backend_record){0};
     } else {
         err = value_get(p->store, p->values, item->main, item->sub, out_ref);
     }
@@ -127,27 +130,27 @@ static void item_done(struct mvcc_plan *p)
     p->item_offset = 0;
 }
 
-static int item_send(struct mvcc_plan *p, struct mvcc_sink *sink, struct backend_record *warm)
+static int item_send(struct mvcc_plan *p, struct mvcc_sink *sink, struct backend_record *cached)
 {
     ensure(p->item_at < p->items_len);
     const struct mvcc_item *item = &p->items[p->item_at];
-    uint8_t head[ITEM_HEAD_MAX];
-    size_t head_len = item_head(item, head);
+    uint8_t header[ITEM_HEADER_MAX];
+    size_t header_len = item_header(item, header);
     struct value_ref ref;
-    int err = item_bytes(p, item, warm, &ref);
+    int err = item_bytes(p, item, cached, &ref);
     if (err != 0) {
         return err;
     }
-    if (p->item_offset < head_len) {
-        sink_put(sink, head, head_len, &p->item_offset);
+    if (p->item_offset < header_len) {
+        sink_put(sink, header, header_len, &p->item_offset);
     }
-    if (p->item_offset >= head_len) {
-        size_t at = p->item_offset - head_len;
+    if (p->item_offset >= header_len) {
+        size_t at = p->item_offset - header_len;
         sink_put(sink, ref.bytes.data, item->len, &at);
-        p->item_offset = head_len + at;
+        p->item_offset = header_len + at;
     }
     value_release(&ref);
-    if (p->item_offset < head_len + item->len) {
+    if (p->item_offset < header_len + item->len) {
         return ERR_AGAIN;
     }
     item_done(p);
@@ -165,43 +168,44 @@ static bool has_item(struct mvcc_plan *p)
 }
 
 /* The records of the next items that fit into room, looked up together. */
-static size_t look_ahead(const struct mvcc_plan *p, size_t room, struct backend_record *out)
+static size_t lookup_batch(const struct mvcc_plan *p, size_t capacity, struct backend_record *out)
 {
-    struct backend_rev revs[BOLT_WARM_MAX];
+    struct backend_rev revs[BOLT_MULTI_GET_MAX];
     size_t count = 0, bytes = 0;
     if (p->items_len - p->item_at < 2 || p->keys_only || p->values != NULL) {
         return 0;
     }
-    for (size_t i = p->item_at; i < p->items_len && count < BOLT_WARM_MAX && bytes < room; i++) {
+    for (size_t i = p->item_at; i < p->items_len && count < BOLT_MULTI_GET_MAX && bytes < capacity;
+         i++) {
         revs[count++] = (struct backend_rev){p->items[i].main, p->items[i].sub, false};
         bytes += p->items[i].len;
     }
     if (count > 0) {
-        backend_records_warm(p->store->opts.backend, revs, count, out);
+        backend_record_multi_get(p->store->opts.backend, revs, count, out);
     }
     return count;
 }
 
 /* From memory while those before it are copied. */
-static void value_fetch(const struct backend_record *warm, size_t count, size_t i)
+static void value_prefetch(const struct backend_record *cached, size_t count, size_t i)
 {
     if (i < count) {
-        bytes_fetch(warm[i].value.data, u64_min(warm[i].value.len, AHEAD_BYTES));
+        bytes_prefetch(cached[i].value.data, u64_min(cached[i].value.len, PREFETCH_BYTES));
     }
 }
 
 static int items_send(struct mvcc_plan *p, struct mvcc_sink *sink)
 {
-    struct backend_record warm[BOLT_WARM_MAX];
-    size_t count = look_ahead(p, sink->cap - sink->len, warm);
+    struct backend_record cached[BOLT_MULTI_GET_MAX];
+    size_t count = lookup_batch(p, sink->cap - sink->len, cached);
     int err = count == 0 ? item_send(p, sink, NULL) : 0;
-    for (size_t i = 0; i < AHEAD_ITEMS; i++) {
-        value_fetch(warm, count, i);
+    for (size_t i = 0; i < PREFETCH_ITEMS; i++) {
+        value_prefetch(cached, count, i);
     }
     for (size_t i = 0; i < count; i++) {
-        value_fetch(warm, count, i + AHEAD_ITEMS);
-        err = err == 0 && has_item(p) ? item_send(p, sink, &warm[i]) : err;
-        backend_record_release(&warm[i]);
+        value_prefetch(cached, count, i + PREFETCH_ITEMS);
+        err = err == 0 && has_item(p) ? item_send(p, sink, &cached[i]) : err;
+        backend_record_release(&cached[i]);
     }
     return err;
 }
@@ -227,43 +231,43 @@ int mvcc_plan_next(struct mvcc_plan *plan, struct mvcc_sink *sink)
 
 /* ---- slices ---- */
 
-struct hole {
+struct gap {
     int64_t main;
     uint32_t sub;
     uint32_t len;
     size_t at;
 };
 
-struct mvcc_slice {
+struct mvcc_fragment {
     struct buf bytes;
-    struct hole *holes;
-    size_t holes_len;
-    size_t holes_cap;
-    size_t holes_done;
+    struct gap *gaps;
+    size_t gaps_len;
+    size_t gaps_cap;
+    size_t gaps_filled;
     size_t skip; /* bytes of the first item that were sent before */
 };
 
-static void hole_add(struct mvcc_slice *s, const struct mvcc_item *item)
+static void gap_add(struct mvcc_fragment *s, const struct mvcc_item *item)
 {
-    ensure(s->holes_done == 0);
-    ARRAY_ROOM(s->holes, s->holes_len, s->holes_cap, ITEMS_MIN);
-    s->holes[s->holes_len++] = (struct hole){item->main, item->sub, item->len, s->bytes.len};
+    ensure(s->gaps_filled == 0);
+    ARRAY_RESERVE(s->gaps, s->gaps_len, s->gaps_cap, ITEMS_MIN);
+    s->gaps[s->gaps_len++] = (struct gap){item->main, item->sub, item->len, s->bytes.len};
     (void)buf_extend(&s->bytes, item->len);
 }
 
-static int slice_take(struct mvcc_plan *p, struct mvcc_slice *s)
+static int fragment_add_item(struct mvcc_plan *p, struct mvcc_fragment *s)
 {
     const struct mvcc_item *item = &p->items[p->item_at];
-    uint8_t head[ITEM_HEAD_MAX];
+    uint8_t header[ITEM_HEADER_MAX];
     struct value_ref ref;
     int err = item_bytes(p, item, NULL, &ref);
     ensure(p->item_at < p->items_len);
     if (err != 0 && err != ERR_COLD) {
         return err;
     }
-    buf_append(&s->bytes, head, item_head(item, head));
+    buf_append(&s->bytes, header, item_header(item, header));
     if (err == ERR_COLD) {
-        hole_add(s, item);
+        gap_add(s, item);
     } else {
         buf_append_slice(&s->bytes, ref.bytes);
         value_release(&ref);
@@ -272,24 +276,24 @@ static int slice_take(struct mvcc_plan *p, struct mvcc_slice *s)
     return 0;
 }
 
-int mvcc_plan_slice(struct mvcc_plan *plan, size_t bytes_max, struct mvcc_slice **out)
+int mvcc_plan_fragment(struct mvcc_plan *plan, size_t bytes_max, struct mvcc_fragment **out)
 {
     ensure(plan->is_built);
     ensure(!plan->needs_values);
     if (!has_item(plan)) {
         return ERR_END;
     }
-    struct mvcc_slice *s = mem_zalloc(sizeof(*s));
+    struct mvcc_fragment *s = mem_zalloc(sizeof(*s));
     s->skip = plan->item_offset;
     size_t count = 0;
-    while (count < SLICE_ITEMS_MAX && has_item(plan)) {
-        size_t len = (size_t)plan->items[plan->item_at].len + ITEM_HEAD_MAX;
+    while (count < FRAGMENT_ITEMS_MAX && has_item(plan)) {
+        size_t len = (size_t)plan->items[plan->item_at].len + ITEM_HEADER_MAX;
         if (count > 0 && s->bytes.len + len > bytes_max) {
             break;
         }
-        int err = slice_take(plan, s);
+        int err = fragment_add_item(plan, s);
         if (err != 0) {
-            mvcc_slice_destroy(s);
+            mvcc_fragment_destroy(s);
             return err;
         }
         count++;
@@ -298,41 +302,41 @@ int mvcc_plan_slice(struct mvcc_plan *plan, size_t bytes_max, struct mvcc_slice 
     return 0;
 }
 
-int mvcc_slice_read(struct mvcc_slice *slice, struct backend_view *view)
+int mvcc_fragment_read(struct mvcc_fragment *fragment, struct backend_view *view)
 {
-    ensure_lane(LANE_WORK);
-    for (; slice->holes_done < slice->holes_len; slice->holes_done++) {
-        const struct hole *h = &slice->holes[slice->holes_done];
+    assert_thread(THREAD_WORKER);
+    for (; fragment->gaps_filled < fragment->gaps_len; fragment->gaps_filled++) {
+        const struct gap *h = &fragment->gaps[fragment->gaps_filled];
         struct backend_record record;
         int err =
             backend_view_record_get(view, (struct backend_rev){h->main, h->sub, false}, &record);
         if (err != 0) {
             return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
         }
-        bool is_right = record.value.len == h->len;
-        if (is_right && h->len > 0) {
-            memcpy(slice->bytes.data + h->at, record.value.data, h->len);
+        bool has_expected_len = record.value.len == h->len;
+        if (has_expected_len && h->len > 0) {
+            memcpy(fragment->bytes.data + h->at, record.value.data, h->len);
         }
         backend_record_release(&record);
-        if (!is_right) {
+        if (!has_expected_len) {
             return ERR_CORRUPT;
         }
     }
     return 0;
 }
 
-struct slice mvcc_slice_bytes(const struct mvcc_slice *slice)
+struct slice mvcc_fragment_bytes(const struct mvcc_fragment *fragment)
 {
-    ensure(slice->holes_done == slice->holes_len);
-    return slice_skip(buf_slice(&slice->bytes), slice->skip);
+    ensure(fragment->gaps_filled == fragment->gaps_len);
+    return slice_skip(buf_slice(&fragment->bytes), fragment->skip);
 }
 
-void mvcc_slice_destroy(struct mvcc_slice *slice)
+void mvcc_fragment_destroy(struct mvcc_fragment *fragment)
 {
-    if (slice != NULL) {
-        buf_deinit(&slice->bytes);
-        mem_free(slice->holes);
-        mem_free(slice);
+    if (fragment != NULL) {
+        buf_deinit(&fragment->bytes);
+        mem_free(fragment->gaps);
+        mem_free(fragment);
     }
 }
 

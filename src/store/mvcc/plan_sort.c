@@ -14,13 +14,13 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
-#include "mvcc/store.h"
+#include "mvcc/internal.h"
 
 enum {
     ROWS_MIN = 64,
-    ROWS_NOW_MAX = 2048, /* sorted where they are; above, by a job */
+    ROWS_INLINE_MAX = 2048, /* sorted where they are; above, by a job */
 };
 
 struct plan_row {
@@ -28,21 +28,21 @@ struct plan_row {
     uint64_t seq;   /* position in key order */
     struct slice value;
     struct mvcc_item item;
-    size_t kv_at;  /* keys_only: in kv */
-    bool is_whole; /* item is the stored record: its value is needed */
+    size_t kv_at;      /* keys_only: in kv */
+    bool needs_record; /* item is the stored record: its value is needed */
 };
 
 struct plan_rows {
     struct plan_row *rows;
     size_t len;
     size_t cap;
-    size_t whole; /* rows that are */
-    uint64_t whole_bytes;
+    size_t record_count; /* rows that are */
+    uint64_t record_bytes;
     struct buf kv;
     struct arena values; /* a job's copies */
 };
 
-static int64_t row_number(const struct mvcc_plan *p, const struct keyrec_state *s)
+static int64_t row_number(const struct mvcc_plan *p, const struct keystate *s)
 {
     switch (p->sort_target) {
     case WIRE_SORT_VERSION: return s->version;
@@ -52,8 +52,7 @@ static int64_t row_number(const struct mvcc_plan *p, const struct keyrec_state *
     }
 }
 
-int plan_rows_add(struct mvcc_plan *plan, const struct keyview *key,
-                  const struct keyrec_state *state)
+int plan_rows_add(struct mvcc_plan *plan, const struct keyview *key, const struct keystate *state)
 {
     ensure(plan->mode == MVCC_PLAN_SORTED);
     if (plan->rows == NULL) {
@@ -61,40 +60,40 @@ int plan_rows_add(struct mvcc_plan *plan, const struct keyview *key,
         arena_init(&plan->rows->values, 0);
     }
     struct plan_rows *r = plan->rows;
-    ARRAY_ROOM(r->rows, r->len, r->cap, ROWS_MIN);
+    ARRAY_RESERVE(r->rows, r->len, r->cap, ROWS_MIN);
     struct plan_row *row = &r->rows[r->len];
     *row = (struct plan_row){.number = row_number(plan, state),
                              .seq = r->len,
                              .item = {state->main, (uint32_t)state->sub, state->len},
                              .kv_at = r->kv.len};
     r->len++;
-    row->is_whole =
+    row->needs_record =
         plan->sort_target == WIRE_SORT_VALUE || (plan->keeps_lease && !plan_is_newest(key, state));
-    if (row->is_whole) {
-        r->whole++;
-        r->whole_bytes += state->len;
+    if (row->needs_record) {
+        r->record_count++;
+        r->record_bytes += state->len;
     } else if (plan->keys_only) {
         int64_t lease = plan->keeps_lease ? key->lease : 0;
-        struct slice name = keyview_key(key, &plan->store->name);
-        row->item.len = (uint32_t)plan_kv_append(&r->kv, name, state, lease);
+        struct slice joined_key = keyview_key(key, &plan->store->key_buf);
+        row->item.len = (uint32_t)plan_kv_append(&r->kv, joined_key, state, lease);
     }
-    return r->whole_bytes > LIMIT_RESPONSE_BYTES ? ERR_RPC_RESPONSE_TOO_LARGE : 0;
+    return r->record_bytes > LIMIT_RESPONSE_BYTES ? ERR_RPC_RESPONSE_TOO_LARGE : 0;
 }
 
-bool plan_is_newest(const struct keyview *key, const struct keyrec_state *state)
+bool plan_is_newest(const struct keyview *key, const struct keystate *state)
 {
     const struct keyrev *last = keyview_last(key);
     return keyview_is_live(key) && last->main == state->main && keyrev_sub(last) == state->sub;
 }
 
-bool plan_rows_are_many(const struct mvcc_plan *plan)
+bool plan_sort_is_large(const struct mvcc_plan *plan)
 {
-    return plan->rows != NULL && plan->rows->len > ROWS_NOW_MAX;
+    return plan->rows != NULL && plan->rows->len > ROWS_INLINE_MAX;
 }
 
 bool plan_rows_need_values(const struct mvcc_plan *plan)
 {
-    return plan->rows != NULL && plan->rows->whole > 0;
+    return plan->rows != NULL && plan->rows->record_count > 0;
 }
 
 void plan_rows_destroy(struct mvcc_plan *plan)
@@ -120,7 +119,7 @@ static int by_number(const void *x, const void *y)
     return a->number != b->number ? (a->number < b->number ? -1 : 1) : by_seq(a, b);
 }
 
-static int by_number_down(const void *x, const void *y)
+static int by_number_desc(const void *x, const void *y)
 {
     const struct plan_row *a = x;
     const struct plan_row *b = y;
@@ -135,7 +134,7 @@ static int by_value(const void *x, const void *y)
     return c != 0 ? c : by_seq(a, b);
 }
 
-static int by_value_down(const void *x, const void *y)
+static int by_value_desc(const void *x, const void *y)
 {
     const struct plan_row *a = x;
     const struct plan_row *b = y;
@@ -143,7 +142,7 @@ static int by_value_down(const void *x, const void *y)
     return c != 0 ? c : by_seq(a, b);
 }
 
-static int by_key_down(const void *x, const void *y)
+static int by_key_desc(const void *x, const void *y)
 {
     return -by_seq(x, y);
 }
@@ -151,14 +150,14 @@ static int by_key_down(const void *x, const void *y)
 static void rows_sort(const struct mvcc_plan *p, struct plan_rows *r)
 {
     ensure(r->len > 0);
-    int (*order)(const void *, const void *) = p->is_descending ? by_number_down : by_number;
+    int (*order)(const void *, const void *) = p->is_descending ? by_number_desc : by_number;
     if (p->sort_target == WIRE_SORT_KEY && !p->is_descending) {
         return; /* rows for the sake of their leases: in order as they came */
     }
     if (p->sort_target == WIRE_SORT_KEY) {
-        order = by_key_down;
+        order = by_key_desc;
     } else if (p->sort_target == WIRE_SORT_VALUE) {
-        order = p->is_descending ? by_value_down : by_value;
+        order = p->is_descending ? by_value_desc : by_value;
     }
     qsort(r->rows, r->len, sizeof(*r->rows), order);
 }
@@ -187,27 +186,27 @@ void plan_rows_finish(struct mvcc_plan *plan)
 
 /* ---- what only the values tell ---- */
 
-int plan_rows_need(const struct mvcc_plan *plan, struct mvcc_values *v)
+int plan_rows_prefetch(const struct mvcc_plan *plan, struct mvcc_values *v)
 {
     int err = 0;
     for (size_t i = 0; err == 0 && plan->rows != NULL && i < plan->rows->len; i++) {
         const struct plan_row *row = &plan->rows->rows[i];
-        err = row->is_whole ? values_need(v, row->item.main, row->item.sub) : 0;
+        err = row->needs_record ? values_prefetch(v, row->item.main, row->item.sub) : 0;
     }
     return err;
 }
 
 int mvcc_plan_values(struct mvcc_plan *plan, struct mvcc_values *v)
 {
-    values_round(v);
-    int err = plan_rows_need(plan, v);
-    return err != 0 ? err : values_done(v);
+    values_begin(v);
+    int err = plan_rows_prefetch(plan, v);
+    return err != 0 ? err : values_end(v);
 }
 
 /* keys_only: the KeyValue without the value, lease kept. */
-static void row_cut(struct plan_rows *r, struct plan_row *row, struct wire_kv *kv)
+static void row_strip_value(struct plan_rows *r, struct plan_row *row, struct wire_kv *kv)
 {
-    ensure(row->is_whole);
+    ensure(row->needs_record);
     kv->value = SLICE_NULL;
     size_t len = wire_kv_size(kv);
     row->kv_at = r->kv.len;
@@ -216,25 +215,25 @@ static void row_cut(struct plan_rows *r, struct plan_row *row, struct wire_kv *k
 }
 
 /* What the stored record tells of a row; its bytes stay where they are. */
-static int row_value_take(struct plan_rows *r, struct plan_row *row, struct slice stored,
-                          bool is_cut)
+static int row_set_value(struct plan_rows *r, struct plan_row *row, struct slice stored,
+                         bool strips_value)
 {
     struct wire_kv kv;
     if (stored.len != row->item.len || wire_kv_decode(stored, &kv) != 0) {
         return ERR_CORRUPT;
     }
     row->value = kv.value;
-    if (is_cut) {
-        row_cut(r, row, &kv);
+    if (strips_value) {
+        row_strip_value(r, row, &kv);
     }
     return 0;
 }
 
-static int sorted_finish(struct mvcc_plan *plan, bool is_cut)
+static int sorted_finish(struct mvcc_plan *plan, bool strips_value)
 {
     plan->needs_values = false;
     plan->needs_sort = false;
-    plan->keys_only = is_cut;
+    plan->keys_only = strips_value;
     plan_rows_finish(plan);
     plan_totals_set(plan);
     return plan->body_bytes > LIMIT_RESPONSE_BYTES ? ERR_RPC_RESPONSE_TOO_LARGE : 0;
@@ -245,18 +244,18 @@ int mvcc_plan_sort_values(struct mvcc_plan *plan, struct mvcc_values *v)
     ensure(plan->needs_values);
     struct plan_rows *r = plan->rows;
     ensure(r != NULL);
-    bool is_cut = plan->cut_values || plan->keys_only;
+    bool strips_value = plan->strips_values || plan->keys_only;
     for (size_t i = 0; i < r->len; i++) {
         struct plan_row *row = &r->rows[i];
-        int err =
-            row->is_whole
-                ? row_value_take(r, row, values_at_hand(v, row->item.main, row->item.sub), is_cut)
-                : 0;
+        int err = row->needs_record
+                      ? row_set_value(r, row, values_get_present(v, row->item.main, row->item.sub),
+                                      strips_value)
+                      : 0;
         if (err != 0) {
             return err;
         }
     }
-    return sorted_finish(plan, is_cut);
+    return sorted_finish(plan, strips_value);
 }
 
 /* ---- as a job ---- */
@@ -283,13 +282,13 @@ int mvcc_plan_sort_begin(struct mvcc_plan *plan)
 {
     struct plan_rows *r = plan->rows;
     struct backend *b = plan->store->opts.backend;
-    int64_t tail = r->whole > 0 ? backend_tail_first(b) : INT64_MAX;
+    int64_t buffered_from = r->record_count > 0 ? backend_buffer_first_rev(b) : INT64_MAX;
     int err = 0;
     ensure(plan->needs_sort);
-    for (size_t i = 0; err == 0 && tail != INT64_MAX && i < r->len; i++) {
+    for (size_t i = 0; err == 0 && buffered_from != INT64_MAX && i < r->len; i++) {
         struct plan_row *row = &r->rows[i];
         struct backend_record record;
-        if (!row->is_whole || row->item.main < tail) {
+        if (!row->needs_record || row->item.main < buffered_from) {
             continue;
         }
         err = backend_record_get(b, row_rev(row), &record);
@@ -316,16 +315,16 @@ static int row_read(struct plan_rows *r, struct plan_row *row, struct backend_vi
 int mvcc_plan_sort_run(struct mvcc_plan *plan, struct backend_view *view)
 {
     struct plan_rows *r = plan->rows;
-    bool is_cut = plan->cut_values || plan->keys_only;
+    bool strips_value = plan->strips_values || plan->keys_only;
     int err = 0;
-    ensure_lane(LANE_WORK);
-    for (size_t i = 0; err == 0 && r->whole > 0 && i < r->len; i++) {
+    assert_thread(THREAD_WORKER);
+    for (size_t i = 0; err == 0 && r->record_count > 0 && i < r->len; i++) {
         struct plan_row *row = &r->rows[i];
-        if (!row->is_whole) {
+        if (!row->needs_record) {
             continue;
         }
         err = row->value.data == NULL ? row_read(r, row, view) : 0;
-        err = err != 0 ? err : row_value_take(r, row, row->value, is_cut);
+        err = err != 0 ? err : row_set_value(r, row, row->value, strips_value);
     }
-    return err != 0 ? err : sorted_finish(plan, is_cut);
+    return err != 0 ? err : sorted_finish(plan, strips_value);
 }

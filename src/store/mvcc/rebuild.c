@@ -2,39 +2,39 @@
 #include "mvcc/rebuild.h"
 
 #include "base/err.h"
-#include "mvcc/store.h"
+#include "mvcc/internal.h"
 
-void rebuild_init(struct rebuild *r, struct keyindex *x, int64_t least_main, bool has_some)
+void rebuild_init(struct rebuild *r, struct keyindex *x, int64_t min_main, bool skips_known)
 {
-    *r = (struct rebuild){.index = x, .last_main = least_main, .has_some = has_some};
+    *r = (struct rebuild){.index = x, .last_main = min_main, .skips_known = skips_known};
 }
 
-static int enter(struct rebuild *r, struct slice name, const struct rebuild_record *w)
+static int insert_record(struct rebuild *r, struct slice key, const struct rebuild_record *record)
 {
-    const struct keyrec_state *s = &w->state;
-    if (r->has_some && keyindex_has(r->index, name, s->main, s->sub)) {
+    const struct keystate *s = &record->state;
+    if (r->skips_known && keyindex_has_rev(r->index, key, s->main, s->sub)) {
         return 0;
     }
-    enum keyindex_restored how =
-        w->is_tombstone ? keyindex_restore_tombstone(r->index, name, s->main, s->sub, s->len)
-                        : keyindex_restore_put(r->index, name, s, w->lease);
-    return how == KEYINDEX_BROKEN ? ERR_CORRUPT : 0;
+    enum keyindex_restored result =
+        record->is_tombstone ? keyindex_restore_tombstone(r->index, key, s->main, s->sub, s->len)
+                             : keyindex_restore_put(r->index, key, s, record->lease);
+    return result == KEYINDEX_INVALID ? ERR_CORRUPT : 0;
 }
 
-static void enter_waiting(struct rebuild *r)
+static void insert_batch(struct rebuild *r)
 {
-    struct slice names[MVCC_WARM_MAX];
-    struct slice rest = buf_slice(&r->names);
+    struct slice keys[MVCC_PREFETCH_KEYS_MAX];
+    struct slice rest = buf_slice(&r->keys);
     for (size_t i = 0; i < r->count; i++) {
-        names[i] = slice_make(rest.data, r->waiting[i].name_len);
-        rest = slice_skip(rest, names[i].len);
+        keys[i] = slice_make(rest.data, r->batch[i].key_len);
+        rest = slice_skip(rest, keys[i].len);
     }
-    warm_index(r->index, names, r->count);
+    keyindex_prefetch(r->index, keys, r->count);
     for (size_t i = 0; i < r->count && r->err == 0; i++) {
-        r->err = enter(r, names[i], &r->waiting[i]);
+        r->err = insert_record(r, keys[i], &r->batch[i]);
     }
     r->count = 0;
-    buf_clear(&r->names);
+    buf_clear(&r->keys);
 }
 
 static int decode(const struct rebuild *r, struct slice key, struct slice value,
@@ -46,7 +46,7 @@ static int decode(const struct rebuild *r, struct slice key, struct slice value,
         return err;
     }
     bool is_valid = rev->main >= r->last_main && rev->main != INT64_MAX && rev->sub >= 0 &&
-                    rev->sub <= KEYREC_SUB_MAX && kv->key.len <= KEYREC_KEY_MAX &&
+                    rev->sub <= KEYHISTORY_SUB_MAX && kv->key.len <= KEYHISTORY_KEY_MAX &&
                     value.len <= INT32_MAX;
     return is_valid ? 0 : ERR_CORRUPT;
 }
@@ -59,19 +59,19 @@ void rebuild_add(struct rebuild *r, struct slice key, struct slice value)
         return;
     }
     r->last_main = rev.main;
-    r->waiting[r->count++] = (struct rebuild_record){
+    r->batch[r->count++] = (struct rebuild_record){
         .state = {rev.main, rev.sub, kv.create_revision, kv.version, (uint32_t)value.len},
         .lease = kv.lease,
-        .name_len = kv.key.len,
+        .key_len = kv.key.len,
         .is_tombstone = rev.is_tombstone,
     };
-    buf_append_slice(&r->names, kv.key);
-    if (r->count == MVCC_WARM_MAX) {
-        enter_waiting(r);
+    buf_append_slice(&r->keys, kv.key);
+    if (r->count == MVCC_PREFETCH_KEYS_MAX) {
+        insert_batch(r);
     }
 }
 
-void rebuild_refuse(struct rebuild *r)
+void rebuild_fail(struct rebuild *r)
 {
     r->err = r->err != 0 ? r->err : ERR_CORRUPT;
 }
@@ -79,24 +79,24 @@ void rebuild_refuse(struct rebuild *r)
 int rebuild_finish(struct rebuild *r)
 {
     if (r->count > 0) {
-        enter_waiting(r);
+        insert_batch(r);
     }
     return r->err;
 }
 
 void rebuild_deinit(struct rebuild *r)
 {
-    buf_deinit(&r->names);
+    buf_deinit(&r->keys);
 }
 
-int rebuild_from(struct keyindex *x, const struct mvcc_source *records, bool has_some,
+int rebuild_from(struct keyindex *x, const struct mvcc_source *records, bool skips_known,
                  int64_t *last_main)
 {
     struct rebuild r;
     struct slice key;
     struct slice value;
     int err = 0;
-    rebuild_init(&r, x, *last_main, has_some);
+    rebuild_init(&r, x, *last_main, skips_known);
     while (r.err == 0 && (err = records->next(records->arg, &key, &value)) == 0) {
         rebuild_add(&r, key, value);
     }

@@ -21,7 +21,7 @@ struct run {
     uint8_t bytes[];
 };
 
-static struct run *least_run(const struct revset *s)
+static struct run *min_run(const struct revset *s)
 {
     return container_of(s->runs.slots[0].node, struct run, node);
 }
@@ -34,8 +34,8 @@ void revset_deinit(struct revset *s)
         mem_free(run);
     }
     heap_deinit(&s->runs);
-    mem_free(s->open);
-    *s = (struct revset){.open = NULL};
+    mem_free(s->unsorted);
+    *s = (struct revset){.unsorted = NULL};
 }
 
 static int rev_compare(const void *a, const void *b)
@@ -47,7 +47,7 @@ static int rev_compare(const void *a, const void *b)
     return x->sub == y->sub ? 0 : (x->sub < y->sub ? -1 : 1);
 }
 
-static uint64_t run_take(struct run *run)
+static uint64_t run_read_varint(struct run *run)
 {
     uint64_t v = 0;
     size_t n = varint_get(run->bytes + run->at, run->len - run->at, &v);
@@ -64,19 +64,19 @@ static void run_next(struct revset *s, struct run *run, uint64_t main)
         mem_free(run);
         return;
     }
-    main += run_take(run);
-    heap_put(&s->runs, &run->node, main, run_take(run));
+    main += run_read_varint(run);
+    heap_put(&s->runs, &run->node, main, run_read_varint(run));
 }
 
-static void run_make(struct revset *s)
+static void run_flush(struct revset *s)
 {
     struct buf bytes = BUF_INIT;
-    qsort(s->open, s->open_len, sizeof(*s->open), rev_compare);
-    for (size_t i = 0; i < s->open_len; i++) {
-        buf_append_varint(&bytes, s->open[i].main - (i > 0 ? s->open[i - 1].main : 0));
-        buf_append_varint(&bytes, s->open[i].sub);
+    qsort(s->unsorted, s->unsorted_len, sizeof(*s->unsorted), rev_compare);
+    for (size_t i = 0; i < s->unsorted_len; i++) {
+        buf_append_varint(&bytes, s->unsorted[i].main - (i > 0 ? s->unsorted[i - 1].main : 0));
+        buf_append_varint(&bytes, s->unsorted[i].sub);
     }
-    s->open_len = 0;
+    s->unsorted_len = 0;
     struct run *run = mem_zalloc(sizeof(*run) + bytes.len);
     run->len = bytes.len;
     memcpy(run->bytes, bytes.data, bytes.len);
@@ -87,12 +87,12 @@ static void run_make(struct revset *s)
 void revset_add(struct revset *s, int64_t main, int64_t sub)
 {
     ensure(main >= 0 && sub >= 0);
-    if (s->open == NULL) {
-        s->open = mem_alloc_array(REVSET_RUN, sizeof(*s->open));
+    if (s->unsorted == NULL) {
+        s->unsorted = mem_alloc_array(REVSET_RUN, sizeof(*s->unsorted));
     }
-    s->open[s->open_len++] = (struct revset_rev){(uint64_t)main, (uint64_t)sub};
-    if (s->open_len == REVSET_RUN) {
-        run_make(s);
+    s->unsorted[s->unsorted_len++] = (struct revset_rev){(uint64_t)main, (uint64_t)sub};
+    if (s->unsorted_len == REVSET_RUN) {
+        run_flush(s);
     }
 }
 
@@ -102,16 +102,16 @@ bool revset_has(struct revset *s, int64_t main, int64_t sub)
     if (main < 0 || sub < 0) {
         return false;
     }
-    if (s->open_len > 0) {
-        run_make(s);
+    if (s->unsorted_len > 0) {
+        run_flush(s);
     }
     while (s->runs.len > 0) {
-        const struct revset_rev least = {s->runs.slots[0].key, s->runs.slots[0].tie};
-        int order = rev_compare(&least, &wanted);
+        const struct revset_rev smallest = {s->runs.slots[0].key, s->runs.slots[0].tie};
+        int order = rev_compare(&smallest, &wanted);
         if (order >= 0) {
             return order == 0;
         }
-        run_next(s, least_run(s), least.main);
+        run_next(s, min_run(s), smallest.main);
     }
     return false;
 }

@@ -18,8 +18,8 @@
 enum { REVSET_RUN = 2048 }; /* is sorted in a quarter of a millisecond */
 
 struct revset {
-    struct revset_rev *open; /* REVSET_RUN, in no run yet */
-    size_t open_len;
+    struct revset_rev *unsorted; /* REVSET_RUN, in no run yet */
+    size_t unsorted_len;
     struct heap runs; /* by the least revision that each has left */
 };
 

@@ -3,21 +3,21 @@
  * mvcc/store: life of a store: create, restore, destroy, check.
  */
 #include "mvcc/index_file.h"
-#include "mvcc/store.h"
+#include "mvcc/internal.h"
 
 #include <limits.h>
 
 #include "base/err.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "lease/lessor.h"
-#include "schema/level.h"
+#include "schema/compat_version.h"
 
 struct mvcc_store *mvcc_create(const struct mvcc_options *opts)
 {
     struct mvcc_store *s = mem_zalloc(sizeof(*s));
     s->opts = *opts;
-    if (s->opts.level == NULL) {
-        s->opts.level = level_fixed(LEVEL_NEW);
+    if (s->opts.compat == NULL) {
+        s->opts.compat = compat_fixed(COMPAT_LATEST);
     }
     s->opts.refill_items = opts->refill_items == 0 ? MVCC_REFILL_ITEMS : opts->refill_items;
     s->opts.write_keys = opts->write_keys == 0 ? MVCC_WRITE_KEYS : opts->write_keys;
@@ -38,12 +38,12 @@ void mvcc_destroy(struct mvcc_store *s)
     }
     ensure(list_is_empty(&s->pins));
     ensure(s->txn_main == 0);
-    ensure(s->holds == 0);
+    ensure(s->unattached_hashes == 0);
     keyindex_deinit(&s->index);
     compact_deinit(s);
-    buf_deinit(&s->path);
+    buf_deinit(&s->txn_path);
     buf_deinit(&s->steps.key);
-    buf_deinit(&s->name);
+    buf_deinit(&s->key_buf);
     mem_free(s);
 }
 
@@ -72,7 +72,7 @@ const struct mvcc_counts *mvcc_counts(const struct mvcc_store *s)
 
 void mvcc_pin_add(struct mvcc_store *s, struct mvcc_pin *pin, int64_t rev)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(rev <= store_read_rev(s));
     pin->rev = rev;
     list_push_back(&s->pins, &pin->node);
@@ -80,7 +80,7 @@ void mvcc_pin_add(struct mvcc_store *s, struct mvcc_pin *pin, int64_t rev)
 
 void mvcc_pin_remove(struct mvcc_pin *pin)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     list_remove(&pin->node);
 }
 
@@ -98,27 +98,28 @@ static void leases_attach(struct mvcc_store *s)
     (void)keyindex_seek(&s->index, SLICE_NULL, &pos);
     for (;; (void)keyindex_next(&s->index, &pos)) {
         (void)keyindex_skip(&s->index, &pos, KEYINDEX_LEASED, UINT_MAX);
-        if (!pos.is_known) {
+        if (!pos.is_found) {
             break;
         }
         int64_t lease = pos.view.lease;
-        if (lease != 0 && !lessor_attach(s->opts.lessor, lease, keyview_key(&pos.view, &s->name))) {
-            s->has_stray_leases = true;
+        if (lease != 0 &&
+            !lessor_attach(s->opts.lessor, lease, keyview_key(&pos.view, &s->key_buf))) {
+            s->has_missing_leases = true;
         }
     }
 }
 
 static void restore_begin(struct mvcc_store *s)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     ensure(list_is_empty(&s->pins));
     ensure(s->txn_main == 0);
-    ensure(s->holds == 0);
+    ensure(s->unattached_hashes == 0);
     keyindex_deinit(&s->index);
     keyindex_init(&s->index);
     compact_deinit(s);
     compact_init(s);
-    s->has_stray_leases = false;
+    s->has_missing_leases = false;
     s->hashes_len = 0;
 }
 
@@ -155,69 +156,70 @@ int mvcc_restore(struct mvcc_store *s, const struct mvcc_source *records, int64_
 
 /* ---- what is known when the file is open ---- */
 
-struct mvcc_records *mvcc_records_create(struct env_disk *disk, const char *index_dir)
+struct mvcc_loader *mvcc_loader_create(struct env_disk *disk, const char *index_dir)
 {
-    struct mvcc_records *r = mem_zalloc(sizeof(*r));
+    struct mvcc_loader *r = mem_zalloc(sizeof(*r));
     keyindex_init(&r->index);
-    rebuild_init(&r->told, &r->index, 1, false);
+    rebuild_init(&r->rebuild, &r->index, 1, false);
     r->disk = disk;
     r->dir = index_dir != NULL ? mem_strdup(index_dir) : NULL;
     return r;
 }
 
-void mvcc_records_destroy(struct mvcc_records *r)
+void mvcc_loader_destroy(struct mvcc_loader *r)
 {
     if (r != NULL) {
-        rebuild_deinit(&r->told);
+        rebuild_deinit(&r->rebuild);
         keyindex_deinit(&r->index);
         mem_free(r->dir);
         mem_free(r);
     }
 }
 
-bool mvcc_records_are_wanted(void *records, const struct bolt_index *named)
+bool mvcc_loader_needs_records(void *loader, const struct bolt_index_ref *index)
 {
-    struct mvcc_records *r = records;
-    if (r->dir == NULL || named->rev <= 0) {
+    struct mvcc_loader *r = loader;
+    if (r->dir == NULL || index->rev <= 0) {
         return true;
     }
-    r->load_err = mvcc_index_file_load(r->disk, r->dir, named, &r->index);
+    r->load_err = mvcc_index_file_load(r->disk, r->dir, index, &r->index);
     if (r->load_err == 0) {
-        r->loaded = *named;
-        r->told.last_main = named->rev;
+        r->loaded = *index;
+        r->rebuild.last_main = index->rev;
     }
     return r->load_err != 0;
 }
 
-void mvcc_records_add(void *records, const struct bolt_item *item)
+void mvcc_loader_add_record(void *loader, const struct bolt_item *item)
 {
-    struct mvcc_records *r = records;
+    struct mvcc_loader *r = loader;
     ensure(r->loaded.rev == 0);
     if (item->is_bucket) {
-        rebuild_refuse(&r->told);
+        rebuild_fail(&r->rebuild);
     } else {
-        rebuild_add(&r->told, item->key, item->value);
+        rebuild_add(&r->rebuild, item->key, item->value);
     }
 }
 
-struct bolt_index mvcc_records_index(const struct mvcc_records *r, int *out_err,
-                                     struct mvcc_written *out_later)
+struct bolt_index_ref mvcc_loader_index_used(const struct mvcc_loader *r, int *out_err,
+                                             struct mvcc_written *out_replayed)
 {
     *out_err = r->load_err;
-    *out_later = r->later;
+    *out_replayed = r->replayed;
     return r->loaded;
 }
 
-int restore_taken(struct mvcc_store *s, struct mvcc_records *r, int64_t finished, int64_t scheduled)
+int restore_from_loader(struct mvcc_store *s, struct mvcc_loader *r, int64_t finished,
+                        int64_t scheduled)
 {
     restore_begin(s);
-    int err = rebuild_finish(&r->told);
+    int err = rebuild_finish(&r->rebuild);
     if (err == 0) {
         struct keyindex empty = s->index;
         s->index = r->index;
         r->index = empty;
     }
-    return restore_end(s, err, r->told.last_main, finished, scheduled);
+    return restore_end(s, err, r->rebuild.last_main, finished, scheduled);
 }
 
 /* ---- check ---- */
@@ -227,13 +229,13 @@ void mvcc_check(const struct mvcc_store *s)
     ensure(s->current_rev >= 1);
     ensure(s->compact_rev >= -1);
     ensure(s->compact_rev <= s->current_rev);
-    ensure(s->txn_main == 0 || s->steps.is_resting);
-    ensure(s->txn_sub == 0 || s->steps.is_resting);
-    ensure(s->revoking == 0 || s->steps.is_resting);
+    ensure(s->txn_main == 0 || s->steps.is_suspended);
+    ensure(s->txn_sub == 0 || s->steps.is_suspended);
+    ensure(s->revoking_lease == 0 || s->steps.is_suspended);
     keyindex_check(&s->index);
     struct keyindex_pos pos;
     (void)keyindex_seek(&s->index, SLICE_NULL, &pos);
-    for (; pos.is_known; (void)keyindex_next(&s->index, &pos)) {
+    for (; pos.is_found; (void)keyindex_next(&s->index, &pos)) {
         ensure(keyview_last(&pos.view)->main <= store_index_rev(s));
     }
     for (size_t i = 1; i < s->hashes_len; i++) {

@@ -15,22 +15,22 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
-#include "mvcc/store.h"
-#include "schema/level.h"
+#include "mvcc/internal.h"
+#include "schema/compat_version.h"
 
 enum {
     TAG_HEADER = 0x0a,
     TAG_HEADER_REVISION = 0x18,
     FIELD_SUCCEEDED = 2,
     FIELD_RESPONSES = 3,
-    HEAD_MAX = 2 * (1 + VARINT_BYTES_MAX),
+    OP_PREFIX_MAX = 2 * (1 + VARINT_BYTES_MAX),
 };
 
-enum answer { ANSWER_NO, ANSWER_YES, ANSWER_UNKNOWN };
+enum verdict { VERDICT_FALSE, VERDICT_TRUE, VERDICT_UNKNOWN };
 
-struct run {
+struct txn_run {
     struct mvcc_store *store;
     struct mvcc_values *values;
     struct buf *body; /* NULL: nobody waits, or the response is too large */
@@ -43,9 +43,9 @@ struct run {
 
 /* ---- compares ---- */
 
-static enum answer answer_of(bool yes)
+static enum verdict verdict_of(bool yes)
 {
-    return yes ? ANSWER_YES : ANSWER_NO;
+    return yes ? VERDICT_TRUE : VERDICT_FALSE;
 }
 
 static bool result_holds(int32_t result, int c)
@@ -61,13 +61,13 @@ static bool result_holds(int32_t result, int c)
 
 enum { OPERAND_VERSION = 4, OPERAND_CREATE, OPERAND_MOD, OPERAND_VALUE, OPERAND_LEASE };
 
-static bool number_holds(const struct wire_compare *c, uint32_t operand, int64_t have)
+static bool number_holds(const struct wire_compare *c, uint32_t operand, int64_t actual)
 {
-    int64_t want = c->operand_field == operand ? c->number : 0;
-    return result_holds(c->result, have < want ? -1 : (have > want ? 1 : 0));
+    int64_t operand_value = c->operand_field == operand ? c->number : 0;
+    return result_holds(c->result, actual < operand_value ? -1 : (actual > operand_value ? 1 : 0));
 }
 
-bool txn_index_holds(const struct wire_compare *c, int64_t lease, const struct keyrec_state *s)
+bool txn_index_holds(const struct wire_compare *c, int64_t lease, const struct keystate *s)
 {
     switch (c->target) {
     case WIRE_COMPARE_VERSION: return number_holds(c, OPERAND_VERSION, s != NULL ? s->version : 0);
@@ -85,20 +85,20 @@ bool txn_missing_holds(const struct wire_compare *c)
 
 bool txn_value_holds(const struct wire_compare *c, struct slice value)
 {
-    struct slice want = c->operand_field == OPERAND_VALUE ? c->value : SLICE_NULL;
-    return result_holds(c->result, slice_compare(value, want));
+    struct slice operand_value = c->operand_field == OPERAND_VALUE ? c->value : SLICE_NULL;
+    return result_holds(c->result, slice_compare(value, operand_value));
 }
 
-static int value_holds(struct run *r, const struct wire_compare *c, const struct keyrec_state *s,
-                       enum answer *out)
+static int value_holds(struct txn_run *r, const struct wire_compare *c, const struct keystate *s,
+                       enum verdict *out)
 {
     ensure(s != NULL);
     ensure(c->target == WIRE_COMPARE_VALUE);
-    int err = r->is_prefetch ? values_need(r->values, s->main, s->sub) : 0;
+    int err = r->is_prefetch ? values_prefetch(r->values, s->main, s->sub) : 0;
     struct value_ref ref;
     err = err != 0 ? err : value_get(r->store, r->values, s->main, s->sub, &ref);
     if (err == ERR_COLD && r->is_prefetch) {
-        *out = ANSWER_UNKNOWN;
+        *out = VERDICT_UNKNOWN;
         return 0;
     }
     if (err != 0) {
@@ -108,35 +108,35 @@ static int value_holds(struct run *r, const struct wire_compare *c, const struct
     if (wire_kv_decode(ref.bytes, &kv) != 0) {
         err = ERR_CORRUPT;
     } else {
-        *out = answer_of(txn_value_holds(c, kv.value));
+        *out = verdict_of(txn_value_holds(c, kv.value));
     }
     value_release(&ref);
     return err;
 }
 
-static int key_holds(struct run *r, const struct wire_compare *c, const struct keyview *key,
-                     const struct keyrec_state *s, enum answer *out)
+static int key_holds(struct txn_run *r, const struct wire_compare *c, const struct keyview *key,
+                     const struct keystate *s, enum verdict *out)
 {
     if (c->target != WIRE_COMPARE_VALUE) {
-        *out = answer_of(txn_index_holds(c, key->lease, s));
+        *out = verdict_of(txn_index_holds(c, key->lease, s));
         return 0;
     }
     return value_holds(r, c, s, out);
 }
 
-static int compare_single(struct run *r, const struct wire_compare *c, enum answer *out)
+static int compare_single(struct txn_run *r, const struct wire_compare *c, enum verdict *out)
 {
     struct keyindex_pos pos;
-    struct keyrec_state s;
+    struct keystate s;
     keyindex_find(&r->store->index, c->key, &pos);
-    if (!pos.is_known || !keyview_state_at(&pos.view, KEYINDEX_NEWEST, &s)) {
-        *out = answer_of(txn_missing_holds(c));
+    if (!pos.is_found || !keyview_state_at(&pos.view, KEYINDEX_NEWEST, &s)) {
+        *out = verdict_of(txn_missing_holds(c));
         return 0;
     }
     return key_holds(r, c, &pos.view, &s, out);
 }
 
-static int compare_one(struct run *r, const struct wire_compare *c, enum answer *out)
+static int compare_one(struct txn_run *r, const struct wire_compare *c, enum verdict *out)
 {
     struct keyrange range = keyrange_make(c->key, c->range_end);
     r->store->counts.ranges += !r->is_prefetch; /* etcd compares what a range gives it */
@@ -146,36 +146,36 @@ static int compare_one(struct run *r, const struct wire_compare *c, enum answer 
     struct keyindex_iter it;
     keyindex_iter_init(&it, &r->store->index, range.key, range.end, range.is_open_end,
                        KEYINDEX_NEWEST);
-    struct keyrec_state s;
+    struct keystate s;
     struct keyview key;
     bool has_key = keyindex_iter_next(&it, &key, &s);
     if (!has_key) {
-        *out = answer_of(txn_missing_holds(c));
+        *out = verdict_of(txn_missing_holds(c));
         return 0;
     }
-    enum answer all = ANSWER_YES;
-    for (; has_key && all != ANSWER_NO; has_key = keyindex_iter_next(&it, &key, &s)) {
-        enum answer one;
+    enum verdict all = VERDICT_TRUE;
+    for (; has_key && all != VERDICT_FALSE; has_key = keyindex_iter_next(&it, &key, &s)) {
+        enum verdict one;
         int err = key_holds(r, c, &key, &s, &one);
         if (err != 0) {
             return err;
         }
-        all = one == ANSWER_YES ? all : one;
+        all = one == VERDICT_TRUE ? all : one;
     }
     *out = all;
     return 0;
 }
 
-static int compares_hold(struct run *r, const struct wire_txn_req *req, enum answer *out)
+static int compares_hold(struct txn_run *r, const struct wire_txn_req *req, enum verdict *out)
 {
-    enum answer all = ANSWER_YES;
-    for (size_t i = 0; i < req->compare_count && all != ANSWER_NO; i++) {
-        enum answer one;
+    enum verdict all = VERDICT_TRUE;
+    for (size_t i = 0; i < req->compare_count && all != VERDICT_FALSE; i++) {
+        enum verdict one;
         int err = compare_one(r, &req->compares[i], &one);
         if (err != 0) {
             return err;
         }
-        all = one == ANSWER_YES ? all : one;
+        all = one == VERDICT_TRUE ? all : one;
     }
     *out = all;
     return 0;
@@ -183,9 +183,9 @@ static int compares_hold(struct run *r, const struct wire_txn_req *req, enum ans
 
 enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget)
 {
-    struct run r = {.store = s, .is_prefetch = true};
+    struct txn_run r = {.store = s, .is_prefetch = true};
     for (size_t i = 0; i < req->compare_count; i++) {
-        enum answer one = ANSWER_UNKNOWN;
+        enum verdict one = VERDICT_UNKNOWN;
         struct keyrange range = keyrange_make(req->compares[i].key, req->compares[i].range_end);
         if (req->compares[i].target == WIRE_COMPARE_VALUE || *budget == 0) {
             return TXN_EITHER;
@@ -196,8 +196,8 @@ enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req,
             return TXN_EITHER;
         }
         *budget -= keys;
-        if (compare_one(&r, &req->compares[i], &one) != 0 || one != ANSWER_YES) {
-            return one == ANSWER_NO ? TXN_FAILURE : TXN_EITHER;
+        if (compare_one(&r, &req->compares[i], &one) != 0 || one != VERDICT_TRUE) {
+            return one == VERDICT_FALSE ? TXN_FAILURE : TXN_EITHER;
         }
     }
     return TXN_SUCCESS;
@@ -215,16 +215,16 @@ static struct ops ops_of(const struct wire_txn_req *req, bool succeeded)
 }
 
 /* Appends the answers of req and of what is nested in its chosen branch. */
-static int path_find(struct run *r, const struct wire_txn_req *req)
+static int path_find(struct txn_run *r, const struct wire_txn_req *req)
 {
-    enum answer a;
-    ensure(r->store->path.len <= WIRE_TXN_ARENA_MAX);
+    enum verdict a;
+    ensure(r->store->txn_path.len <= WIRE_TXN_ARENA_MAX);
     int err = compares_hold(r, req, &a);
-    if (err != 0 || a == ANSWER_UNKNOWN) {
+    if (err != 0 || a == VERDICT_UNKNOWN) {
         return err;
     }
-    buf_append_byte(&r->store->path, a == ANSWER_YES ? 1 : 0);
-    struct ops ops = ops_of(req, a == ANSWER_YES);
+    buf_append_byte(&r->store->txn_path, a == VERDICT_TRUE ? 1 : 0);
+    struct ops ops = ops_of(req, a == VERDICT_TRUE);
     for (size_t i = 0; err == 0 && i < ops.count; i++) {
         if (ops.ops[i].kind == WIRE_OP_TXN) {
             err = path_find(r, ops.ops[i].txn);
@@ -233,15 +233,15 @@ static int path_find(struct run *r, const struct wire_txn_req *req)
     return err;
 }
 
-static bool path_take(struct run *r)
+static bool path_next(struct txn_run *r)
 {
-    ensure(r->path_at < r->store->path.len);
-    return r->store->path.data[r->path_at++] != 0;
+    ensure(r->path_at < r->store->txn_path.len);
+    return r->store->txn_path.data[r->path_at++] != 0;
 }
 
 /* ---- precheck ---- */
 
-int txn_range_check(const struct plan_time *now, const struct wire_range_req *req)
+int txn_range_check(const struct read_snapshot *now, const struct wire_range_req *req)
 {
     ensure(now->compact_rev <= now->rev);
     if (req->revision == 0) {
@@ -255,18 +255,18 @@ int txn_range_check(const struct plan_time *now, const struct wire_range_req *re
 
 enum check { CHECK_PUTS = 1, CHECK_RANGES = 2 };
 
-static int ops_check(struct run *r, const struct wire_txn_req *req, unsigned what)
+static int ops_check(struct txn_run *r, const struct wire_txn_req *req, unsigned checks)
 {
-    struct ops ops = ops_of(req, path_take(r));
-    const struct plan_time now = {r->store->current_rev, r->store->compact_rev};
+    struct ops ops = ops_of(req, path_next(r));
+    const struct read_snapshot now = {r->store->current_rev, r->store->compact_rev};
     int err = 0;
     for (size_t i = 0; err == 0 && i < ops.count; i++) {
         const struct wire_op *op = &ops.ops[i];
         if (op->kind == WIRE_OP_TXN) {
-            err = ops_check(r, op->txn, what);
-        } else if (op->kind == WIRE_OP_RANGE && (what & CHECK_RANGES) != 0) {
+            err = ops_check(r, op->txn, checks);
+        } else if (op->kind == WIRE_OP_RANGE && (checks & CHECK_RANGES) != 0) {
             err = txn_range_check(&now, &op->range);
-        } else if (op->kind == WIRE_OP_PUT && (what & CHECK_PUTS) != 0) {
+        } else if (op->kind == WIRE_OP_PUT && (checks & CHECK_PUTS) != 0) {
             err = write_txn_put_check(r->store, &op->put);
         }
     }
@@ -274,12 +274,12 @@ static int ops_check(struct run *r, const struct wire_txn_req *req, unsigned wha
 }
 
 /* From the start of the path; leaves it there. */
-static int path_check(struct run *r, const struct wire_txn_req *req)
+static int path_check(struct txn_run *r, const struct wire_txn_req *req)
 {
     int err = 0;
     ensure(r->path_at == 0);
     r->path_at = 0;
-    if (r->store->opts.level->rules->txn_puts_first) {
+    if (r->store->opts.compat->rules->txn_puts_first) {
         err = ops_check(r, req, CHECK_PUTS);
         r->path_at = 0;
     }
@@ -290,38 +290,38 @@ static int path_check(struct run *r, const struct wire_txn_req *req)
 
 /* ---- prefetch ---- */
 
-static int path_need(struct run *r, const struct wire_txn_req *req);
+static int path_prefetch(struct txn_run *r, const struct wire_txn_req *req);
 
-static int op_need(struct run *r, const struct wire_op *op)
+static int op_prefetch(struct txn_run *r, const struct wire_op *op)
 {
     int err = 0;
     ensure(r->is_prefetch);
     switch (op->kind) {
     case WIRE_OP_RANGE:
-        return r->has_waiter ? plan_need(r->store, &op->range, r->changes, r->values) : 0;
+        return r->has_waiter ? plan_prefetch(r->store, &op->range, r->changes, r->values) : 0;
     case WIRE_OP_PUT:
-        err = write_put_need(r->store, &op->put, r->has_waiter, r->values);
+        err = write_put_prefetch(r->store, &op->put, r->has_waiter, r->values);
         r->changes++;
         return err;
     case WIRE_OP_DELETE: {
         struct keyrange range = keyrange_make(op->del.key, op->del.range_end);
-        err = write_delete_need(r->store, &op->del, r->has_waiter, r->values);
+        err = write_delete_prefetch(r->store, &op->del, r->has_waiter, r->values);
         r->changes += write_range_sum(r->store, &range).count;
         return err;
     }
-    case WIRE_OP_TXN: return path_need(r, op->txn);
+    case WIRE_OP_TXN: return path_prefetch(r, op->txn);
     case WIRE_OP_NONE: break;
     }
     return 0;
 }
 
-static int path_need(struct run *r, const struct wire_txn_req *req)
+static int path_prefetch(struct txn_run *r, const struct wire_txn_req *req)
 {
     ensure(r->is_prefetch);
-    struct ops ops = ops_of(req, path_take(r));
+    struct ops ops = ops_of(req, path_next(r));
     int err = 0;
     for (size_t i = 0; err == 0 && i < ops.count; i++) {
-        err = op_need(r, &ops.ops[i]);
+        err = op_prefetch(r, &ops.ops[i]);
     }
     return err;
 }
@@ -329,19 +329,19 @@ static int path_need(struct run *r, const struct wire_txn_req *req)
 int mvcc_prefetch_txn(struct mvcc_store *s, const struct wire_txn_req *req, bool has_waiter,
                       struct mvcc_values *v)
 {
-    struct run r = {.store = s, .values = v, .is_prefetch = true, .has_waiter = has_waiter};
-    ensure_lane(LANE_LOOP);
-    values_round(v);
-    buf_clear(&s->path);
+    struct txn_run r = {.store = s, .values = v, .is_prefetch = true, .has_waiter = has_waiter};
+    assert_thread(THREAD_MAIN);
+    values_begin(v);
+    buf_clear(&s->txn_path);
     int err = path_find(&r, req);
     if (err != 0 || mvcc_values_missing_count(v) > 0) {
-        return err != 0 ? err : values_done(v);
+        return err != 0 ? err : values_end(v);
     }
     if (path_check(&r, req) != 0) {
         return 0; /* execution fails in the same way */
     }
-    err = path_need(&r, req);
-    return err != 0 ? err : values_done(v);
+    err = path_prefetch(&r, req);
+    return err != 0 ? err : values_end(v);
 }
 
 /* ---- response ---- */
@@ -359,11 +359,11 @@ static void header_append(struct buf *out, int64_t rev)
     buf_append_varint(out, (uint64_t)rev);
 }
 
-bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_t rest)
+bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_t body_bytes)
 {
-    uint64_t inner = header_field_size(rev) + rest;
-    if (body->len + HEAD_MAX + inner > LIMIT_RESPONSE_BYTES ||
-        buf_try_reserve(body, HEAD_MAX + inner) != 0) {
+    uint64_t inner = header_field_size(rev) + body_bytes;
+    if (body->len + OP_PREFIX_MAX + inner > LIMIT_RESPONSE_BYTES ||
+        buf_try_reserve(body, OP_PREFIX_MAX + inner) != 0) {
         return false;
     }
     /* The arms of ResponseOp are numbered as the kinds. */
@@ -375,9 +375,9 @@ bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_
 }
 
 /* False: no response any more. */
-static bool op_begin(struct run *r, enum wire_op_kind kind, int64_t rev, uint64_t rest)
+static bool op_begin(struct txn_run *r, enum wire_op_kind kind, int64_t rev, uint64_t body_bytes)
 {
-    if (r->body != NULL && !txn_op_begin(r->body, kind, rev, rest)) {
+    if (r->body != NULL && !txn_op_begin(r->body, kind, rev, body_bytes)) {
         r->is_too_large = true;
         r->body = NULL;
     }
@@ -409,7 +409,7 @@ static void nested_wrap(struct buf *body, size_t at)
 
 /* ---- execution ---- */
 
-static int plan_append(struct run *r, struct mvcc_plan *plan)
+static int plan_append(struct txn_run *r, struct mvcc_plan *plan)
 {
     if (!op_begin(r, WIRE_OP_RANGE, plan->header_rev, plan->body_bytes)) {
         return 0;
@@ -424,14 +424,14 @@ static int plan_append(struct run *r, struct mvcc_plan *plan)
     return err;
 }
 
-static int plan_sort_now(struct run *r, struct mvcc_plan *plan)
+static int plan_sort_now(struct txn_run *r, struct mvcc_plan *plan)
 {
     /* What this txn wrote is not in the set yet; it is in memory. */
-    int err = plan_rows_need(plan, r->values);
+    int err = plan_rows_prefetch(plan, r->values);
     return err != 0 ? err : mvcc_plan_sort_values(plan, r->values);
 }
 
-static int range_run(struct run *r, const struct wire_range_req *req)
+static int range_run(struct txn_run *r, const struct wire_range_req *req)
 {
     ensure(!r->is_prefetch);
     r->store->counts.ranges++;
@@ -458,7 +458,7 @@ static int range_run(struct run *r, const struct wire_range_req *req)
     return err;
 }
 
-static int put_run(struct run *r, const struct wire_put_req *req)
+static int put_run(struct txn_run *r, const struct wire_put_req *req)
 {
     struct mvcc_store *s = r->store;
     ensure(s->txn_main > 0);
@@ -467,7 +467,7 @@ static int put_run(struct run *r, const struct wire_put_req *req)
     return write_put(s, req, r->values, has_body ? r->body : NULL);
 }
 
-static int delete_run(struct run *r, const struct wire_delete_req *req)
+static int delete_run(struct txn_run *r, const struct wire_delete_req *req)
 {
     struct mvcc_store *s = r->store;
     if (s->steps.is_in_delete) {
@@ -483,9 +483,9 @@ static int delete_run(struct run *r, const struct wire_delete_req *req)
     return write_delete(s, req, r->values, has_body ? r->body : NULL);
 }
 
-static int path_run(struct run *r, const struct wire_txn_req *req);
+static int path_run(struct txn_run *r, const struct wire_txn_req *req);
 
-static int nested_run(struct run *r, const struct wire_txn_req *req)
+static int nested_run(struct txn_run *r, const struct wire_txn_req *req)
 {
     size_t at = r->body != NULL ? r->body->len : 0;
     if (r->body != NULL) {
@@ -499,7 +499,7 @@ static int nested_run(struct run *r, const struct wire_txn_req *req)
     return err;
 }
 
-static int op_run(struct run *r, const struct wire_op *op)
+static int op_run(struct txn_run *r, const struct wire_op *op)
 {
     switch (op->kind) {
     case WIRE_OP_RANGE: return range_run(r, &op->range);
@@ -514,11 +514,11 @@ static int op_run(struct run *r, const struct wire_op *op)
     return 0;
 }
 
-static int path_run(struct run *r, const struct wire_txn_req *req)
+static int path_run(struct txn_run *r, const struct wire_txn_req *req)
 {
     struct write_steps *w = &r->store->steps;
     ensure(r->store->txn_main > 0);
-    bool succeeded = path_take(r);
+    bool succeeded = path_next(r);
     if (r->body != NULL && !w->is_in_delete) {
         txn_succeeded_append(r->body, succeeded);
     }
@@ -534,10 +534,10 @@ static int path_run(struct run *r, const struct wire_txn_req *req)
 }
 
 /* Keys that go, when it may rest between them: one with others in it is carried out at once. */
-static uint64_t deletes_of(const struct mvcc_store *s, const struct wire_txn_req *req)
+static uint64_t count_range_deletes(const struct mvcc_store *s, const struct wire_txn_req *req)
 {
-    ensure(s->path.len > 0);
-    struct ops ops = ops_of(req, s->path.data[0] != 0);
+    ensure(s->txn_path.len > 0);
+    struct ops ops = ops_of(req, s->txn_path.data[0] != 0);
     uint64_t keys = 0;
     for (size_t i = 0; i < ops.count; i++) {
         if (ops.ops[i].kind == WIRE_OP_TXN) {
@@ -551,21 +551,21 @@ static uint64_t deletes_of(const struct mvcc_store *s, const struct wire_txn_req
     return keys;
 }
 
-static int txn_begin(struct run *r, const struct wire_txn_req *req)
+static int txn_begin(struct txn_run *r, const struct wire_txn_req *req)
 {
     struct mvcc_store *s = r->store;
-    buf_clear(&s->path);
+    buf_clear(&s->txn_path);
     int err = path_find(r, req);
     err = err != 0 ? err : path_check(r, req);
     if (err == 0) {
-        write_begin(s, deletes_of(s, req));
+        write_begin(s, count_range_deletes(s, req));
     }
     return err;
 }
 
-static void txn_go_on(struct run *r)
+static void txn_resume(struct txn_run *r)
 {
-    write_go_on(r->store);
+    write_resume(r->store);
     r->is_too_large = r->store->steps.is_too_large;
     r->body = r->is_too_large ? NULL : r->body;
 }
@@ -573,11 +573,11 @@ static void txn_go_on(struct run *r)
 int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct mvcc_values *v,
                    struct buf *body, int64_t *out_rev)
 {
-    struct run r = {.store = s, .values = v, .body = body};
+    struct txn_run r = {.store = s, .values = v, .body = body};
     int err = 0;
-    ensure_lane(LANE_LOOP);
-    if (s->steps.is_resting) {
-        txn_go_on(&r);
+    assert_thread(THREAD_MAIN);
+    if (s->steps.is_suspended) {
+        txn_resume(&r);
     } else {
         err = txn_begin(&r, req);
     }
@@ -587,9 +587,9 @@ int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct 
     err = path_run(&r, req);
     if (err == ERR_AGAIN) {
         s->steps.is_too_large = r.is_too_large;
-        return write_rest(s);
+        return write_suspend(s);
     }
-    ensure(err != 0 || r.path_at == s->path.len); /* every answer found its txn */
+    ensure(err != 0 || r.path_at == s->txn_path.len); /* every answer found its txn */
     ensure(err != ERR_COLD || s->txn_sub == 0);
     write_end(s);
     *out_rev = s->current_rev;
@@ -598,5 +598,5 @@ int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct 
 
 bool mvcc_txn_has_succeeded(const struct mvcc_store *s)
 {
-    return s->path.len > 0 && s->path.data[0] != 0;
+    return s->txn_path.len > 0 && s->txn_path.data[0] != 0;
 }

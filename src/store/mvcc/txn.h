@@ -20,7 +20,7 @@
 #include "mvcc/mvcc.h"
 
 /* Steps 2-5 of client-api 2.1.5.  scratch: memory for the overlap rules. */
-MUST_USE int mvcc_txn_validate(const struct wire_txn_req *req, const struct level_rules *rules,
+MUST_USE int mvcc_txn_validate(const struct wire_txn_req *req, const struct compat_rules *rules,
                                size_t ops_max, struct arena *scratch);
 /* Every top-level op of both branches is a range: does not go through raft. */
 bool mvcc_txn_is_read_only(const struct wire_txn_req *req);
@@ -37,12 +37,12 @@ MUST_USE int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req
                             struct mvcc_values *v, struct buf *body, int64_t *out_rev);
 /* Returns whether the compares of the last mvcc_apply_txn held.  Valid until the next txn begins. */
 bool mvcc_txn_has_succeeded(const struct mvcc_store *s);
-/* As mvcc_delete_answer_bytes. */
-uint64_t mvcc_txn_answer_bytes(struct mvcc_store *s, const struct wire_txn_req *req);
+/* As mvcc_delete_response_bytes. */
+uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req *req);
 
 /* As mvcc_put_grows, for the branch that would be taken now. If the index cannot tell which, true if
  * either branch grows. */
-bool mvcc_txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t spare);
+bool mvcc_txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t slack_bytes);
 
 struct mvcc_txn_cost {
     uint64_t work;           /* in visits of an index entry, about 0.1 us each */

@@ -20,9 +20,9 @@
 
 /* ---- the ops one by one ---- */
 
-static int op_validate(const struct wire_op *op, const struct level_rules *rules, size_t ops_max);
+static int op_validate(const struct wire_op *op, const struct compat_rules *rules, size_t ops_max);
 
-static int ops_validate(const struct wire_op *ops, size_t count, const struct level_rules *rules,
+static int ops_validate(const struct wire_op *ops, size_t count, const struct compat_rules *rules,
                         size_t ops_max)
 {
     int err = 0;
@@ -32,8 +32,8 @@ static int ops_validate(const struct wire_op *ops, size_t count, const struct le
     return err;
 }
 
-static int level_validate(const struct wire_txn_req *req, const struct level_rules *rules,
-                          size_t ops_max)
+static int txn_validate_nested(const struct wire_txn_req *req, const struct compat_rules *rules,
+                               size_t ops_max)
 {
     size_t ops = req->compare_count;
     ops = ops < req->success_count ? req->success_count : ops;
@@ -50,13 +50,13 @@ static int level_validate(const struct wire_txn_req *req, const struct level_rul
     return err != 0 ? err : ops_validate(req->failure, req->failure_count, rules, ops_max - ops);
 }
 
-static int op_validate(const struct wire_op *op, const struct level_rules *rules, size_t ops_max)
+static int op_validate(const struct wire_op *op, const struct compat_rules *rules, size_t ops_max)
 {
     switch (op->kind) {
     case WIRE_OP_RANGE: return mvcc_range_validate(&op->range, rules, false);
     case WIRE_OP_PUT: return mvcc_put_validate(&op->put);
     case WIRE_OP_DELETE: return mvcc_delete_validate(&op->del);
-    case WIRE_OP_TXN: return level_validate(op->txn, rules, ops_max);
+    case WIRE_OP_TXN: return txn_validate_nested(op->txn, rules, ops_max);
     case WIRE_OP_NONE: break;
     }
     return ERR_RPC_KEY_NOT_FOUND;
@@ -187,7 +187,7 @@ static bool puts_conflict(const struct overlap *o)
 }
 
 /* The first sorted put with a key >= key (> key if after_equal). */
-static uint32_t puts_bound(const struct overlap *o, struct slice key, bool after_equal)
+static uint32_t puts_lower_bound(const struct overlap *o, struct slice key, bool after_equal)
 {
     uint32_t lo = 0;
     uint32_t hi = o->puts_len;
@@ -222,7 +222,7 @@ static bool fenwick_is_covered(const struct overlap *o, uint32_t at)
     return sum > 0;
 }
 
-static void del_count(struct overlap *o, uint32_t from, uint32_t to, int32_t n)
+static void dels_add_coverage(struct overlap *o, uint32_t from, uint32_t to, int32_t n)
 {
     ensure(from <= to);
     ensure(to <= o->dels_len);
@@ -243,13 +243,13 @@ static void txn_walk(struct overlap *o, const struct wire_txn_req *txn)
     uint32_t end = o->dels_at;
     ensure(first <= end);
     ensure(end <= o->dels_len);
-    bool is_apart = txn->failure_count > 0;
-    if (is_apart) {
-        del_count(o, first, end, -1);
+    bool has_failure_branch = txn->failure_count > 0;
+    if (has_failure_branch) {
+        dels_add_coverage(o, first, end, -1);
     }
     dels_walk(o, txn->failure, txn->failure_count);
-    if (is_apart) {
-        del_count(o, first, end, 1);
+    if (has_failure_branch) {
+        dels_add_coverage(o, first, end, 1);
     }
 }
 
@@ -260,7 +260,7 @@ static void dels_walk(struct overlap *o, const struct wire_op *ops, size_t count
     for (size_t i = 0; i < count; i++) {
         o->dels_at += ops[i].kind == WIRE_OP_DELETE ? 1 : 0;
     }
-    del_count(o, first, o->dels_at, 1);
+    dels_add_coverage(o, first, o->dels_at, 1);
     for (size_t i = 0; i < count; i++) {
         if (ops[i].kind == WIRE_OP_TXN) {
             txn_walk(o, ops[i].txn);
@@ -280,9 +280,10 @@ static bool dels_conflict(struct overlap *o, const struct wire_op *ops, size_t c
     }
     for (uint32_t i = 0; i < o->dels_len; i++) {
         struct del *d = &o->dels[i];
-        d->lo = puts_bound(o, d->key, false);
+        d->lo = puts_lower_bound(o, d->key, false);
         /* A range_end of one zero byte is taken literally here: [key, "\0") holds nothing. */
-        d->hi = d->end.len == 0 ? puts_bound(o, d->key, true) : puts_bound(o, d->end, false);
+        d->hi = d->end.len == 0 ? puts_lower_bound(o, d->key, true)
+                                : puts_lower_bound(o, d->end, false);
     }
     dels_walk(o, ops, count);
     ensure(o->dels_at == o->dels_len);
@@ -315,10 +316,10 @@ static int ops_overlap(const struct wire_op *ops, size_t count, struct arena *sc
     return 0;
 }
 
-int mvcc_txn_validate(const struct wire_txn_req *req, const struct level_rules *rules,
+int mvcc_txn_validate(const struct wire_txn_req *req, const struct compat_rules *rules,
                       size_t ops_max, struct arena *scratch)
 {
-    int err = level_validate(req, rules, ops_max);
+    int err = txn_validate_nested(req, rules, ops_max);
     err = err != 0 ? err : ops_overlap(req->success, req->success_count, scratch);
     return err != 0 ? err : ops_overlap(req->failure, req->failure_count, scratch);
 }

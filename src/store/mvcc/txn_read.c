@@ -5,14 +5,14 @@
 #include "mvcc/txn_read.h"
 
 #include "base/err.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
-#include "mvcc/store.h"
+#include "mvcc/internal.h"
 #include "mvcc/txn.h"
 
 enum {
-    AHEAD = 1024,         /* values that one job reads */
-    PIECE_BYTES = 1 << 20 /* of an answer, in one step */
+    FETCH_VALUES_MAX = 1024,      /* values that one job reads */
+    STEP_RESPONSE_BYTES = 1 << 20 /* of an answer, in one step */
 };
 
 struct mvcc_txn_read {
@@ -39,14 +39,14 @@ struct mvcc_txn_read {
     size_t built;
     size_t sent;
     uint64_t sent_bytes; /* of the one being sent */
-    bool has_head;       /* its head is in the response */
+    bool has_op_header;  /* its head is in the response */
 };
 
 struct mvcc_txn_read *mvcc_txn_read_begin(struct mvcc_store *s, const struct wire_txn_req *req,
                                           struct buf *response)
 {
-    ensure_lane(LANE_LOOP);
-    ensure(s->txn_main == 0 || s->steps.is_resting);
+    assert_thread(THREAD_MAIN);
+    ensure(s->txn_main == 0 || s->steps.is_suspended);
     struct mvcc_txn_read *t = mem_zalloc(sizeof(*t));
     t->store = s;
     t->req = req;
@@ -96,7 +96,7 @@ struct mvcc_plan *mvcc_txn_read_sort(const struct mvcc_txn_read *t)
 
 /* The index knows the lease of a key's newest state only. */
 static bool needs_value(const struct wire_compare *c, const struct keyview *key,
-                        const struct keyrec_state *s)
+                        const struct keystate *s)
 {
     return c->target == WIRE_COMPARE_VALUE ||
            (c->target == WIRE_COMPARE_LEASE && !plan_is_newest(key, s));
@@ -104,7 +104,7 @@ static bool needs_value(const struct wire_compare *c, const struct keyview *key,
 
 /* ERR_COLD: the value has to be read. */
 static int key_holds(const struct mvcc_txn_read *t, const struct wire_compare *c,
-                     const struct keyview *key, const struct keyrec_state *s, bool *out)
+                     const struct keyview *key, const struct keystate *s, bool *out)
 {
     if (!needs_value(c, key, s)) {
         *out = txn_index_holds(c, key->lease, s);
@@ -127,69 +127,70 @@ static int key_holds(const struct mvcc_txn_read *t, const struct wire_compare *c
 }
 
 /* From the key whose value is cold on: what one job reads. */
-static int values_ahead(struct mvcc_txn_read *t, const struct wire_compare *c,
-                        struct keyindex_iter *it, struct keyview key)
+static int compare_prefetch(struct mvcc_txn_read *t, const struct wire_compare *c,
+                            struct keyindex_iter *it, struct keyview key)
 {
-    struct keyrec_state s;
-    keyview_key_to(&key, &t->cursor);
+    struct keystate s;
+    keyview_copy_key(&key, &t->cursor);
     mvcc_values_clear(t->values);
-    values_round(t->values);
+    values_begin(t->values);
     bool has_key = true;
-    for (int i = 0; i < AHEAD && has_key; i++) {
-        bool is_there = keyview_state_at(&key, t->rev, &s);
-        int err = is_there && needs_value(c, &key, &s) ? values_need(t->values, s.main, s.sub) : 0;
+    for (int i = 0; i < FETCH_VALUES_MAX && has_key; i++) {
+        bool exists = keyview_state_at(&key, t->rev, &s);
+        int err =
+            exists && needs_value(c, &key, &s) ? values_prefetch(t->values, s.main, s.sub) : 0;
         if (err != 0) {
             return err;
         }
-        has_key = it != NULL && keyindex_iter_any(it, &key);
+        has_key = it != NULL && keyindex_iter_next_entry(it, &key);
     }
-    int err = values_done(t->values);
+    int err = values_end(t->values);
     return err == 0 ? ERR_AGAIN : err; /* warm again meanwhile */
 }
 
 static int compare_single(struct mvcc_txn_read *t, const struct wire_compare *c, bool *out)
 {
     struct keyindex_pos pos;
-    struct keyrec_state s;
+    struct keystate s;
     keyindex_find(&t->store->index, c->key, &pos);
-    if (!pos.is_known || !keyview_state_at(&pos.view, t->rev, &s)) {
+    if (!pos.is_found || !keyview_state_at(&pos.view, t->rev, &s)) {
         *out = txn_missing_holds(c);
         return 0;
     }
     int err = key_holds(t, c, &pos.view, &s, out);
-    return err == ERR_COLD ? values_ahead(t, c, NULL, pos.view) : err;
+    return err == ERR_COLD ? compare_prefetch(t, c, NULL, pos.view) : err;
 }
 
 static int compare_range(struct mvcc_txn_read *t, const struct wire_compare *c,
-                         const struct keyrange *range, uint64_t *left, bool *out)
+                         const struct keyrange *range, uint64_t *keys_left, bool *out)
 {
     struct keyindex_iter it;
     struct keyview key;
     keyindex_iter_init(&it, &t->store->index, buf_slice(&t->cursor), range->end, range->is_open_end,
                        t->rev);
-    while (*left > 0 && keyindex_iter_any(&it, &key)) {
-        struct keyrec_state s;
-        (*left)--;
+    while (*keys_left > 0 && keyindex_iter_next_entry(&it, &key)) {
+        struct keystate s;
+        (*keys_left)--;
         if (!keyview_state_at(&key, t->rev, &s)) {
             continue;
         }
         t->has_key = true;
         int err = key_holds(t, c, &key, &s, out);
         if (err != 0) {
-            return err == ERR_COLD ? values_ahead(t, c, &it, key) : err;
+            return err == ERR_COLD ? compare_prefetch(t, c, &it, key) : err;
         }
         if (!*out) {
             return 0;
         }
     }
-    if (*left == 0 && keyindex_iter_save(&it, &t->cursor)) {
+    if (*keys_left == 0 && keyindex_iter_save(&it, &t->cursor)) {
         return ERR_AGAIN;
     }
     *out = t->has_key || txn_missing_holds(c);
     return 0;
 }
 
-static int compare_step(struct mvcc_txn_read *t, uint64_t *left, bool *out)
+static int compare_step(struct mvcc_txn_read *t, uint64_t *keys_left, bool *out)
 {
     const struct wire_compare *c = &t->req->compares[t->compare_at];
     struct keyrange range = keyrange_make(c->key, c->range_end);
@@ -200,7 +201,8 @@ static int compare_step(struct mvcc_txn_read *t, uint64_t *left, bool *out)
         buf_clear(&t->cursor);
         buf_append_slice(&t->cursor, range.key);
     }
-    int err = range.is_single ? compare_single(t, c, out) : compare_range(t, c, &range, left, out);
+    int err =
+        range.is_single ? compare_single(t, c, out) : compare_range(t, c, &range, keys_left, out);
     if (err == 0) {
         t->is_comparing = false;
         t->compare_at++;
@@ -212,7 +214,7 @@ static int compare_step(struct mvcc_txn_read *t, uint64_t *left, bool *out)
 
 static int plans_begin(struct mvcc_txn_read *t)
 {
-    const struct plan_time now = {t->rev, t->compact_rev};
+    const struct read_snapshot now = {t->rev, t->compact_rev};
     int err = 0;
     for (size_t i = 0; err == 0 && i < t->op_count; i++) {
         ensure(t->ops[i].kind == WIRE_OP_RANGE);
@@ -221,20 +223,20 @@ static int plans_begin(struct mvcc_txn_read *t)
     for (size_t i = 0; err == 0 && i < t->op_count; i++) {
         t->store->counts.ranges++;
         err = plan_begin_at(t->store, &t->ops[i].range, &now, &t->plans[i]);
-        t->plans[i].sorts_later = true;
+        t->plans[i].may_defer_sort = true;
     }
     t->store->counts.txns += t->op_count > 1;
     return err;
 }
 
-static int choose(struct mvcc_txn_read *t, uint64_t *left)
+static int choose_branch(struct mvcc_txn_read *t, uint64_t *keys_left)
 {
     bool all = true;
     while (all && t->compare_at < t->req->compare_count) {
-        if (*left == 0) {
+        if (*keys_left == 0) {
             return ERR_AGAIN;
         }
-        int err = compare_step(t, left, &all);
+        int err = compare_step(t, keys_left, &all);
         if (err != 0) {
             return err;
         }
@@ -248,9 +250,9 @@ static int choose(struct mvcc_txn_read *t, uint64_t *left)
     return plans_begin(t);
 }
 
-static int plan_make(struct mvcc_txn_read *t, struct mvcc_plan *p, uint64_t *left)
+static int plan_complete(struct mvcc_txn_read *t, struct mvcc_plan *p, uint64_t *keys_left)
 {
-    int err = plan_build(p, left);
+    int err = plan_build(p, keys_left);
     if (err != 0) {
         return err;
     }
@@ -265,13 +267,13 @@ static int plan_make(struct mvcc_txn_read *t, struct mvcc_plan *p, uint64_t *lef
     return err;
 }
 
-static int build(struct mvcc_txn_read *t, uint64_t *left)
+static int build_plans(struct mvcc_txn_read *t, uint64_t *keys_left)
 {
     for (; t->built < t->op_count; t->built++) {
-        if (*left == 0) {
+        if (*keys_left == 0) {
             return ERR_AGAIN;
         }
-        int err = plan_make(t, &t->plans[t->built], left);
+        int err = plan_complete(t, &t->plans[t->built], keys_left);
         if (err != 0) {
             return err;
         }
@@ -282,52 +284,52 @@ static int build(struct mvcc_txn_read *t, uint64_t *left)
 
 /* ---- the answer ---- */
 
-static int items_ahead(struct mvcc_txn_read *t, struct mvcc_plan *p)
+static int items_prefetch(struct mvcc_txn_read *t, struct mvcc_plan *p)
 {
     mvcc_values_clear(t->values);
-    values_round(t->values);
-    plan_load(p, AHEAD);
-    for (size_t i = p->item_at; i < p->items_len && i < p->item_at + AHEAD; i++) {
-        int err = values_need(t->values, p->items[i].main, p->items[i].sub);
+    values_begin(t->values);
+    plan_load(p, FETCH_VALUES_MAX);
+    for (size_t i = p->item_at; i < p->items_len && i < p->item_at + FETCH_VALUES_MAX; i++) {
+        int err = values_prefetch(t->values, p->items[i].main, p->items[i].sub);
         if (err != 0) {
             return err;
         }
     }
-    int err = values_done(t->values);
+    int err = values_end(t->values);
     return err == 0 ? ERR_AGAIN : err;
 }
 
-static int plan_answer(struct mvcc_txn_read *t, struct mvcc_plan *p, uint64_t *bytes)
+static int plan_write(struct mvcc_txn_read *t, struct mvcc_plan *p, uint64_t *bytes)
 {
-    if (!t->has_head) {
+    if (!t->has_op_header) {
         if (!txn_op_begin(t->response, WIRE_OP_RANGE, t->rev, p->body_bytes)) {
             return ERR_RPC_RESPONSE_TOO_LARGE;
         }
-        t->has_head = true;
+        t->has_op_header = true;
         t->sent_bytes = 0;
         p->values = t->values;
     }
-    uint64_t rest = p->body_bytes - t->sent_bytes;
+    uint64_t remaining = p->body_bytes - t->sent_bytes;
     struct mvcc_sink sink = {.data = t->response->data + t->response->len,
-                             .cap = (size_t)(rest < *bytes ? rest : *bytes)};
+                             .cap = (size_t)(remaining < *bytes ? remaining : *bytes)};
     int err = mvcc_plan_next(p, &sink);
     t->response->len += sink.len;
     t->sent_bytes += sink.len;
     *bytes -= sink.len;
     ensure(err != 0 || t->sent_bytes == p->body_bytes);
-    return err == ERR_COLD ? items_ahead(t, p) : err;
+    return err == ERR_COLD ? items_prefetch(t, p) : err;
 }
 
-static int answer(struct mvcc_txn_read *t)
+static int write_response(struct mvcc_txn_read *t)
 {
-    uint64_t bytes = PIECE_BYTES;
+    uint64_t bytes = STEP_RESPONSE_BYTES;
     for (; t->sent < t->op_count; t->sent++) {
         struct mvcc_plan *p = &t->plans[t->sent];
-        int err = plan_answer(t, p, &bytes);
+        int err = plan_write(t, p, &bytes);
         if (err != 0) {
             return err;
         }
-        t->has_head = false;
+        t->has_op_header = false;
         mvcc_plan_end(p);
         mvcc_values_clear(t->values);
     }
@@ -336,12 +338,12 @@ static int answer(struct mvcc_txn_read *t)
 
 int mvcc_txn_read_step(struct mvcc_txn_read *t, uint64_t keys_max)
 {
-    uint64_t left = keys_max;
-    ensure_lane(LANE_LOOP);
+    uint64_t keys_left = keys_max;
+    assert_thread(THREAD_MAIN);
     ensure(keys_max > 0);
-    int err = t->is_chosen ? 0 : choose(t, &left);
-    err = err == 0 ? build(t, &left) : err;
-    err = err == 0 ? answer(t) : err;
+    int err = t->is_chosen ? 0 : choose_branch(t, &keys_left);
+    err = err == 0 ? build_plans(t, &keys_left) : err;
+    err = err == 0 ? write_response(t) : err;
     if (err != 0 && err != ERR_AGAIN && err != ERR_COLD) {
         t->response->len = t->response_at;
     }

@@ -5,7 +5,7 @@
  * Problem     A write must not find out halfway that a page is cold; and what was warm a moment ago
  *             may be evicted by a work thread.
  * Design      A set of (revision, bytes). Prefetch takes what is in memory into the set: the first
- *             MVCC_HELD_MAX as references that keep the page, the others as copies. What is cold is
+ *             MVCC_PINNED_MAX as references that keep the page, the others as copies. What is cold is
  *             listed, read by a fetch and added as a copy. References are dropped when the round
  *             ends cold, because bytes of the tail do not outlive the turn; copies stay.
  * Invariants  I1 a slot of the table is 0 or 1 + the position of an entry.
@@ -13,17 +13,17 @@
  */
 #include "base/array.h"
 #include "base/err.h"
-#include "base/lane.h"
-#include "mvcc/store.h"
+#include "base/thread_role.h"
+#include "mvcc/internal.h"
 
-enum { MVCC_HELD_MAX = 64, SLOTS_MIN = 16 };
+enum { MVCC_PINNED_MAX = 64, SLOTS_MIN = 16 };
 
 struct entry {
     int64_t main;
     int64_t sub;
     struct slice bytes;
     struct backend_record record; /* is_held */
-    bool is_held;
+    bool is_pinned;
 };
 
 struct mvcc_values {
@@ -34,7 +34,7 @@ struct mvcc_values {
     size_t len;
     size_t cap;
     size_t slots_cap; /* power of two */
-    size_t held;
+    size_t pinned_count;
     struct backend_rev *missing;
     size_t missing_len;
     size_t missing_cap;
@@ -48,20 +48,20 @@ struct mvcc_values *mvcc_values_create(struct mvcc_store *s)
     return v;
 }
 
-static void held_release(struct mvcc_values *v)
+static void pins_release(struct mvcc_values *v)
 {
-    for (size_t i = 0; v->held > 0 && i < v->len; i++) {
-        if (v->entries[i].is_held) {
+    for (size_t i = 0; v->pinned_count > 0 && i < v->len; i++) {
+        if (v->entries[i].is_pinned) {
             backend_record_release(&v->entries[i].record);
-            v->held--;
+            v->pinned_count--;
         }
     }
 }
 
 void mvcc_values_clear(struct mvcc_values *v)
 {
-    held_release(v);
-    ensure(v->held == 0);
+    pins_release(v);
+    ensure(v->pinned_count == 0);
     if (v->len > 0) {
         memset(v->slots, 0, v->slots_cap * sizeof(*v->slots));
     }
@@ -75,8 +75,8 @@ void mvcc_values_destroy(struct mvcc_values *v)
     if (v == NULL) {
         return;
     }
-    held_release(v);
-    ensure(v->held == 0);
+    pins_release(v);
+    ensure(v->pinned_count == 0);
     arena_deinit(&v->bytes);
     mem_free(v->entries);
     mem_free(v->slots);
@@ -118,7 +118,7 @@ static void slot_fill(struct mvcc_values *v, size_t entry)
     v->slots[i] = (uint32_t)entry + 1;
 }
 
-static void slots_remake(struct mvcc_values *v, size_t cap)
+static void slots_rebuild(struct mvcc_values *v, size_t cap)
 {
     ensure(cap > v->len);
     if (cap != v->slots_cap) {
@@ -138,7 +138,7 @@ static struct entry *entry_add(struct mvcc_values *v, int64_t main, int64_t sub)
     if (v->len == v->cap) {
         v->cap = v->cap == 0 ? SLOTS_MIN / 2 : v->cap * 2;
         v->entries = mem_realloc(v->entries, v->cap * sizeof(*v->entries));
-        slots_remake(v, v->cap * 2);
+        slots_rebuild(v, v->cap * 2);
     }
     struct entry *e = &v->entries[v->len++];
     *e = (struct entry){.main = main, .sub = sub};
@@ -165,40 +165,40 @@ void mvcc_values_add(struct mvcc_values *v, struct backend_rev rev, struct slice
 /* ---- prefetch ---- */
 
 /* Drops the references; they were good for one turn. */
-static void held_drop(struct mvcc_values *v)
+static void pinned_entries_remove(struct mvcc_values *v)
 {
-    if (v->held == 0) {
+    if (v->pinned_count == 0) {
         return;
     }
     size_t kept = 0;
     for (size_t i = 0; i < v->len; i++) {
-        if (v->entries[i].is_held) {
+        if (v->entries[i].is_pinned) {
             backend_record_release(&v->entries[i].record);
         } else {
             v->entries[kept++] = v->entries[i];
         }
     }
-    ensure(v->len - kept == v->held);
+    ensure(v->len - kept == v->pinned_count);
     v->len = kept;
-    v->held = 0;
-    slots_remake(v, v->slots_cap);
+    v->pinned_count = 0;
+    slots_rebuild(v, v->slots_cap);
 }
 
-void values_round(struct mvcc_values *v)
+void values_begin(struct mvcc_values *v)
 {
-    held_drop(v);
-    ensure(v->held == 0);
+    pinned_entries_remove(v);
+    ensure(v->pinned_count == 0);
     v->missing_len = 0;
 }
 
 static void missing_add(struct mvcc_values *v, int64_t main, int64_t sub)
 {
     ensure(v->missing_len <= v->missing_cap);
-    ARRAY_ROOM(v->missing, v->missing_len, v->missing_cap, SLOTS_MIN);
+    ARRAY_RESERVE(v->missing, v->missing_len, v->missing_cap, SLOTS_MIN);
     v->missing[v->missing_len++] = (struct backend_rev){main, sub, false};
 }
 
-int values_need(struct mvcc_values *v, int64_t main, int64_t sub)
+int values_prefetch(struct mvcc_values *v, int64_t main, int64_t sub)
 {
     ensure(main > 0);
     if (entry_find(v, main, sub) != NULL) {
@@ -215,11 +215,11 @@ int values_need(struct mvcc_values *v, int64_t main, int64_t sub)
         return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
     }
     struct entry *e = entry_add(v, main, sub);
-    if (v->held < MVCC_HELD_MAX) {
+    if (v->pinned_count < MVCC_PINNED_MAX) {
         e->bytes = record.value;
         e->record = record;
-        e->is_held = true;
-        v->held++;
+        e->is_pinned = true;
+        v->pinned_count++;
     } else {
         entry_copy(v, e, record.value);
         backend_record_release(&record);
@@ -227,13 +227,13 @@ int values_need(struct mvcc_values *v, int64_t main, int64_t sub)
     return 0;
 }
 
-int values_done(struct mvcc_values *v)
+int values_end(struct mvcc_values *v)
 {
-    ensure(v->held <= MVCC_HELD_MAX);
+    ensure(v->pinned_count <= MVCC_PINNED_MAX);
     if (v->missing_len == 0) {
         return 0;
     }
-    held_drop(v);
+    pinned_entries_remove(v);
     return ERR_COLD;
 }
 
@@ -244,7 +244,7 @@ size_t mvcc_values_missing_count(const struct mvcc_values *v)
 
 /* ---- lookup ---- */
 
-struct slice values_at_hand(const struct mvcc_values *v, int64_t main, int64_t sub)
+struct slice values_get_present(const struct mvcc_values *v, int64_t main, int64_t sub)
 {
     const struct entry *e = entry_find(v, main, sub);
     ensure(e != NULL);
@@ -305,7 +305,7 @@ struct mvcc_fetch *mvcc_fetch_create(const struct mvcc_values *v)
 
 int mvcc_fetch_run(struct mvcc_fetch *f, struct backend_view *view)
 {
-    ensure_lane(LANE_WORK);
+    assert_thread(THREAD_WORKER);
     for (; f->done < f->count; f->done++) {
         struct backend_record record;
         int err = backend_view_record_get(view, f->revs[f->done], &record);

@@ -5,112 +5,114 @@
 #include "mvcc/watch.h"
 
 #include "base/err.h"
-#include "base/lane.h"
-#include "mvcc/watch_hub.h"
+#include "base/thread_role.h"
+#include "mvcc/watch_internal.h"
 
-enum { PENDING_KEEP = 4096 };
+enum { PENDING_CAP_RETAINED = 4096 };
 
-struct watch_hub *watch_hub_create(void)
+struct watchable_store *watchable_create(void)
 {
-    struct watch_hub *h = mem_zalloc(sizeof(*h));
-    watch_index_init(&h->index);
+    struct watchable_store *ws = mem_zalloc(sizeof(*ws));
+    watch_index_init(&ws->index);
     for (int c = 0; c < WATCH_CLASSES; c++) {
-        list_init(&h->live[c]);
-        list_init(&h->late[c]);
-        list_init(&h->held[c]);
+        list_init(&ws->synced[c]);
+        list_init(&ws->demoted[c]);
+        list_init(&ws->held[c]);
     }
-    list_init(&h->turns);
-    list_init(&h->ready);
-    h->ready_max = WATCH_READY_MAX;
-    h->looks_max = WATCH_LOOKS_MAX;
-    h->blocks_from = WATCH_BLOCKS_FROM;
-    arena_init(&h->chunk.bytes, 0);
-    h->rev = 1;
-    return h;
+    list_init(&ws->runnable);
+    list_init(&ws->active);
+    ws->active_max = WATCH_ACTIVE_MAX;
+    ws->visits_max = WATCH_VISITS_MAX;
+    ws->blocks_min_events = WATCH_BLOCKS_MIN_EVENTS;
+    arena_init(&ws->chunk.bytes, 0);
+    ws->rev = 1;
+    return ws;
 }
 
-void watch_hub_seed(struct watch_hub *h, uint64_t seed)
+void watchable_seed(struct watchable_store *ws, uint64_t seed)
 {
-    prng_init(&h->index.prng, seed);
+    prng_init(&ws->index.prng, seed);
 }
 
-void watch_hub_destroy(struct watch_hub *h)
+void watchable_destroy(struct watchable_store *ws)
 {
-    ensure(h->count == 0);
-    ensure(h->index.count == 0);
-    ensure(!h->is_job_running);
-    if (h->job.view != NULL) {
-        backend_view_unpin(h->job.view);
+    ensure(ws->count == 0);
+    ensure(ws->index.count == 0);
+    ensure(!ws->is_job_running);
+    if (ws->job.view != NULL) {
+        backend_view_unpin(ws->job.view);
     }
     for (int c = 0; c < WATCH_CLASSES; c++) {
-        LIST_FOREACH (&h->late[c], n) { /* nobody is left in it */
-            mem_free(LIST_ENTRY(n, struct watch_late, node));
+        LIST_FOREACH (&ws->demoted[c], n) { /* nobody is left in it */
+            mem_free(LIST_ENTRY(n, struct watch_demoted, node));
         }
     }
-    watch_events_deinit(&h->pending);
-    watch_blocks_clear(&h->chunk);
-    watch_events_deinit(&h->chunk.events);
-    arena_deinit(&h->chunk.bytes);
-    mem_free(h->refs);
-    mem_free(h->touched);
-    mem_free(h->out);
-    mem_free(h);
+    watch_events_deinit(&ws->pending);
+    watch_blocks_clear(&ws->chunk);
+    watch_events_deinit(&ws->chunk.events);
+    arena_deinit(&ws->chunk.bytes);
+    mem_free(ws->refs);
+    mem_free(ws->matched);
+    mem_free(ws->out);
+    mem_free(ws);
 }
 
-void watch_hub_attach(struct watch_hub *h, struct mvcc_store *store)
+void watchable_attach(struct watchable_store *ws, struct mvcc_store *store)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     /* What was not handed out yet is read from the new store's history. */
-    watch_events_clear(&h->pending);
-    watch_all_behind(h, h->rev + 1);
-    watch_held_behind(h);
-    h->store = store;
-    h->epoch++;
-    if (!h->is_job_running) {
-        watch_chunk_clear(&h->chunk);
-        h->has_chunk = false;
-        h->is_job_wanted = false;
-        if (h->job.view != NULL) {
-            backend_view_unpin(h->job.view);
-            h->job.view = NULL;
+    watch_events_clear(&ws->pending);
+    watch_demote_all(ws, ws->rev + 1);
+    watch_demote_held(ws);
+    ws->store = store;
+    ws->generation++;
+    if (!ws->is_job_running) {
+        watch_chunk_clear(&ws->chunk);
+        ws->has_chunk = false;
+        ws->is_job_wanted = false;
+        if (ws->job.view != NULL) {
+            backend_view_unpin(ws->job.view);
+            ws->job.view = NULL;
         }
     }
-    if (h->count == 0) {
-        h->rev = mvcc_rev(store);
+    if (ws->count == 0) {
+        ws->rev = mvcc_rev(store);
     }
 }
 
-void watch_hub_event(struct watch_hub *h, const struct mvcc_event *event)
+void watchable_on_event(struct watchable_store *ws, const struct mvcc_event *event)
 {
-    ensure_lane(LANE_LOOP);
-    if (event->is_part) {
-        watch_hold(h, event);
-    } else if (h->count > h->behind && !watch_event_add(&h->pending, event->rev, event->stored)) {
-        h->err = ERR_CORRUPT;
+    assert_thread(THREAD_MAIN);
+    if (event->is_multistep) {
+        watch_hold(ws, event);
+    } else if (ws->count > ws->unsynced_count &&
+               !watch_event_add(&ws->pending, event->rev, event->stored)) {
+        ws->err = ERR_CORRUPT;
     }
 }
 
 /* ---- live ---- */
 
-static void give_live(struct watch_hub *h, struct watch_event *events, size_t from, size_t to)
+static void deliver_synced(struct watchable_store *ws, struct watch_event *events, size_t from,
+                           size_t to)
 {
     ensure(from < to);
-    if (!watch_match(h, events, from, to)) {
-        watch_match_end(h);
-        watch_all_behind(h, events[from].rev.main);
+    if (!watch_match(ws, events, from, to)) {
+        watch_match_end(ws);
+        watch_demote_all(ws, events[from].rev.main);
         return;
     }
-    for (size_t i = 0; i < h->touched_len; i++) {
-        struct watcher *w = h->touched[i];
-        const struct watch_event *first = &events[h->refs[w->batch_first].event];
-        const struct watch_event *last = &events[h->refs[w->batch_last].event];
-        int err = watch_give(h, w, events, last->rev.main);
+    for (size_t i = 0; i < ws->matched_len; i++) {
+        struct watcher *w = ws->matched[i];
+        const struct watch_event *first = &events[ws->refs[w->batch_first].event];
+        const struct watch_event *last = &events[ws->refs[w->batch_last].event];
+        int err = watch_deliver(ws, w, events, last->rev.main);
         if (err != 0) {
-            watch_fall_behind(h, w, first->rev.main);
-            h->err = err == ERR_AGAIN || err == ERR_COLD ? h->err : err;
+            watch_mark_unsynced(ws, w, first->rev.main);
+            ws->err = err == ERR_AGAIN || err == ERR_COLD ? ws->err : err;
         }
     }
-    watch_match_end(h);
+    watch_match_end(ws);
 }
 
 /* Behind the last event of at most WATCH_RESPONSE_REVS revisions. */
@@ -119,7 +121,7 @@ static size_t group_end(const struct watch_events *es, size_t from)
     size_t revs = 0;
     size_t i = from;
     for (; i < es->len; i++) {
-        if (i == from || es->at[i].rev.main != es->at[i - 1].rev.main) {
+        if (i == from || es->items[i].rev.main != es->items[i - 1].rev.main) {
             revs++;
         }
         if (revs > WATCH_RESPONSE_REVS) {
@@ -130,27 +132,27 @@ static size_t group_end(const struct watch_events *es, size_t from)
     return i;
 }
 
-void watch_hub_flush(struct watch_hub *h)
+void watchable_flush(struct watchable_store *ws)
 {
-    ensure_lane(LANE_LOOP);
-    struct watch_events *es = &h->pending;
-    h->looks = 0;
-    for (size_t at = 0; at < es->len && h->count > h->behind;) {
+    assert_thread(THREAD_MAIN);
+    struct watch_events *es = &ws->pending;
+    ws->visits = 0;
+    for (size_t at = 0; at < es->len && ws->count > ws->unsynced_count;) {
         size_t end = group_end(es, at);
-        give_live(h, es->at, at, end);
+        deliver_synced(ws, es->items, at, end);
         at = end;
     }
-    if (es->cap > PENDING_KEEP) {
+    if (es->cap > PENDING_CAP_RETAINED) {
         watch_events_deinit(es);
     } else {
         watch_events_clear(es);
     }
     ensure(es->len == 0);
-    if (!mvcc_is_half_written(h->store)) {
-        watch_held_behind(h);
+    if (!mvcc_write_is_suspended(ws->store)) {
+        watch_demote_held(ws);
     }
-    int64_t now = mvcc_rev(h->store);
-    h->rev = h->rev > now ? h->rev : now;
+    int64_t now = mvcc_rev(ws->store);
+    ws->rev = ws->rev > now ? ws->rev : now;
 }
 
 /* ---- streams and watchers ---- */
@@ -159,109 +161,109 @@ void watch_stream_init(struct watch_stream *s, const struct watch_stream_ops *op
 {
     *s = (struct watch_stream){.ops = ops};
     list_init(&s->watchers);
-    list_init(&s->parked);
-    list_node_init(&s->in_turn);
+    list_init(&s->waiting);
+    list_node_init(&s->in_runnable);
 }
 
-void watch_stream_unblock(struct watch_hub *h, struct watch_stream *s)
+void watch_stream_unblock(struct watchable_store *ws, struct watch_stream *s)
 {
-    ensure_lane(LANE_LOOP);
+    assert_thread(THREAD_MAIN);
     s->is_blocked = false;
-    watch_turn_take(h, s);
+    watch_stream_schedule(ws, s);
 }
 
-void watcher_add(struct watch_hub *h, struct watch_stream *s, struct watcher *w, struct slice key,
-                 struct slice range_end, int64_t start_rev)
+void watcher_add(struct watchable_store *ws, struct watch_stream *s, struct watcher *w,
+                 struct slice key, struct slice range_end, int64_t start_rev)
 {
-    ensure(h->store != NULL);
+    ensure(ws->store != NULL);
     struct keyrange r = keyrange_make(key, range_end);
-    int64_t now = mvcc_rev(h->store);
+    int64_t now = mvcc_rev(ws->store);
     w->stream = s;
-    w->interval = watch_interval_make(&h->index, r.key, r.end, r.is_single, r.is_open_end);
+    w->interval = watch_interval_create(&ws->index, r.key, r.end, r.is_single, r.is_open_end);
     w->has_batch = false;
     list_node_init(&w->in_queue);
     list_node_init(&w->in_interval);
     list_push_back(&s->watchers, &w->in_stream);
     s->count++;
-    w->is_ready = false;
+    w->is_active = false;
     w->next_rev = start_rev == 0 ? now + 1 : start_rev;
-    if (h->count == h->behind) {
+    if (ws->count == ws->unsynced_count) {
         /* Nobody has collected what was changed since the last flush; it is not this one's. */
-        h->rev = h->rev > now ? h->rev : now;
+        ws->rev = ws->rev > now ? ws->rev : now;
     }
-    w->is_live = false;
-    h->count++;
-    h->behind++;
-    if (w->next_rev > h->rev) {
-        watch_go_live(h, w);
+    w->is_synced = false;
+    ws->count++;
+    ws->unsynced_count++;
+    if (w->next_rev > ws->rev) {
+        watch_mark_synced(ws, w);
     } else {
-        watch_park(h, w);
+        watch_enqueue(ws, w);
     }
 }
 
-void watcher_remove(struct watch_hub *h, struct watcher *w)
+void watcher_remove(struct watchable_store *ws, struct watcher *w)
 {
     ensure(!w->has_batch);
     list_remove(&w->in_stream);
     if (--w->stream->count == 0) {
-        list_remove(&w->stream->in_turn);
+        list_remove(&w->stream->in_runnable);
     }
     if (w->interval == NULL) {
         return;
     }
-    watch_queue_leave(h, w);
-    watch_live_leave(h, w);
-    watch_interval_drop(w->interval);
+    watch_queue_leave(ws, w);
+    watch_synced_leave(ws, w);
+    watch_interval_unref(w->interval);
     w->interval = NULL;
-    ensure(h->count > 0);
-    ensure(h->behind > 0);
-    h->behind--;
-    h->count--;
+    ensure(ws->count > 0);
+    ensure(ws->unsynced_count > 0);
+    ws->unsynced_count--;
+    ws->count--;
 }
 
-bool watcher_is_synced(const struct watch_hub *h, const struct watcher *w)
+bool watcher_is_synced(const struct watchable_store *ws, const struct watcher *w)
 {
-    return w->interval != NULL && watch_is_live(h, w) && w->next_rev <= h->rev + 1;
+    return w->interval != NULL && watch_is_in_synced_set(ws, w) && w->next_rev <= ws->rev + 1;
 }
 
-int64_t watch_hub_rev(const struct watch_hub *h)
+int64_t watchable_rev(const struct watchable_store *ws)
 {
-    return h->rev;
+    return ws->rev;
 }
 
-int64_t watch_hub_store_rev(const struct watch_hub *h)
+int64_t watchable_store_rev(const struct watchable_store *ws)
 {
-    return mvcc_rev(h->store);
+    return mvcc_rev(ws->store);
 }
 
-size_t watch_hub_count(const struct watch_hub *h)
+size_t watchable_watcher_count(const struct watchable_store *ws)
 {
-    return h->count;
+    return ws->count;
 }
 
-uint64_t watch_hub_sent(const struct watch_hub *h)
+uint64_t watchable_events_sent(const struct watchable_store *ws)
 {
-    return h->sent;
+    return ws->sent;
 }
 
-size_t watch_hub_behind(const struct watch_hub *h)
+size_t watchable_unsynced_count(const struct watchable_store *ws)
 {
-    ensure(h->behind <= h->count);
-    return h->behind;
+    ensure(ws->unsynced_count <= ws->count);
+    return ws->unsynced_count;
 }
 
-void watch_hub_check(const struct watch_hub *h)
+void watchable_check(const struct watchable_store *ws)
 {
-    watch_index_check(&h->index);
-    size_t ready = 0;
-    LIST_FOREACH (&h->ready, n) {
+    watch_index_check(&ws->index);
+    size_t active = 0;
+    LIST_FOREACH (&ws->active, n) {
         const struct watcher *w = LIST_ENTRY(n, struct watcher, in_queue);
-        ensure(!w->is_live);
-        ensure(w->is_ready);
+        ensure(!w->is_synced);
+        ensure(w->is_active);
         ensure(w->interval != NULL);
-        ready++;
+        active++;
     }
-    ensure(ready == h->ready_count);
-    ensure(ready <= h->behind);
-    ensure(h->behind <= h->count);
+    ensure(active == ws->active_count);
+    ensure(active <= ws->unsynced_count);
+    ensure(ws->unsynced_count <= ws->count);
 }

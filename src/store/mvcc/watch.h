@@ -15,7 +15,7 @@
  *
  *               apply -> event ... -> flush: live -> chunk -> next chunk (tail | job)
  *
- *             A turn looks at a bounded number of watchers (watch_hub.h).
+ *             A turn looks at a bounded number of watchers (watch_internal.h).
  *
  * Invariants  I1 a live watcher got everything up to the hub's revision, and from next_rev on
  *                only.  I2 a watcher behind got everything below next_rev, nothing above.
@@ -41,18 +41,18 @@ enum {
     WATCH_CHUNK_BYTES = 256 << 10,
     /* Looks at watchers, one for each event, in one turn: for the live ones, and for the others;
      * some 0.2 us each with what it takes to tell them. */
-    WATCH_LOOKS_MAX = 1 << 14,
-    WATCH_READY_MAX = 2048,   /* take part in a chunk */
-    WATCH_SPREAD_MAX = 2048,  /* of those who fell behind together, get cursors in a turn */
-    WATCH_LITTLE_MAX = 1024,  /* a stream with no more of them comes first then */
-    WATCH_BLOCKS_FROM = 4096, /* events in a chunk: they are encoded when they are read */
+    WATCH_VISITS_MAX = 1 << 14,
+    WATCH_ACTIVE_MAX = 2048,        /* take part in a chunk */
+    WATCH_REQUEUE_MAX = 2048,       /* of those who fell behind together, get cursors in a turn */
+    WATCH_SMALL_STREAM_MAX = 1024,  /* a stream with no more of them comes first then */
+    WATCH_BLOCKS_MIN_EVENTS = 4096, /* events in a chunk: they are encoded when they are read */
 };
 
-struct watch_hub;
+struct watchable_store;
 struct watcher;
 
 /* What a watcher gets at once: Event messages, each behind its tag and length of WatchResponse;
- * several in one buffer if it takes_blocks. */
+ * several in one buffer if it accepts_blocks. */
 struct watch_delivery {
     int64_t header_rev;
     struct rcbuf *const *events; /* take a reference of what is kept */
@@ -73,8 +73,8 @@ struct watch_stream {
     const struct watch_stream_ops *ops;
     struct list watchers;
     size_t count;
-    struct list parked;       /* behind, until it is their turn */
-    struct list_node in_turn; /* of the hub: it has such, and is not blocked */
+    struct list waiting;          /* behind, until it is their turn */
+    struct list_node in_runnable; /* of the hub: it has such, and is not blocked */
     bool is_blocked;
 };
 
@@ -88,64 +88,64 @@ struct watcher {
     uint32_t batch_first; /* while events are handed out */
     uint32_t batch_last;
     uint32_t batch_count;
-    bool is_live; /* or late: watch_hub.h */
-    bool is_ready;
+    bool is_synced; /* or late: watch_internal.h */
+    bool is_active;
     bool wants_prev;
     bool no_put;
     bool no_delete;
-    bool takes_blocks;
+    bool accepts_blocks;
     bool has_batch;
 };
 
-struct watch_hub *watch_hub_create(void);
+struct watchable_store *watchable_create(void);
 /* Seeds the priorities of the interval treap. With a known seed, a client could choose keys that turn
  * the tree into a list. Affects no result. Thread: main loop. */
-void watch_hub_seed(struct watch_hub *h, uint64_t seed);
+void watchable_seed(struct watchable_store *ws, uint64_t seed);
 /* No watcher is left, and no job runs. */
-void watch_hub_destroy(struct watch_hub *h);
+void watchable_destroy(struct watchable_store *ws);
 /* The store to follow, at first and when another took its place: all are behind then. */
-void watch_hub_attach(struct watch_hub *h, struct mvcc_store *store);
+void watchable_attach(struct watchable_store *ws, struct mvcc_store *store);
 /* For mvcc_options.on_event. */
-void watch_hub_event(struct watch_hub *h, const struct mvcc_event *event);
+void watchable_on_event(struct watchable_store *ws, const struct mvcc_event *event);
 
 /* After the changes of a turn, before any bytes of the tail go: hands them out to the live ones. */
-void watch_hub_flush(struct watch_hub *h);
+void watchable_flush(struct watchable_store *ws);
 /* Now and then, after a flush: a piece of history for those who are behind.
  * 0; ERR_AGAIN: there is more to hand out; else why history cannot be read. */
-MUST_USE int watch_hub_catch_up(struct watch_hub *h);
+MUST_USE int watchable_catch_up(struct watchable_store *ws);
 
 /* A read of old history, or NULL: run it, then done on the core's thread, then catch up. */
 struct watch_job;
-bool watch_hub_wants_job(const struct watch_hub *h);
-struct watch_job *watch_hub_job(struct watch_hub *h);
+bool watchable_wants_job(const struct watchable_store *ws);
+struct watch_job *watchable_start_job(struct watchable_store *ws);
 void watch_job_run(struct watch_job *j);
 /* After an error it may be run again. */
 int watch_job_err(const struct watch_job *j);
-void watch_hub_job_done(struct watch_hub *h, struct watch_job *j);
+void watchable_job_done(struct watchable_store *ws, struct watch_job *j);
 
 /* ---- streams and watchers ---- */
 
 void watch_stream_init(struct watch_stream *s, const struct watch_stream_ops *ops);
 /* It takes deliveries again: flush soon. */
-void watch_stream_unblock(struct watch_hub *h, struct watch_stream *s);
+void watch_stream_unblock(struct watchable_store *ws, struct watch_stream *s);
 
 /* start_rev 0: what comes after now.  Key and end as keyrange_make; the caller has set wants_prev,
- * no_put, no_delete, takes_blocks.  Nothing is delivered before the next flush. */
-void watcher_add(struct watch_hub *h, struct watch_stream *s, struct watcher *w, struct slice key,
-                 struct slice range_end, int64_t start_rev);
-void watcher_remove(struct watch_hub *h, struct watcher *w);
-/* It was told everything up to watch_hub_rev, and that is not before its start. */
-bool watcher_is_synced(const struct watch_hub *h, const struct watcher *w);
+ * no_put, no_delete, accepts_blocks.  Nothing is delivered before the next flush. */
+void watcher_add(struct watchable_store *ws, struct watch_stream *s, struct watcher *w,
+                 struct slice key, struct slice range_end, int64_t start_rev);
+void watcher_remove(struct watchable_store *ws, struct watcher *w);
+/* It was told everything up to watchable_rev, and that is not before its start. */
+bool watcher_is_synced(const struct watchable_store *ws, const struct watcher *w);
 
 /* Everything up to here was handed out to the live ones. */
-int64_t watch_hub_rev(const struct watch_hub *h);
+int64_t watchable_rev(const struct watchable_store *ws);
 /* The store's revision now. */
-int64_t watch_hub_store_rev(const struct watch_hub *h);
-size_t watch_hub_count(const struct watch_hub *h);
+int64_t watchable_store_rev(const struct watchable_store *ws);
+size_t watchable_watcher_count(const struct watchable_store *ws);
 /* Events given to watchers since the start. */
-uint64_t watch_hub_sent(const struct watch_hub *h);
+uint64_t watchable_events_sent(const struct watchable_store *ws);
 /* Watchers behind. */
-size_t watch_hub_behind(const struct watch_hub *h);
-void watch_hub_check(const struct watch_hub *h);
+size_t watchable_unsynced_count(const struct watchable_store *ws);
+void watchable_check(const struct watchable_store *ws);
 
 #endif

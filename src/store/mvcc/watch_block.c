@@ -9,7 +9,7 @@
  *             as they are, one of none of them passes by; only at the edges events are
  *             looked at. Who wants previous values, or one event at a time, has no use for blocks.
  */
-#include "mvcc/watch_hub.h"
+#include "mvcc/watch_internal.h"
 
 enum { BLOCK_EVENTS = 256 };
 
@@ -23,10 +23,10 @@ void watch_blocks_clear(struct watch_chunk *c)
     c->block_count = 0;
 }
 
-static void note(struct watch_block *b, const struct watch_event *e)
+static void block_include(struct watch_block *b, const struct watch_event *e)
 {
-    b->least = slice_compare(e->key, b->least) < 0 ? e->key : b->least;
-    b->most = slice_compare(e->key, b->most) > 0 ? e->key : b->most;
+    b->min_key = slice_compare(e->key, b->min_key) < 0 ? e->key : b->min_key;
+    b->max_key = slice_compare(e->key, b->max_key) > 0 ? e->key : b->max_key;
     b->has_deletes = b->has_deletes || e->rev.is_tombstone;
     b->has_puts = b->has_puts || !e->rev.is_tombstone;
 }
@@ -34,39 +34,40 @@ static void note(struct watch_block *b, const struct watch_event *e)
 void watch_blocks_make(struct watch_chunk *c)
 {
     ensure(c->block_count == 0);
-    struct buf all = BUF_INIT;
+    struct buf encoded = BUF_INIT;
     size_t count = (c->events.len + BLOCK_EVENTS - 1) / BLOCK_EVENTS;
     c->blocks = mem_alloc_array(count, sizeof(*c->blocks));
     for (size_t from = 0; from < c->events.len; from += BLOCK_EVENTS) {
         size_t to = from + BLOCK_EVENTS < c->events.len ? from + BLOCK_EVENTS : c->events.len;
-        struct slice key = c->events.at[from].key;
+        struct slice key = c->events.items[from].key;
         struct watch_block b = {
-            .from = (uint32_t)from, .to = (uint32_t)to, .least = key, .most = key};
-        buf_clear(&all);
+            .from = (uint32_t)from, .to = (uint32_t)to, .min_key = key, .max_key = key};
+        buf_clear(&encoded);
         for (size_t i = from; i < to; i++) {
-            struct rcbuf *one = watch_event_plain(&c->events.at[i]);
-            buf_append_slice(&all, rcbuf_slice(one));
+            struct rcbuf *one = watch_event_plain(&c->events.items[i]);
+            buf_append_slice(&encoded, rcbuf_slice(one));
             rcbuf_unref(one);
-            note(&b, &c->events.at[i]);
+            block_include(&b, &c->events.items[i]);
         }
-        b.plain = rcbuf_from(buf_slice(&all));
+        b.plain = rcbuf_from(buf_slice(&encoded));
         c->blocks[c->block_count++] = b;
     }
     ensure(c->block_count == count);
-    buf_deinit(&all);
+    buf_deinit(&encoded);
 }
 
 enum watch_cover watch_block_cover(const struct watch_chunk *c, const struct watch_block *b,
                                    const struct watcher *w)
 {
-    bool is_in_time = w->next_rev <= c->events.at[b->from].rev.main; /* the first is the oldest */
+    bool has_started =
+        w->next_rev <= c->events.items[b->from].rev.main; /* the first is the oldest */
     ensure(b->from < b->to);
-    if (watch_interval_misses(w->interval, b->least, b->most)) {
+    if (watch_interval_is_disjoint(w->interval, b->min_key, b->max_key)) {
         return WATCH_COVERS_NONE;
     }
-    bool has_all = watch_interval_has(w->interval, b->least) &&
-                   watch_interval_has(w->interval, b->most) && !(b->has_puts && w->no_put) &&
-                   !(b->has_deletes && w->no_delete);
-    return has_all && is_in_time && w->takes_blocks && !w->wants_prev ? WATCH_COVERS_ALL
-                                                                      : WATCH_COVERS_SOME;
+    bool matches_all = watch_interval_contains(w->interval, b->min_key) &&
+                       watch_interval_contains(w->interval, b->max_key) &&
+                       !(b->has_puts && w->no_put) && !(b->has_deletes && w->no_delete);
+    return matches_all && has_started && w->accepts_blocks && !w->wants_prev ? WATCH_COVERS_ALL
+                                                                             : WATCH_COVERS_SOME;
 }

@@ -5,7 +5,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/err.h"
-#include "mvcc/watch_hub.h"
+#include "mvcc/watch_internal.h"
 #include "wire/watch.h"
 
 enum { EVENTS_TAG = WIRE_WATCH_EVENTS << 3 | 2, EVENTS_MIN = 16 };
@@ -17,8 +17,8 @@ bool watch_event_add(struct watch_events *es, struct backend_rev rev, struct sli
     if (wire_kv_decode(stored, &kv) != 0) {
         return false;
     }
-    ARRAY_ROOM(es->at, es->len, es->cap, EVENTS_MIN);
-    es->at[es->len++] = (struct watch_event){
+    ARRAY_RESERVE(es->items, es->len, es->cap, EVENTS_MIN);
+    es->items[es->len++] = (struct watch_event){
         .rev = rev,
         .stored = stored,
         .key = kv.key,
@@ -30,8 +30,8 @@ bool watch_event_add(struct watch_events *es, struct backend_rev rev, struct sli
 void watch_events_clear(struct watch_events *es)
 {
     for (size_t i = 0; i < es->len; i++) {
-        rcbuf_unref(es->at[i].plain);
-        rcbuf_unref(es->at[i].full);
+        rcbuf_unref(es->items[i].plain);
+        rcbuf_unref(es->items[i].with_prev);
     }
     es->len = 0;
 }
@@ -39,8 +39,8 @@ void watch_events_clear(struct watch_events *es)
 void watch_events_deinit(struct watch_events *es)
 {
     watch_events_clear(es);
-    mem_free(es->at);
-    *es = (struct watch_events){.at = NULL};
+    mem_free(es->items);
+    *es = (struct watch_events){.items = NULL};
 }
 
 static struct rcbuf *encode(const struct watch_event *e, const struct slice *prev)
@@ -57,9 +57,9 @@ static struct rcbuf *encode(const struct watch_event *e, const struct slice *pre
     size_t len = wire_event_size(type, kv.len, prev);
     struct rcbuf *b = rcbuf_create(1 + VARINT_BYTES_MAX + len);
     b->data[0] = EVENTS_TAG;
-    size_t head = 1 + varint_put(b->data + 1, len);
-    wire_event_encode(type, kv, prev, b->data + head);
-    b->len = head + len;
+    size_t header_len = 1 + varint_put(b->data + 1, len);
+    wire_event_encode(type, kv, prev, b->data + header_len);
+    b->len = header_len + len;
     ensure(b->len <= b->cap);
     buf_deinit(&tombstone);
     return b;
@@ -73,21 +73,21 @@ struct rcbuf *watch_event_plain(const struct watch_event *e)
 /* Where the state before the event is; known once. */
 static void prev_find(const struct mvcc_store *s, struct watch_event *e)
 {
-    struct keyrec_state state;
+    struct keystate state;
     int64_t at = e->rev.main - 1;
     ensure(e->prev_state == WATCH_PREV_UNKNOWN);
     e->prev_state = WATCH_PREV_NONE;
     if (!e->is_create && at >= s->compact_rev && keyindex_get(&s->index, e->key, at, &state)) {
         e->prev_rev = (struct backend_rev){state.main, state.sub, false};
-        e->prev_state = WATCH_PREV_COLD;
+        e->prev_state = WATCH_PREV_UNREAD;
     }
 }
 
 static int prev_encode(const struct mvcc_store *s, struct watch_event *e)
 {
-    ensure(e->full == NULL);
-    if (e->prev_state == WATCH_PREV_HERE) {
-        e->full = encode(e, &e->prev);
+    ensure(e->with_prev == NULL);
+    if (e->prev_state == WATCH_PREV_LOADED) {
+        e->with_prev = encode(e, &e->prev);
         return 0;
     }
     struct backend_record record;
@@ -98,7 +98,7 @@ static int prev_encode(const struct mvcc_store *s, struct watch_event *e)
         return 0;
     }
     if (err == 0) {
-        e->full = encode(e, &record.value);
+        e->with_prev = encode(e, &record.value);
         backend_record_release(&record);
     }
     return err;
@@ -110,14 +110,14 @@ int watch_event_encoded(const struct mvcc_store *s, struct watch_event *e, bool 
     if (wants_prev && e->prev_state == WATCH_PREV_UNKNOWN) {
         prev_find(s, e);
     }
-    if (wants_prev && e->full == NULL && e->prev_state != WATCH_PREV_NONE) {
+    if (wants_prev && e->with_prev == NULL && e->prev_state != WATCH_PREV_NONE) {
         int err = prev_encode(s, e);
         if (err != 0) {
             return err;
         }
     }
-    if (wants_prev && e->full != NULL) {
-        *out = e->full;
+    if (wants_prev && e->with_prev != NULL) {
+        *out = e->with_prev;
         return 0;
     }
     if (e->plain == NULL) {

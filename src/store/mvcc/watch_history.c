@@ -10,16 +10,16 @@
  *             a second job; then the chunk is matched anew, because watchers may have come.
  * Invariants  C1 a chunk holds whole revisions, all of [from, to]. C2 a cursor moves past a chunk
  *             when its events were taken, or when it has none in it.
- * Limits      WATCH_CHUNK_REVS, WATCH_CHUNK_BYTES, WATCH_READY_MAX, WATCH_LOOKS_MAX;
- *             CHUNKS_A_TURN.
+ * Limits      WATCH_CHUNK_REVS, WATCH_CHUNK_BYTES, WATCH_ACTIVE_MAX, WATCH_VISITS_MAX;
+ *             CHUNKS_PER_ITERATION.
  */
 #include "base/err.h"
-#include "base/lane.h"
-#include "mvcc/watch_hub.h"
+#include "base/thread_role.h"
+#include "mvcc/watch_internal.h"
 
 enum {
-    CHUNKS_A_TURN = 4, /* of the tail: then the loop breathes */
-    STREAM_TURN = 64,  /* watchers of one stream, then it is the next one's turn */
+    CHUNKS_PER_ITERATION = 4, /* of the tail: then the loop breathes */
+    STREAM_QUANTUM = 64,      /* watchers of one stream, then it is the next one's turn */
 };
 
 void watch_chunk_clear(struct watch_chunk *c)
@@ -34,7 +34,7 @@ void watch_chunk_clear(struct watch_chunk *c)
 
 /* ---- reading ---- */
 
-struct reading {
+struct chunk_reader {
     struct watch_chunk *chunk;
     int64_t last; /* revision being read, 0: none */
     size_t revs;
@@ -45,7 +45,7 @@ struct reading {
 /* ERR_END: the chunk is full, at the end of a revision. */
 static int read_one(void *arg, struct backend_rev rev, struct slice stored)
 {
-    struct reading *r = arg;
+    struct chunk_reader *r = arg;
     ensure(rev.main >= r->last);
     if (rev.main > r->chunk->to) {
         return ERR_END;
@@ -68,7 +68,7 @@ static int read_one(void *arg, struct backend_rev rev, struct slice stored)
 }
 
 /* What was cut off is not part of the chunk. */
-static int read_over(struct reading *r, int err)
+static int read_finish(struct chunk_reader *r, int err)
 {
     ensure(!r->is_full || r->last >= r->chunk->from);
     if (r->is_full) {
@@ -77,18 +77,18 @@ static int read_over(struct reading *r, int err)
     return err == ERR_END ? 0 : err;
 }
 
-static int tail_read(struct watch_hub *h)
+static int write_buffer_read(struct watchable_store *ws)
 {
-    struct reading r = {.chunk = &h->chunk};
-    struct backend_rev rev = {h->chunk.from, 0, false};
+    struct chunk_reader r = {.chunk = &ws->chunk};
+    struct backend_rev rev = {ws->chunk.from, 0, false};
     struct slice stored;
     int err = 0;
-    ensure(!h->is_job_running);
-    while (err == 0 && backend_tail_next(h->store->opts.backend, rev, &rev, &stored)) {
+    ensure(!ws->is_job_running);
+    while (err == 0 && backend_buffer_next(ws->store->opts.backend, rev, &rev, &stored)) {
         err = read_one(&r, rev, stored);
         rev.sub++;
     }
-    return read_over(&r, err);
+    return read_finish(&r, err);
 }
 
 static int prev_read(struct watch_job *j)
@@ -96,8 +96,8 @@ static int prev_read(struct watch_job *j)
     struct watch_chunk *c = j->chunk;
     ensure(j->view != NULL);
     for (size_t i = 0; i < c->events.len; i++) {
-        struct watch_event *e = &c->events.at[i];
-        if (e->prev_state != WATCH_PREV_COLD || e->full != NULL) {
+        struct watch_event *e = &c->events.items[i];
+        if (e->prev_state != WATCH_PREV_UNREAD || e->with_prev != NULL) {
             continue;
         }
         struct backend_record record;
@@ -110,7 +110,7 @@ static int prev_read(struct watch_job *j)
             if (p != NULL) {
                 memcpy(p, record.value.data, record.value.len);
                 e->prev = slice_make(p, record.value.len);
-                e->prev_state = WATCH_PREV_HERE;
+                e->prev_state = WATCH_PREV_LOADED;
             }
             backend_record_release(&record);
             if (p == NULL) {
@@ -123,15 +123,15 @@ static int prev_read(struct watch_job *j)
 
 void watch_job_run(struct watch_job *j)
 {
-    ensure_lane(LANE_WORK);
+    assert_thread(THREAD_WORKER);
     if (j->kind == WATCH_JOB_PREV) {
         j->err = prev_read(j);
         return;
     }
-    struct reading r = {.chunk = j->chunk};
+    struct chunk_reader r = {.chunk = j->chunk};
     watch_events_clear(&j->chunk->events);
-    j->err = read_over(&r, backend_view_scan(j->view, j->chunk->from, read_one, &r));
-    if (j->err == 0 && j->chunk->events.len >= j->blocks_from) {
+    j->err = read_finish(&r, backend_view_scan(j->view, j->chunk->from, read_one, &r));
+    if (j->err == 0 && j->chunk->events.len >= j->blocks_min_events) {
         watch_blocks_make(j->chunk);
     }
 }
@@ -141,154 +141,157 @@ int watch_job_err(const struct watch_job *j)
     return j->err;
 }
 
-static void job_want(struct watch_hub *h, enum watch_job_kind kind)
+static void job_request(struct watchable_store *ws, enum watch_job_kind kind)
 {
-    ensure(!h->is_job_wanted);
-    ensure(!h->is_job_running);
-    ensure(h->job.view == NULL);
-    h->job = (struct watch_job){
+    ensure(!ws->is_job_wanted);
+    ensure(!ws->is_job_running);
+    ensure(ws->job.view == NULL);
+    ws->job = (struct watch_job){
         .kind = kind,
-        .view = backend_view_pin(h->store->opts.backend),
-        .chunk = &h->chunk,
-        .epoch = h->epoch,
-        .blocks_from = h->blocks_from,
+        .view = backend_view_pin(ws->store->opts.backend),
+        .chunk = &ws->chunk,
+        .generation = ws->generation,
+        .blocks_min_events = ws->blocks_min_events,
     };
-    h->is_job_wanted = true;
+    ws->is_job_wanted = true;
 }
 
-bool watch_hub_wants_job(const struct watch_hub *h)
+bool watchable_wants_job(const struct watchable_store *ws)
 {
-    return h->is_job_wanted;
+    return ws->is_job_wanted;
 }
 
-struct watch_job *watch_hub_job(struct watch_hub *h)
+struct watch_job *watchable_start_job(struct watchable_store *ws)
 {
-    if (!h->is_job_wanted) {
+    if (!ws->is_job_wanted) {
         return NULL;
     }
-    ensure(!h->is_job_running);
-    h->is_job_wanted = false;
-    h->is_job_running = true;
-    return &h->job;
+    ensure(!ws->is_job_running);
+    ws->is_job_wanted = false;
+    ws->is_job_running = true;
+    return &ws->job;
 }
 
-void watch_hub_job_done(struct watch_hub *h, struct watch_job *j)
+void watchable_job_done(struct watchable_store *ws, struct watch_job *j)
 {
-    ensure(h->is_job_running);
-    ensure(j == &h->job);
-    ensure_lane(LANE_LOOP);
+    ensure(ws->is_job_running);
+    ensure(j == &ws->job);
+    assert_thread(THREAD_MAIN);
     backend_view_unpin(j->view);
     j->view = NULL;
-    h->is_job_running = false;
-    h->has_chunk = j->err == 0 && j->epoch == h->epoch;
-    if (!h->has_chunk) {
-        watch_chunk_clear(&h->chunk);
+    ws->is_job_running = false;
+    ws->has_chunk = j->err == 0 && j->generation == ws->generation;
+    if (!ws->has_chunk) {
+        watch_chunk_clear(&ws->chunk);
     }
-    if (j->err != 0 && j->epoch == h->epoch) {
-        h->err = j->err;
+    if (j->err != 0 && j->generation == ws->generation) {
+        ws->err = j->err;
     }
 }
 
 /* ---- giving ---- */
 
-static void compacted(struct watch_hub *h, struct watcher *w)
+static void cancel_compacted(struct watchable_store *ws, struct watcher *w)
 {
-    ensure(!w->is_live);
-    ensure(h->behind > 0);
-    ensure(h->count > 0);
-    watch_queue_leave(h, w);
-    watch_interval_drop(w->interval);
+    ensure(!w->is_synced);
+    ensure(ws->unsynced_count > 0);
+    ensure(ws->count > 0);
+    watch_queue_leave(ws, w);
+    watch_interval_unref(w->interval);
     w->interval = NULL;
-    h->behind--;
-    h->count--;
-    w->stream->ops->compacted(w, mvcc_compact_rev(h->store));
+    ws->unsynced_count--;
+    ws->count--;
+    w->stream->ops->compacted(w, mvcc_compact_rev(ws->store));
 }
 
 /* ---- who takes part ---- */
 
 /* Those who fell behind together get cursors of their own. */
-static void late_spread(struct watch_hub *h)
+static void demoted_requeue(struct watchable_store *ws)
 {
-    int left = WATCH_SPREAD_MAX;
+    int left = WATCH_REQUEUE_MAX;
     for (int c = 0; c < WATCH_CLASSES; c++) {
-        while (left > 0 && !list_is_empty(&h->late[c])) {
-            struct watch_late *late = LIST_ENTRY(list_first(&h->late[c]), struct watch_late, node);
-            while (left > 0 && !list_is_empty(&late->watchers)) {
-                struct list_node *n = list_first(&late->watchers);
-                watch_fall_behind(h, LIST_ENTRY(n, struct watcher, in_queue), late->rev);
+        while (left > 0 && !list_is_empty(&ws->demoted[c])) {
+            struct watch_demoted *batch =
+                LIST_ENTRY(list_first(&ws->demoted[c]), struct watch_demoted, node);
+            while (left > 0 && !list_is_empty(&batch->watchers)) {
+                struct list_node *n = list_first(&batch->watchers);
+                watch_mark_unsynced(ws, LIST_ENTRY(n, struct watcher, in_queue), batch->rev);
                 left--;
             }
-            if (list_is_empty(&late->watchers)) {
-                list_remove(&late->node);
-                mem_free(late);
+            if (list_is_empty(&batch->watchers)) {
+                list_remove(&batch->node);
+                mem_free(batch);
             }
         }
     }
 }
 
-static bool has_late(const struct watch_hub *h)
+static bool has_demoted(const struct watchable_store *ws)
 {
-    return !list_is_empty(&h->late[WATCH_OF_SMALL]) || !list_is_empty(&h->late[WATCH_OF_LARGE]);
+    return !list_is_empty(&ws->demoted[WATCH_SMALL_STREAM]) ||
+           !list_is_empty(&ws->demoted[WATCH_LARGE_STREAM]);
 }
 
-static void ready_add(struct watch_hub *h, struct watcher *w)
+static void active_add(struct watchable_store *ws, struct watcher *w)
 {
-    ensure(!w->is_ready);
+    ensure(!w->is_active);
     list_remove(&w->in_queue);
-    list_push_back(&h->ready, &w->in_queue);
-    w->is_ready = true;
-    h->ready_count++;
+    list_push_back(&ws->active, &w->in_queue);
+    w->is_active = true;
+    ws->active_count++;
 }
 
-static void ready_fill(struct watch_hub *h)
+static void active_fill(struct watchable_store *ws)
 {
-    while (h->ready_count < h->ready_max && !list_is_empty(&h->turns)) {
-        struct watch_stream *s = LIST_ENTRY(list_first(&h->turns), struct watch_stream, in_turn);
-        list_remove(&s->in_turn);
-        for (int i = 0; i < STREAM_TURN && !s->is_blocked && h->ready_count < h->ready_max &&
-                        !list_is_empty(&s->parked);
+    while (ws->active_count < ws->active_max && !list_is_empty(&ws->runnable)) {
+        struct watch_stream *s =
+            LIST_ENTRY(list_first(&ws->runnable), struct watch_stream, in_runnable);
+        list_remove(&s->in_runnable);
+        for (int i = 0; i < STREAM_QUANTUM && !s->is_blocked && ws->active_count < ws->active_max &&
+                        !list_is_empty(&s->waiting);
              i++) {
-            ready_add(h, LIST_ENTRY(list_first(&s->parked), struct watcher, in_queue));
+            active_add(ws, LIST_ENTRY(list_first(&s->waiting), struct watcher, in_queue));
         }
-        watch_turn_take(h, s);
+        watch_stream_schedule(ws, s);
     }
 }
 
 /* Who is live again or compacted leaves; whose cursor the next chunk begins at, or NULL. */
-static struct watcher *ready_sift(struct watch_hub *h)
+static struct watcher *active_prune(struct watchable_store *ws)
 {
-    struct watcher *least = NULL;
-    LIST_FOREACH (&h->ready, n) {
+    struct watcher *chosen = NULL;
+    LIST_FOREACH (&ws->active, n) {
         struct watcher *w = LIST_ENTRY(n, struct watcher, in_queue);
-        ensure(!w->is_live);
+        ensure(!w->is_synced);
         ensure(w->interval != NULL);
-        if (w->next_rev < h->store->compact_rev) {
-            compacted(h, w);
-        } else if (w->next_rev > h->rev) {
-            watch_go_live(h, w);
+        if (w->next_rev < ws->store->compact_rev) {
+            cancel_compacted(ws, w);
+        } else if (w->next_rev > ws->rev) {
+            watch_mark_synced(ws, w);
         } else if (w->stream->is_blocked) {
-            watch_park(h, w);
-        } else if (least == NULL || (!h->is_longest_next && w->next_rev < least->next_rev)) {
-            least = w;
+            watch_enqueue(ws, w);
+        } else if (chosen == NULL || (!ws->is_oldest_next && w->next_rev < chosen->next_rev)) {
+            chosen = w;
         }
     }
-    return least;
+    return chosen;
 }
 
 /* ERR_COLD: previous values are missing, nobody has moved. */
-static int chunk_encode(struct watch_hub *h)
+static int chunk_encode(struct watchable_store *ws)
 {
     int result = 0;
-    ensure(h->has_chunk);
-    for (size_t i = 0; i < h->touched_len; i++) {
-        const struct watcher *w = h->touched[i];
+    ensure(ws->has_chunk);
+    for (size_t i = 0; i < ws->matched_len; i++) {
+        const struct watcher *w = ws->matched[i];
         if (!w->wants_prev) {
             continue;
         }
-        for (uint32_t r = w->batch_first; r != UINT32_MAX; r = h->refs[r].next) {
+        for (uint32_t r = w->batch_first; r != UINT32_MAX; r = ws->refs[r].next) {
             struct rcbuf *b;
-            int err =
-                watch_event_encoded(h->store, &h->chunk.events.at[h->refs[r].event], true, &b);
+            int err = watch_event_encoded(ws->store, &ws->chunk.events.items[ws->refs[r].event],
+                                          true, &b);
             if (err != 0 && err != ERR_COLD) {
                 return err;
             }
@@ -298,15 +301,15 @@ static int chunk_encode(struct watch_hub *h)
     return result;
 }
 
-static int chunk_send(struct watch_hub *h)
+static int chunk_send(struct watchable_store *ws)
 {
     int result = 0;
-    ensure(h->has_chunk);
-    for (size_t i = 0; i < h->touched_len && result == 0; i++) {
-        struct watcher *w = h->touched[i];
-        int err = watch_give(h, w, h->chunk.events.at, h->rev);
+    ensure(ws->has_chunk);
+    for (size_t i = 0; i < ws->matched_len && result == 0; i++) {
+        struct watcher *w = ws->matched[i];
+        int err = watch_deliver(ws, w, ws->chunk.events.items, ws->rev);
         if (err == 0) {
-            w->next_rev = h->chunk.to + 1;
+            w->next_rev = ws->chunk.to + 1;
         } else if (err != ERR_AGAIN) {
             result = err;
         }
@@ -315,115 +318,116 @@ static int chunk_send(struct watch_hub *h)
 }
 
 /* Who had nothing in the chunk is past it too; who cannot take it waits for its stream. */
-static void chunk_pass(struct watch_hub *h)
+static void cursors_advance(struct watchable_store *ws)
 {
-    ensure(!h->has_chunk);
-    if (!list_is_empty(&h->ready)) { /* it was his chunk: now he has waited least */
-        struct list_node *first = list_first(&h->ready);
+    ensure(!ws->has_chunk);
+    if (!list_is_empty(&ws->active)) { /* it was his chunk: now he has waited least */
+        struct list_node *first = list_first(&ws->active);
         list_remove(first);
-        list_push_back(&h->ready, first);
+        list_push_back(&ws->active, first);
     }
-    LIST_FOREACH (&h->ready, n) {
+    LIST_FOREACH (&ws->active, n) {
         struct watcher *w = LIST_ENTRY(n, struct watcher, in_queue);
         if (w->stream->is_blocked) {
-            watch_park(h, w);
-        } else if (w->next_rev >= h->chunk.from && w->next_rev <= h->chunk.to) {
-            w->next_rev = h->chunk.to + 1;
+            watch_enqueue(ws, w);
+        } else if (w->next_rev >= ws->chunk.from && w->next_rev <= ws->chunk.to) {
+            w->next_rev = ws->chunk.to + 1;
         }
     }
 }
 
 /* The first one gets all that there is for him, since a revision is never cut; who comes when so
  * much has been looked at waits for another chunk. */
-static void chunk_match(struct watch_hub *h)
+static void chunk_match(struct watchable_store *ws)
 {
     bool is_full = false;
-    ensure(h->refs_len == 0);
-    LIST_FOREACH (&h->ready, n) {
+    ensure(ws->refs_len == 0);
+    LIST_FOREACH (&ws->active, n) {
         struct watcher *w = LIST_ENTRY(n, struct watcher, in_queue);
         if (is_full || w->stream->is_blocked) {
-            watch_park(h, w);
-        } else if (w->next_rev >= h->chunk.from && w->next_rev <= h->chunk.to) {
-            watch_match_chunk(h, w);
-            is_full = h->looks >= h->looks_max;
+            watch_enqueue(ws, w);
+        } else if (w->next_rev >= ws->chunk.from && w->next_rev <= ws->chunk.to) {
+            watch_match_chunk(ws, w);
+            is_full = ws->visits >= ws->visits_max;
         }
     }
 }
 
-static int chunk_give(struct watch_hub *h)
+static int chunk_deliver(struct watchable_store *ws)
 {
-    ensure(h->has_chunk);
-    ensure(h->chunk.from <= h->chunk.to);
-    chunk_match(h);
-    int err = chunk_encode(h);
-    err = err != 0 ? err : chunk_send(h);
-    watch_match_end(h);
+    ensure(ws->has_chunk);
+    ensure(ws->chunk.from <= ws->chunk.to);
+    chunk_match(ws);
+    int err = chunk_encode(ws);
+    err = err != 0 ? err : chunk_send(ws);
+    watch_match_end(ws);
     if (err == ERR_COLD) {
-        job_want(h, WATCH_JOB_PREV);
+        job_request(ws, WATCH_JOB_PREV);
         return 0;
     }
-    h->has_chunk = false;
+    ws->has_chunk = false;
     if (err == 0) {
-        chunk_pass(h);
+        cursors_advance(ws);
     }
-    watch_chunk_clear(&h->chunk);
+    watch_chunk_clear(&ws->chunk);
     return err;
 }
 
 /* The next one has a write with millions of records before him that is not in the file yet: then a job
  * reads it. */
-static bool waits_for_file(const struct watch_hub *h, const struct watcher *w)
+static bool waits_for_commit(const struct watchable_store *ws, const struct watcher *w)
 {
-    int64_t large = mvcc_large_rev(h->store);
-    return w->next_rev == large && large >= backend_tail_first(h->store->opts.backend);
+    int64_t multistep_rev = mvcc_last_multistep_rev(ws->store);
+    return w->next_rev == multistep_rev &&
+           multistep_rev >= backend_buffer_first_rev(ws->store->opts.backend);
 }
 
 /* The next chunk from the cursor of w on: at once when the tail has it. */
-static int chunk_read(struct watch_hub *h, struct watcher *w)
+static int chunk_read(struct watchable_store *ws, struct watcher *w)
 {
-    int64_t tail = backend_tail_first(h->store->opts.backend);
-    int64_t from = w->next_rev, large = mvcc_large_rev(h->store);
-    h->is_longest_next = !h->is_longest_next;
+    int64_t buffered_from = backend_buffer_first_rev(ws->store->opts.backend);
+    int64_t from = w->next_rev, multistep_rev = mvcc_last_multistep_rev(ws->store);
+    ws->is_oldest_next = !ws->is_oldest_next;
     list_remove(&w->in_queue); /* it takes part, however few can */
-    list_push_front(&h->ready, &w->in_queue);
-    ensure(from <= h->rev);
-    ensure(!h->has_chunk);
-    watch_chunk_clear(&h->chunk);
-    h->chunk.from = from;
-    h->chunk.to = from < large && large <= h->rev ? large - 1 : h->rev;
-    if (from < tail) {
-        h->chunk.to = tail <= h->chunk.to ? tail - 1 : h->chunk.to;
-        job_want(h, WATCH_JOB_SCAN);
+    list_push_front(&ws->active, &w->in_queue);
+    ensure(from <= ws->rev);
+    ensure(!ws->has_chunk);
+    watch_chunk_clear(&ws->chunk);
+    ws->chunk.from = from;
+    ws->chunk.to = from < multistep_rev && multistep_rev <= ws->rev ? multistep_rev - 1 : ws->rev;
+    if (from < buffered_from) {
+        ws->chunk.to = buffered_from <= ws->chunk.to ? buffered_from - 1 : ws->chunk.to;
+        job_request(ws, WATCH_JOB_SCAN);
         return 0;
     }
-    int err = tail_read(h);
-    h->has_chunk = err == 0;
+    int err = write_buffer_read(ws);
+    ws->has_chunk = err == 0;
     return err;
 }
 
-int watch_hub_catch_up(struct watch_hub *h)
+int watchable_catch_up(struct watchable_store *ws)
 {
-    int err = h->err;
-    ensure_lane(LANE_LOOP);
-    h->looks = 0;
-    late_spread(h);
-    for (int i = 0; err == 0 && i < CHUNKS_A_TURN && h->looks < h->looks_max; i++) {
-        if (h->is_job_running || h->is_job_wanted) {
-            return has_late(h) ? ERR_AGAIN : 0;
+    int err = ws->err;
+    assert_thread(THREAD_MAIN);
+    ws->visits = 0;
+    demoted_requeue(ws);
+    for (int i = 0; err == 0 && i < CHUNKS_PER_ITERATION && ws->visits < ws->visits_max; i++) {
+        if (ws->is_job_running || ws->is_job_wanted) {
+            return has_demoted(ws) ? ERR_AGAIN : 0;
         }
-        ready_fill(h);
-        struct watcher *next = ready_sift(h);
-        if (h->has_chunk) {
-            err = chunk_give(h);
-        } else if (next != NULL && waits_for_file(h, next)) {
-            return has_late(h) ? ERR_AGAIN
-                               : 0; /* the batch that brings it there brings a turn, too */
+        active_fill(ws);
+        struct watcher *next = active_prune(ws);
+        if (ws->has_chunk) {
+            err = chunk_deliver(ws);
+        } else if (next != NULL && waits_for_commit(ws, next)) {
+            return has_demoted(ws) ? ERR_AGAIN
+                                   : 0; /* the batch that brings it there brings a turn, too */
         } else if (next != NULL) {
-            err = chunk_read(h, next);
-        } else if (list_is_empty(&h->turns) && !has_late(h)) {
+            err = chunk_read(ws, next);
+        } else if (list_is_empty(&ws->runnable) && !has_demoted(ws)) {
             return 0;
         }
     }
-    h->err = err;
-    return err != 0 || h->is_job_wanted ? err : ERR_AGAIN;
+    ws->err = err;
+    return err != 0 || ws->is_job_wanted ? err : ERR_AGAIN;
 }

@@ -7,7 +7,7 @@ enum { WATCH_INDEX_SEED = 5 };
 
 void watch_index_init(struct watch_index *x)
 {
-    *x = (struct watch_index){.tree_no = 1}; /* a new interval is in none */
+    *x = (struct watch_index){.generation = 1}; /* a new interval is in none */
     prng_init(&x->prng, WATCH_INDEX_SEED);
 }
 
@@ -43,30 +43,30 @@ static int order(const struct watch_interval *a, const struct watch_interval *b)
     return c != 0 ? c : end_order(a, b);
 }
 
-static void top_set(struct watch_interval *i)
+static void max_end_update(struct watch_interval *i)
 {
-    i->top = i;
-    if (i->left != NULL && end_order(i->left->top, i->top) > 0) {
-        i->top = i->left->top;
+    i->max_end = i;
+    if (i->left != NULL && end_order(i->left->max_end, i->max_end) > 0) {
+        i->max_end = i->left->max_end;
     }
-    if (i->right != NULL && end_order(i->right->top, i->top) > 0) {
-        i->top = i->right->top;
+    if (i->right != NULL && end_order(i->right->max_end, i->max_end) > 0) {
+        i->max_end = i->right->max_end;
     }
 }
 
-static struct watch_interval *join(struct watch_interval *a, struct watch_interval *b)
+static struct watch_interval *merge(struct watch_interval *a, struct watch_interval *b)
 {
     if (a == NULL || b == NULL) {
         return a != NULL ? a : b;
     }
     ensure(a != b);
     if (a->priority >= b->priority) {
-        a->right = join(a->right, b);
-        top_set(a);
+        a->right = merge(a->right, b);
+        max_end_update(a);
         return a;
     }
-    b->left = join(a, b->left);
-    top_set(b);
+    b->left = merge(a, b->left);
+    max_end_update(b);
     return b;
 }
 
@@ -85,7 +85,7 @@ static void split(struct watch_interval *i, const struct watch_interval *at,
         split(i->left, at, below, &i->left);
         *rest = i;
     }
-    top_set(i);
+    max_end_update(i);
 }
 
 static struct watch_interval *insert(struct watch_interval *at, struct watch_interval *i)
@@ -94,7 +94,7 @@ static struct watch_interval *insert(struct watch_interval *at, struct watch_int
     ensure(i->right == NULL);
     if (at == NULL || i->priority > at->priority) {
         split(at, i, &i->left, &i->right);
-        top_set(i);
+        max_end_update(i);
         return i;
     }
     if (order(i, at) < 0) {
@@ -102,17 +102,17 @@ static struct watch_interval *insert(struct watch_interval *at, struct watch_int
     } else {
         at->right = insert(at->right, i);
     }
-    top_set(at);
+    max_end_update(at);
     return at;
 }
 
-struct watch_interval *watch_interval_make(struct watch_index *x, struct slice key,
-                                           struct slice end, bool is_single, bool is_open_end)
+struct watch_interval *watch_interval_create(struct watch_index *x, struct slice key,
+                                             struct slice end, bool is_single, bool is_open_end)
 {
     ensure(!(is_single && is_open_end));
     size_t end_len = is_single || is_open_end ? 0 : end.len;
     struct watch_interval *i = mem_zalloc(sizeof(*i) + key.len + end_len);
-    list_init(&i->live);
+    list_init(&i->watchers);
     i->refs = 1;
     i->priority = (uint32_t)prng_next(&x->prng);
     i->key_len = (uint32_t)key.len;
@@ -126,26 +126,28 @@ struct watch_interval *watch_interval_make(struct watch_index *x, struct slice k
     return i;
 }
 
-void watch_interval_drop(struct watch_interval *i)
+void watch_interval_unref(struct watch_interval *i)
 {
     ensure(i->refs > 0);
     if (--i->refs == 0) {
-        ensure(list_is_empty(&i->live));
+        ensure(list_is_empty(&i->watchers));
         mem_free(i);
     }
 }
 
-bool watch_interval_has(const struct watch_interval *i, struct slice key)
+bool watch_interval_contains(const struct watch_interval *i, struct slice key)
 {
     return slice_compare(key_of(i), key) <= 0 && is_below_end(i, key);
 }
 
-bool watch_interval_misses(const struct watch_interval *i, struct slice least, struct slice most)
+bool watch_interval_is_disjoint(const struct watch_interval *i, struct slice min_key,
+                                struct slice max_key)
 {
-    return slice_compare(key_of(i), most) > 0 || !is_below_end(i, least);
+    return slice_compare(key_of(i), max_key) > 0 || !is_below_end(i, min_key);
 }
 
-static struct watch_interval *equal_of(const struct watch_index *x, const struct watch_interval *i)
+static struct watch_interval *find_equal(const struct watch_index *x,
+                                         const struct watch_interval *i)
 {
     struct watch_interval *at = x->root;
     while (at != NULL) {
@@ -160,64 +162,64 @@ static struct watch_interval *equal_of(const struct watch_index *x, const struct
 
 struct watch_interval *watch_index_join(struct watch_index *x, struct watch_interval *i)
 {
-    if (watch_index_holds(x, i)) {
+    if (watch_index_contains(x, i)) {
         return i;
     }
-    struct watch_interval *joined = equal_of(x, i);
+    struct watch_interval *joined = find_equal(x, i);
     if (joined != NULL) {
         joined->refs++;
-        watch_interval_drop(i);
+        watch_interval_unref(i);
         return joined;
     }
     joined = i;
-    if (!list_is_empty(&i->live)) {
+    if (!list_is_empty(&i->watchers)) {
         struct slice end = slice_make(i->bytes + i->key_len, i->end_len);
-        joined = watch_interval_make(x, key_of(i), end, i->is_single, i->is_open_end);
-        watch_interval_drop(i);
+        joined = watch_interval_create(x, key_of(i), end, i->is_single, i->is_open_end);
+        watch_interval_unref(i);
     }
     joined->left = joined->right = NULL;
-    joined->tree_no = x->tree_no;
+    joined->generation = x->generation;
     x->root = insert(x->root, joined);
     x->count++;
     return joined;
 }
 
-static struct watch_interval *cut(struct watch_interval *at, const struct watch_interval *i)
+static struct watch_interval *remove_node(struct watch_interval *at, const struct watch_interval *i)
 {
     ensure(at != NULL);
     if (at == i) {
-        return join(at->left, at->right);
+        return merge(at->left, at->right);
     }
     if (order(i, at) < 0) {
-        at->left = cut(at->left, i);
+        at->left = remove_node(at->left, i);
     } else {
-        at->right = cut(at->right, i);
+        at->right = remove_node(at->right, i);
     }
-    top_set(at);
+    max_end_update(at);
     return at;
 }
 
 void watch_index_leave(struct watch_index *x, struct watch_interval *i)
 {
-    if (watch_index_holds(x, i) && list_is_empty(&i->live)) {
+    if (watch_index_contains(x, i) && list_is_empty(&i->watchers)) {
         ensure(x->count > 0);
-        x->root = cut(x->root, i);
+        x->root = remove_node(x->root, i);
         x->count--;
-        i->tree_no = 0;
+        i->generation = 0;
     }
 }
 
-void watch_index_empty(struct watch_index *x)
+void watch_index_clear(struct watch_index *x)
 {
     x->root = NULL;
     x->count = 0;
-    x->tree_no++;
+    x->generation++;
 }
 
 static bool find(struct watch_interval *i, struct slice key,
                  bool (*fn)(void *arg, struct watch_interval *i), void *arg)
 {
-    while (i != NULL && is_below_end(i->top, key)) {
+    while (i != NULL && is_below_end(i->max_end, key)) {
         if (!find(i->left, key, fn, arg)) {
             return false;
         }
@@ -243,12 +245,12 @@ static size_t check(const struct watch_interval *i)
     if (i == NULL) {
         return 0;
     }
-    ensure(!list_is_empty(&i->live));
+    ensure(!list_is_empty(&i->watchers));
     ensure(i->left == NULL || (order(i->left, i) < 0 && i->left->priority <= i->priority &&
-                               end_order(i->left->top, i->top) <= 0));
+                               end_order(i->left->max_end, i->max_end) <= 0));
     ensure(i->right == NULL || (order(i->right, i) > 0 && i->right->priority <= i->priority &&
-                                end_order(i->right->top, i->top) <= 0));
-    ensure(end_order(i, i->top) <= 0);
+                                end_order(i->right->max_end, i->max_end) <= 0));
+    ensure(end_order(i, i->max_end) <= 0);
     return 1 + check(i->left) + check(i->right);
 }
 

@@ -24,9 +24,9 @@
 struct watch_interval {
     struct watch_interval *left;
     struct watch_interval *right;
-    const struct watch_interval *top; /* whose end is the largest of this subtree */
-    struct list live;
-    uint64_t tree_no; /* of the tree that it is in; another one: in none */
+    const struct watch_interval *max_end; /* whose end is the largest of this subtree */
+    struct list watchers;
+    uint64_t generation; /* of the tree that it is in; another one: in none */
     uint32_t refs;
     uint32_t priority;
     uint32_t key_len;
@@ -39,18 +39,19 @@ struct watch_interval {
 struct watch_index {
     struct watch_interval *root;
     struct prng prng;
-    uint64_t tree_no;
+    uint64_t generation;
     size_t count;
 };
 
 void watch_index_init(struct watch_index *x);
 /* The interval [key, end), in no tree; the caller has a reference. */
-struct watch_interval *watch_interval_make(struct watch_index *x, struct slice key,
-                                           struct slice end, bool is_single, bool is_open_end);
-void watch_interval_drop(struct watch_interval *i);
-bool watch_interval_has(const struct watch_interval *i, struct slice key);
+struct watch_interval *watch_interval_create(struct watch_index *x, struct slice key,
+                                             struct slice end, bool is_single, bool is_open_end);
+void watch_interval_unref(struct watch_interval *i);
+bool watch_interval_contains(const struct watch_interval *i, struct slice key);
 /* No key of [least, most] is in it. */
-bool watch_interval_misses(const struct watch_interval *i, struct slice least, struct slice most);
+bool watch_interval_is_disjoint(const struct watch_interval *i, struct slice min_key,
+                                struct slice max_key);
 
 /* Somebody who looks at i becomes live: what his reference is to from now on, and whose list he
  * must enter at once. */
@@ -58,10 +59,10 @@ struct watch_interval *watch_index_join(struct watch_index *x, struct watch_inte
 /* Somebody has left the list of i. */
 void watch_index_leave(struct watch_index *x, struct watch_interval *i);
 /* All leave at once, though they stay in their lists for now. */
-void watch_index_empty(struct watch_index *x);
-static inline bool watch_index_holds(const struct watch_index *x, const struct watch_interval *i)
+void watch_index_clear(struct watch_index *x);
+static inline bool watch_index_contains(const struct watch_index *x, const struct watch_interval *i)
 {
-    return i->tree_no == x->tree_no;
+    return i->generation == x->generation;
 }
 /* Every interval with the key in it, in order, until fn says false: then so does this. */
 bool watch_index_find(const struct watch_index *x, struct slice key,

@@ -4,139 +4,140 @@
  */
 #include "base/array.h"
 #include "base/err.h"
-#include "mvcc/watch_hub.h"
+#include "mvcc/watch_internal.h"
 
 enum {
     REFS_MIN = 64,
-    KEYS_A_LOOK = 16, /* compared, cost as much as to give somebody an event */
+    COMPARES_PER_VISIT = 16, /* compared, cost as much as to give somebody an event */
 };
 #define REF_END UINT32_MAX
 
 /* ---- sides ---- */
 
-void watch_live_leave(struct watch_hub *h, struct watcher *w)
+void watch_synced_leave(struct watchable_store *ws, struct watcher *w)
 {
     ensure(w->interval != NULL);
-    h->behind += watch_is_live(h, w);
+    ws->unsynced_count += watch_is_in_synced_set(ws, w);
     list_remove(&w->in_interval);
-    w->is_live = false;
-    watch_index_leave(&h->index, w->interval);
+    w->is_synced = false;
+    watch_index_leave(&ws->index, w->interval);
 }
 
-void watch_queue_leave(struct watch_hub *h, struct watcher *w)
+void watch_queue_leave(struct watchable_store *ws, struct watcher *w)
 {
     list_remove(&w->in_queue);
-    h->ready_count -= w->is_ready;
-    w->is_ready = false;
+    ws->active_count -= w->is_active;
+    w->is_active = false;
 }
 
-void watch_turn_take(struct watch_hub *h, struct watch_stream *s)
+void watch_stream_schedule(struct watchable_store *ws, struct watch_stream *s)
 {
-    if (!s->is_blocked && !list_is_empty(&s->parked) && !list_node_is_linked(&s->in_turn)) {
-        list_push_back(&h->turns, &s->in_turn);
+    if (!s->is_blocked && !list_is_empty(&s->waiting) && !list_node_is_linked(&s->in_runnable)) {
+        list_push_back(&ws->runnable, &s->in_runnable);
     }
 }
 
-void watch_park(struct watch_hub *h, struct watcher *w)
+void watch_enqueue(struct watchable_store *ws, struct watcher *w)
 {
-    watch_queue_leave(h, w);
-    watch_live_leave(h, w);
-    list_push_back(&w->stream->parked, &w->in_queue);
-    watch_turn_take(h, w->stream);
+    watch_queue_leave(ws, w);
+    watch_synced_leave(ws, w);
+    list_push_back(&w->stream->waiting, &w->in_queue);
+    watch_stream_schedule(ws, w->stream);
 }
 
-void watch_fall_behind(struct watch_hub *h, struct watcher *w, int64_t next_rev)
+void watch_mark_unsynced(struct watchable_store *ws, struct watcher *w, int64_t next_rev)
 {
     w->next_rev = w->next_rev > next_rev ? w->next_rev : next_rev;
-    watch_park(h, w);
-    ensure(!w->is_live);
+    watch_enqueue(ws, w);
+    ensure(!w->is_synced);
 }
 
-static void late_add(struct watch_hub *h, int class, struct list *watchers, int64_t next_rev)
+static void demote_list(struct watchable_store *ws, int class, struct list *watchers,
+                        int64_t next_rev)
 {
     if (!list_is_empty(watchers)) {
-        struct watch_late *late = mem_zalloc(sizeof(*late));
-        late->rev = next_rev;
-        list_init(&late->watchers);
-        list_splice_back(&late->watchers, watchers);
-        list_push_back(&h->late[class], &late->node);
+        struct watch_demoted *batch = mem_zalloc(sizeof(*batch));
+        batch->rev = next_rev;
+        list_init(&batch->watchers);
+        list_splice_back(&batch->watchers, watchers);
+        list_push_back(&ws->demoted[class], &batch->node);
     }
 }
 
-void watch_all_behind(struct watch_hub *h, int64_t next_rev)
+void watch_demote_all(struct watchable_store *ws, int64_t next_rev)
 {
     for (int c = 0; c < WATCH_CLASSES; c++) {
-        late_add(h, c, &h->live[c], next_rev);
+        demote_list(ws, c, &ws->synced[c], next_rev);
     }
-    watch_index_empty(&h->index);
-    h->behind = h->count;
+    watch_index_clear(&ws->index);
+    ws->unsynced_count = ws->count;
 }
 
-void watch_held_behind(struct watch_hub *h)
+void watch_demote_held(struct watchable_store *ws)
 {
     for (int c = 0; c < WATCH_CLASSES; c++) {
-        late_add(h, c, &h->held[c], 0); /* each has his cursor */
+        demote_list(ws, c, &ws->held[c], 0); /* each has his cursor */
     }
 }
 
 static enum watch_class class_of(const struct watcher *w)
 {
-    return w->stream->count > WATCH_LITTLE_MAX ? WATCH_OF_LARGE : WATCH_OF_SMALL;
+    return w->stream->count > WATCH_SMALL_STREAM_MAX ? WATCH_LARGE_STREAM : WATCH_SMALL_STREAM;
 }
 
 /* A live one has heard of nothing since the last flush. */
-static void hold(struct watch_hub *h, struct watcher *w)
+static void hold(struct watchable_store *ws, struct watcher *w)
 {
-    w->next_rev = w->next_rev > h->rev ? w->next_rev : h->rev + 1;
-    watch_queue_leave(h, w);
-    watch_live_leave(h, w);
-    list_push_back(&h->held[class_of(w)], &w->in_queue);
+    w->next_rev = w->next_rev > ws->rev ? w->next_rev : ws->rev + 1;
+    watch_queue_leave(ws, w);
+    watch_synced_leave(ws, w);
+    list_push_back(&ws->held[class_of(w)], &w->in_queue);
 }
 
-void watch_go_live(struct watch_hub *h, struct watcher *w)
+void watch_mark_synced(struct watchable_store *ws, struct watcher *w)
 {
-    ensure(!w->is_live);
-    ensure(w->next_rev > h->rev);
-    if (mvcc_is_half_written(h->store)) { /* it has not heard of the first half */
-        hold(h, w);
+    ensure(!w->is_synced);
+    ensure(w->next_rev > ws->rev);
+    if (mvcc_write_is_suspended(ws->store)) { /* it has not heard of the first half */
+        hold(ws, w);
         return;
     }
-    watch_queue_leave(h, w);
-    w->interval = watch_index_join(&h->index, w->interval);
-    list_push_back(&w->interval->live, &w->in_interval);
-    w->is_live = true;
-    h->behind--;
-    list_push_back(&h->live[class_of(w)], &w->in_queue);
+    watch_queue_leave(ws, w);
+    w->interval = watch_index_join(&ws->index, w->interval);
+    list_push_back(&w->interval->watchers, &w->in_interval);
+    w->is_synced = true;
+    ws->unsynced_count--;
+    list_push_back(&ws->synced[class_of(w)], &w->in_queue);
 }
 
 /* ---- matching ---- */
 
 struct match {
-    struct watch_hub *hub;
+    struct watchable_store *store;
     const struct watch_event *event;
     uint32_t at;
 };
 
-static void touch(struct watch_hub *h, struct watcher *w)
+static void matched_add(struct watchable_store *ws, struct watcher *w)
 {
     ensure(!w->has_batch);
-    ARRAY_ROOM(h->touched, h->touched_len, h->touched_cap, REFS_MIN);
-    h->touched[h->touched_len++] = w;
+    ARRAY_RESERVE(ws->matched, ws->matched_len, ws->matched_cap, REFS_MIN);
+    ws->matched[ws->matched_len++] = w;
     w->has_batch = true;
     w->batch_count = 0;
 }
 
-static void ref_add(struct watch_hub *h, struct watcher *w, uint32_t event)
+static void ref_add(struct watchable_store *ws, struct watcher *w, uint32_t event)
 {
-    ARRAY_ROOM(h->refs, h->refs_len, h->refs_cap, REFS_MIN);
-    ensure(h->refs_len < REF_END);
-    uint32_t at = (uint32_t)h->refs_len++;
-    h->refs[at] = (struct watch_ref){event, REF_END};
+    ARRAY_RESERVE(ws->refs, ws->refs_len, ws->refs_cap, REFS_MIN);
+    ensure(ws->refs_len < REF_END);
+    uint32_t at = (uint32_t)ws->refs_len++;
+    ws->refs[at] = (struct watch_ref){event, REF_END};
     if (!w->has_batch) {
-        touch(h, w);
+        matched_add(ws, w);
         w->batch_first = at;
     } else {
-        h->refs[w->batch_last].next = at;
+        ws->refs[w->batch_last].next = at;
     }
     w->batch_last = at;
     w->batch_count++;
@@ -148,28 +149,29 @@ static bool is_wanted(const struct watcher *w, const struct watch_event *e)
 }
 
 /* One that wants it; then the search begins anew, because the index has changed. */
-static bool find_concerned(void *arg, struct watch_interval *i)
+static bool hold_first_match(void *arg, struct watch_interval *i)
 {
     const struct match *m = arg;
-    LIST_FOREACH (&i->live, n) {
+    LIST_FOREACH (&i->watchers, n) {
         struct watcher *w = LIST_ENTRY(n, struct watcher, in_interval);
-        m->hub->looks++;
+        m->store->visits++;
         if (is_wanted(w, m->event)) {
-            hold(m->hub, w);
+            hold(m->store, w);
             return false;
         }
     }
     return true;
 }
 
-void watch_hold(struct watch_hub *h, const struct mvcc_event *event)
+void watch_hold(struct watchable_store *ws, const struct mvcc_event *event)
 {
     const struct watch_event e = {.rev = event->rev};
-    struct match m = {h, &e, 0};
-    ensure(event->is_part);
-    while (h->count > h->behind && !watch_index_find(&h->index, event->key, find_concerned, &m)) {
-        if (h->looks > h->looks_max) {
-            watch_all_behind(h, h->rev + 1);
+    struct match m = {ws, &e, 0};
+    ensure(event->is_multistep);
+    while (ws->count > ws->unsynced_count &&
+           !watch_index_find(&ws->index, event->key, hold_first_match, &m)) {
+        if (ws->visits > ws->visits_max) {
+            watch_demote_all(ws, ws->rev + 1);
         }
     }
 }
@@ -177,114 +179,114 @@ void watch_hold(struct watch_hub *h, const struct mvcc_event *event)
 static bool match_interval(void *arg, struct watch_interval *i)
 {
     const struct match *m = arg;
-    ensure(i->top != NULL);
-    LIST_FOREACH (&i->live, n) {
+    ensure(i->max_end != NULL);
+    LIST_FOREACH (&i->watchers, n) {
         struct watcher *w = LIST_ENTRY(n, struct watcher, in_interval);
         if (is_wanted(w, m->event)) {
-            ref_add(m->hub, w, m->at);
+            ref_add(m->store, w, m->at);
         }
-        if (++m->hub->looks > m->hub->looks_max) {
+        if (++m->store->visits > m->store->visits_max) {
             return false;
         }
     }
     return true;
 }
 
-bool watch_match(struct watch_hub *h, struct watch_event *events, size_t from, size_t to)
+bool watch_match(struct watchable_store *ws, struct watch_event *events, size_t from, size_t to)
 {
-    ensure(h->touched_len == 0);
-    ensure(h->refs_len == 0);
-    bool is_all = true;
-    for (size_t i = from; i < to && is_all; i++) {
-        struct match m = {h, &events[i], (uint32_t)i};
-        is_all = watch_index_find(&h->index, events[i].key, match_interval, &m);
+    ensure(ws->matched_len == 0);
+    ensure(ws->refs_len == 0);
+    bool is_complete = true;
+    for (size_t i = from; i < to && is_complete; i++) {
+        struct match m = {ws, &events[i], (uint32_t)i};
+        is_complete = watch_index_find(&ws->index, events[i].key, match_interval, &m);
     }
-    return is_all;
+    return is_complete;
 }
 
-static void match_events(struct watch_hub *h, struct watcher *w, size_t from, size_t to)
+static void match_events(struct watchable_store *ws, struct watcher *w, size_t from, size_t to)
 {
-    const struct watch_events *es = &h->chunk.events;
+    const struct watch_events *es = &ws->chunk.events;
     ensure(to <= es->len);
     for (size_t i = from; i < to; i++) {
-        if (is_wanted(w, &es->at[i]) && watch_interval_has(w->interval, es->at[i].key)) {
-            ref_add(h, w, (uint32_t)i);
+        if (is_wanted(w, &es->items[i]) && watch_interval_contains(w->interval, es->items[i].key)) {
+            ref_add(ws, w, (uint32_t)i);
         }
     }
-    h->looks += (to - from) / KEYS_A_LOOK;
+    ws->visits += (to - from) / COMPARES_PER_VISIT;
 }
 
-void watch_match_chunk(struct watch_hub *h, struct watcher *w)
+void watch_match_chunk(struct watchable_store *ws, struct watcher *w)
 {
-    const struct watch_chunk *c = &h->chunk;
-    size_t before = h->refs_len;
-    ensure(!w->is_live);
+    const struct watch_chunk *c = &ws->chunk;
+    size_t before = ws->refs_len;
+    ensure(!w->is_synced);
     if (c->block_count == 0) {
-        match_events(h, w, 0, c->events.len);
+        match_events(ws, w, 0, c->events.len);
     }
     for (size_t i = 0; i < c->block_count; i++) {
         const struct watch_block *b = &c->blocks[i];
         enum watch_cover cover = watch_block_cover(c, b, w);
         if (cover == WATCH_COVERS_ALL) {
-            ref_add(h, w, WATCH_REF_BLOCK | (uint32_t)i);
+            ref_add(ws, w, WATCH_REF_BLOCK | (uint32_t)i);
         } else if (cover == WATCH_COVERS_SOME) {
-            match_events(h, w, b->from, b->to);
+            match_events(ws, w, b->from, b->to);
         }
     }
-    h->looks += 1 + c->block_count / KEYS_A_LOOK + h->refs_len - before;
+    ws->visits += 1 + c->block_count / COMPARES_PER_VISIT + ws->refs_len - before;
 }
 
-void watch_match_end(struct watch_hub *h)
+void watch_match_end(struct watchable_store *ws)
 {
-    for (size_t i = 0; i < h->touched_len; i++) {
-        h->touched[i]->has_batch = false;
+    for (size_t i = 0; i < ws->matched_len; i++) {
+        ws->matched[i]->has_batch = false;
     }
-    h->touched_len = 0;
-    h->refs_len = 0;
+    ws->matched_len = 0;
+    ws->refs_len = 0;
 }
 
 /* ---- giving ---- */
 
-static int ref_encoded(const struct watch_hub *h, const struct watcher *w,
+static int ref_encoded(const struct watchable_store *ws, const struct watcher *w,
                        struct watch_event *events, uint32_t ref, struct watch_delivery *d,
                        struct rcbuf **out)
 {
     if ((ref & WATCH_REF_BLOCK) == 0) {
         d->event_count++;
-        return watch_event_encoded(h->store, &events[ref], w->wants_prev, out);
+        return watch_event_encoded(ws->store, &events[ref], w->wants_prev, out);
     }
-    const struct watch_block *b = &h->chunk.blocks[ref & ~WATCH_REF_BLOCK];
+    const struct watch_block *b = &ws->chunk.blocks[ref & ~WATCH_REF_BLOCK];
     d->event_count += b->to - b->from;
     *out = b->plain;
     return 0;
 }
 
 /* All of them are encoded, also when one is cold: the others are needed the next time. */
-static int out_fill(struct watch_hub *h, const struct watcher *w, struct watch_event *events,
+static int out_fill(struct watchable_store *ws, const struct watcher *w, struct watch_event *events,
                     struct watch_delivery *d)
 {
-    if (h->out_cap < w->batch_count) {
-        h->out_cap = w->batch_count * (size_t)2;
-        h->out = mem_realloc(h->out, h->out_cap * sizeof(struct rcbuf *));
+    if (ws->out_cap < w->batch_count) {
+        ws->out_cap = w->batch_count * (size_t)2;
+        ws->out = mem_realloc(ws->out, ws->out_cap * sizeof(struct rcbuf *));
     }
     int result = 0;
-    for (uint32_t r = w->batch_first; r != REF_END; r = h->refs[r].next) {
+    for (uint32_t r = w->batch_first; r != REF_END; r = ws->refs[r].next) {
         struct rcbuf *b = NULL;
-        int err = ref_encoded(h, w, events, h->refs[r].event, d, &b);
+        int err = ref_encoded(ws, w, events, ws->refs[r].event, d, &b);
         if (err == 0) {
-            h->out[d->count++] = b;
+            ws->out[d->count++] = b;
             d->bytes += b->len;
         } else if (result == 0 || result == ERR_COLD) {
             result = err;
         }
     }
-    d->events = h->out;
+    d->events = ws->out;
     ensure(result != 0 || d->count == w->batch_count);
     return result;
 }
 
-int watch_give(struct watch_hub *h, struct watcher *w, struct watch_event *events,
-               int64_t header_rev)
+int watch_deliver(struct watchable_store *ws, struct watcher *w, struct watch_event *events,
+                  int64_t header_rev)
 {
     ensure(w->has_batch);
     ensure(w->batch_count > 0);
@@ -292,7 +294,7 @@ int watch_give(struct watch_hub *h, struct watcher *w, struct watch_event *event
         return ERR_AGAIN;
     }
     struct watch_delivery d = {.header_rev = header_rev};
-    int err = out_fill(h, w, events, &d);
+    int err = out_fill(ws, w, events, &d);
     if (err != 0) {
         return err;
     }
@@ -300,6 +302,6 @@ int watch_give(struct watch_hub *h, struct watcher *w, struct watch_event *event
         w->stream->is_blocked = true;
         return ERR_AGAIN;
     }
-    h->sent += d.event_count;
+    ws->sent += d.event_count;
     return 0;
 }

@@ -16,68 +16,68 @@
  */
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/lane.h"
+#include "base/thread_role.h"
 #include "base/limits.h"
 #include "lease/lessor.h"
-#include "mvcc/store.h"
-#include "schema/level.h"
+#include "mvcc/internal.h"
+#include "schema/compat_version.h"
 
 enum { FIELD_PREV_KV = 2, FIELD_DELETED = 2, FIELD_PREV_KVS = 3 };
 
-static uint64_t counted(const struct mvcc_store *s)
+static uint64_t op_count(const struct mvcc_store *s)
 {
     return s->counts.ranges + s->counts.puts + s->counts.deletes;
 }
 
 void write_begin(struct mvcc_store *s, uint64_t deletes)
 {
-    ensure_lane(LANE_LOOP);
-    s->counted_before = counted(s);
+    assert_thread(THREAD_MAIN);
+    s->ops_at_begin = op_count(s);
     ensure(s->txn_main == 0);
     s->txn_main = s->current_rev + 1;
     s->txn_sub = 0;
     if (deletes > s->opts.write_keys) {
-        s->steps.is_on = true;
-        s->steps.left = s->opts.write_keys;
-        backend_part_begin(s->opts.backend);
+        s->steps.is_active = true;
+        s->steps.keys_left = s->opts.write_keys;
+        backend_multistep_begin(s->opts.backend);
     }
 }
 
-int write_rest(struct mvcc_store *s)
+int write_suspend(struct mvcc_store *s)
 {
-    ensure(s->steps.is_on);
-    s->steps.is_resting = true;
-    s->steps.counted = counted(s);
+    ensure(s->steps.is_active);
+    s->steps.is_suspended = true;
+    s->steps.ops_at_suspend = op_count(s);
     return ERR_AGAIN;
 }
 
-void write_go_on(struct mvcc_store *s)
+void write_resume(struct mvcc_store *s)
 {
-    ensure_lane(LANE_LOOP);
-    ensure(s->steps.is_resting);
-    s->steps.is_resting = false;
-    s->steps.left = s->opts.write_keys;
-    s->counted_before += counted(s) - s->steps.counted; /* what others did */
+    assert_thread(THREAD_MAIN);
+    ensure(s->steps.is_suspended);
+    s->steps.is_suspended = false;
+    s->steps.keys_left = s->opts.write_keys;
+    s->ops_at_begin += op_count(s) - s->steps.ops_at_suspend; /* what others did */
 }
 
 static void steps_end(struct mvcc_store *s)
 {
     struct write_steps *w = &s->steps;
-    ensure(!w->is_resting);
+    ensure(!w->is_suspended);
     ensure(!w->is_in_delete);
-    w->is_on = false;
+    w->is_active = false;
     w->op = 0;
     w->last_rev = s->current_rev;
     buf_deinit(&w->key);
-    backend_part_end(s->opts.backend);
+    backend_multistep_end(s->opts.backend);
 }
 
-bool mvcc_is_half_written(const struct mvcc_store *s)
+bool mvcc_write_is_suspended(const struct mvcc_store *s)
 {
-    return s->steps.is_resting;
+    return s->steps.is_suspended;
 }
 
-int64_t mvcc_large_rev(const struct mvcc_store *s)
+int64_t mvcc_last_multistep_rev(const struct mvcc_store *s)
 {
     return s->steps.last_rev;
 }
@@ -85,14 +85,14 @@ int64_t mvcc_large_rev(const struct mvcc_store *s)
 void write_end(struct mvcc_store *s)
 {
     ensure(s->txn_main == s->current_rev + 1);
-    ensure(s->revoking == 0);
+    ensure(s->revoking_lease == 0);
     if (s->txn_sub > 0) {
         s->current_rev = s->txn_main;
     }
-    if (s->steps.is_on) {
+    if (s->steps.is_active) {
         steps_end(s);
     }
-    s->counts.txns += counted(s) - s->counted_before > 1;
+    s->counts.txns += op_count(s) - s->ops_at_begin > 1;
     s->txn_main = 0;
     s->txn_sub = 0;
 }
@@ -111,7 +111,7 @@ static void change_end(struct mvcc_store *s, const struct mvcc_event *event)
 
 static bool is_live(const struct keyindex_pos *pos)
 {
-    return pos->is_known && keyview_is_live(&pos->view);
+    return pos->is_found && keyview_is_live(&pos->view);
 }
 
 /* The newest put of a living key, else main 0. */
@@ -128,10 +128,10 @@ static void event_prev(struct mvcc_event *event, const struct keyindex_pos *pos)
 static void lease_move(struct mvcc_store *s, struct slice key, int64_t from, int64_t to)
 {
     ensure(s->txn_main > 0);
-    if (from == to && !s->has_stray_leases) {
+    if (from == to && !s->has_missing_leases) {
         return;
     }
-    if (from != 0 && from != s->revoking) {
+    if (from != 0 && from != s->revoking_lease) {
         lessor_detach(s->opts.lessor, from, key);
     }
     if (to != 0) {
@@ -150,12 +150,12 @@ static void put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice
                          value,       lease};
     size_t len = wire_kv_size(&kv);
     ensure(len <= INT32_MAX);
-    ensure(s->txn_sub <= KEYREC_SUB_MAX);
+    ensure(s->txn_sub <= KEYHISTORY_SUB_MAX);
     struct mvcc_event event = {.rev = {s->txn_main, s->txn_sub, false},
                                .key = key,
                                .create_rev = kv.create_revision,
                                .version = kv.version,
-                               .is_part = s->steps.is_on};
+                               .is_multistep = s->steps.is_active};
     uint8_t *stored = backend_record_add(s->opts.backend, event.rev, len);
     wire_kv_encode(&kv, stored);
     event.stored = slice_make(stored, len);
@@ -168,11 +168,12 @@ static void put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice
 static void delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
 {
     ensure(s->txn_main == s->current_rev + 1);
-    keyindex_to_record(&s->index, pos);
-    struct wire_kv kv = {.key = pos->view.tail};
+    keyindex_to_history(&s->index, pos);
+    struct wire_kv kv = {.key = pos->view.suffix};
     size_t len = wire_kv_size(&kv);
-    ensure(s->txn_sub <= KEYREC_SUB_MAX);
-    struct mvcc_event event = {.rev = {s->txn_main, s->txn_sub, true}, .is_part = s->steps.is_on};
+    ensure(s->txn_sub <= KEYHISTORY_SUB_MAX);
+    struct mvcc_event event = {.rev = {s->txn_main, s->txn_sub, true},
+                               .is_multistep = s->steps.is_active};
     uint8_t *stored = backend_record_add(s->opts.backend, event.rev, len);
     wire_kv_encode(&kv, stored);
     event.stored = slice_make(stored, len);
@@ -199,7 +200,7 @@ static int lease_check(const struct mvcc_store *s, const struct wire_put_req *re
 
 static int key_check(const struct mvcc_store *s, const struct wire_put_req *req)
 {
-    struct keyrec_state state;
+    struct keystate state;
     bool is_missing = (req->ignore_value || req->ignore_lease) &&
                       !keyindex_get(&s->index, req->key, KEYINDEX_NEWEST, &state);
     return is_missing ? ERR_RPC_KEY_NOT_FOUND : 0;
@@ -213,7 +214,7 @@ int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 
 int write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 {
-    int err = s->opts.level->rules->txn_key_before_lease ? key_check(s, req) : 0;
+    int err = s->opts.compat->rules->txn_key_before_lease ? key_check(s, req) : 0;
     return err != 0 ? err : write_put_check(s, req);
 }
 
@@ -224,33 +225,33 @@ static size_t field_size(size_t len)
 
 size_t write_put_body_size(const struct mvcc_store *s, const struct wire_put_req *req)
 {
-    struct keyrec_state state;
+    struct keystate state;
     if (!req->prev_kv || !keyindex_get(&s->index, req->key, KEYINDEX_NEWEST, &state)) {
         return 0;
     }
     return field_size(state.len);
 }
 
-int write_put_need(const struct mvcc_store *s, const struct wire_put_req *req, bool has_waiter,
-                   struct mvcc_values *v)
+int write_put_prefetch(const struct mvcc_store *s, const struct wire_put_req *req, bool has_waiter,
+                       struct mvcc_values *v)
 {
-    struct keyrec_state state;
+    struct keystate state;
     if (!needs_old_value(req, has_waiter) ||
         !keyindex_get(&s->index, req->key, KEYINDEX_NEWEST, &state)) {
         return 0;
     }
-    return values_need(v, state.main, state.sub);
+    return values_prefetch(v, state.main, state.sub);
 }
 
-static int body_room(const struct buf *body, uint64_t more)
+static int body_check_limit(const struct buf *body, uint64_t more)
 {
     return body->len + more > LIMIT_RESPONSE_BYTES ? ERR_RPC_RESPONSE_TOO_LARGE : 0;
 }
 
 /* Appends the old KeyValue, and finds value and lease of the new one in it. */
-static int put_old(const struct mvcc_store *s, const struct wire_put_req *req,
-                   const struct keyrec_state *state, const struct value_ref *ref, struct buf *body,
-                   struct slice *value)
+static int put_use_old_value(const struct mvcc_store *s, const struct wire_put_req *req,
+                             const struct keystate *state, const struct value_ref *ref,
+                             struct buf *body, struct slice *value)
 {
     ensure(state->version > 0);
     (void)s;
@@ -276,23 +277,23 @@ int write_put(struct mvcc_store *s, const struct wire_put_req *req, const struct
     struct keyindex_pos pos;
     ensure(s->txn_main > 0);
     keyindex_find(&s->index, req->key, &pos);
-    bool is_there = is_live(&pos);
+    bool exists = is_live(&pos);
     struct slice value = req->value;
-    int64_t lease = req->ignore_lease ? (is_there ? pos.view.lease : 0) : req->lease;
+    int64_t lease = req->ignore_lease ? (exists ? pos.view.lease : 0) : req->lease;
     int result = 0;
     struct value_ref ref = {.bytes = SLICE_NULL};
-    if (is_there && needs_old_value(req, body != NULL)) {
-        struct keyrec_state state;
+    if (exists && needs_old_value(req, body != NULL)) {
+        struct keystate state;
         ensure(keyview_state_at(&pos.view, KEYINDEX_NEWEST, &state));
         int err = value_get(s, v, state.main, state.sub, &ref);
         if (err != 0) {
             return err;
         }
-        if (req->prev_kv && body != NULL && body_room(body, field_size(state.len)) != 0) {
+        if (req->prev_kv && body != NULL && body_check_limit(body, field_size(state.len)) != 0) {
             result = ERR_RPC_RESPONSE_TOO_LARGE;
             body = NULL;
         }
-        err = put_old(s, req, &state, &ref, body, &value);
+        err = put_use_old_value(s, req, &state, &ref, body, &value);
         if (err != 0) {
             value_release(&ref);
             return err;
@@ -309,10 +310,10 @@ int write_put(struct mvcc_store *s, const struct wire_put_req *req, const struct
 int mvcc_prefetch_put(struct mvcc_store *s, const struct wire_put_req *req, bool has_waiter,
                       struct mvcc_values *v)
 {
-    ensure_lane(LANE_LOOP);
-    values_round(v);
-    int err = write_put_need(s, req, has_waiter, v);
-    return err != 0 ? err : values_done(v);
+    assert_thread(THREAD_MAIN);
+    values_begin(v);
+    int err = write_put_prefetch(s, req, has_waiter, v);
+    return err != 0 ? err : values_end(v);
 }
 
 int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct mvcc_values *v,
@@ -335,7 +336,7 @@ struct keysum write_range_sum(const struct mvcc_store *s, const struct keyrange 
     if (!r->is_single) {
         return keyindex_sum(&s->index, r);
     }
-    struct keyrec_state state;
+    struct keystate state;
     if (!keyindex_get(&s->index, r->key, KEYINDEX_NEWEST, &state)) {
         return (struct keysum){0, 0};
     }
@@ -359,10 +360,10 @@ static bool range_first(const struct mvcc_store *s, const struct keyrange *r,
     return keyindex_seek(&s->index, r->key, pos);
 }
 
-static bool range_live(const struct mvcc_store *s, const struct keyrange *r,
-                       struct keyindex_pos *pos)
+static bool range_skip_deleted(const struct mvcc_store *s, const struct keyrange *r,
+                               struct keyindex_pos *pos)
 {
-    while (pos->is_known && (r->is_open_end || keyview_compare(&pos->view, r->end) < 0)) {
+    while (pos->is_found && (r->is_open_end || keyview_compare(&pos->view, r->end) < 0)) {
         if (keyview_is_live(&pos->view)) {
             return true;
         }
@@ -384,29 +385,29 @@ static int range_each(struct mvcc_store *s, const struct keyrange *r, range_fn f
         return fn(s, &pos, arg);
     }
     int err = 0;
-    while (err == 0 && range_live(s, r, &pos)) {
+    while (err == 0 && range_skip_deleted(s, r, &pos)) {
         err = fn(s, &pos, arg);
         (void)keyindex_next(&s->index, &pos);
     }
     return err;
 }
 
-static int need_one(struct mvcc_store *s, struct keyindex_pos *pos, void *arg)
+static int prefetch_one(struct mvcc_store *s, struct keyindex_pos *pos, void *arg)
 {
     ensure(keyview_is_live(&pos->view));
     (void)s;
     const struct keyrev *last = keyview_last(&pos->view);
-    return values_need(arg, last->main, keyrev_sub(last));
+    return values_prefetch(arg, last->main, keyrev_sub(last));
 }
 
-int write_delete_need(struct mvcc_store *s, const struct wire_delete_req *req, bool has_waiter,
-                      struct mvcc_values *v)
+int write_delete_prefetch(struct mvcc_store *s, const struct wire_delete_req *req, bool has_waiter,
+                          struct mvcc_values *v)
 {
     struct keyrange r = keyrange_make(req->key, req->range_end);
     if (!req->prev_kv || !has_waiter || write_range_sum(s, &r).bytes > LIMIT_RESPONSE_BYTES) {
         return 0;
     }
-    return range_each(s, &r, need_one, v);
+    return range_each(s, &r, prefetch_one, v);
 }
 
 struct prev_arg {
@@ -414,7 +415,7 @@ struct prev_arg {
     struct buf *body;
 };
 
-static int prev_one(struct mvcc_store *s, struct keyindex_pos *pos, void *arg)
+static int append_prev_kv(struct mvcc_store *s, struct keyindex_pos *pos, void *arg)
 {
     ensure(keyview_is_live(&pos->view));
     struct prev_arg *a = arg;
@@ -438,30 +439,31 @@ static int tombstone_one(struct mvcc_store *s, struct keyindex_pos *pos, void *a
     struct write_steps *w = &s->steps;
     ensure(keyview_is_live(&pos->view));
     (void)arg;
-    if (w->is_on && w->left == 0) {
+    if (w->is_active && w->keys_left == 0) {
         buf_clear(&w->key);
-        buf_append_slice(&w->key, keyview_key(&pos->view, &s->name));
+        buf_append_slice(&w->key, keyview_key(&pos->view, &s->key_buf));
         return ERR_AGAIN;
     }
-    w->left -= w->is_on;
+    w->keys_left -= w->is_active;
     delete_one(s, pos);
     return 0;
 }
 
-static int delete_answer(struct mvcc_store *s, const struct wire_delete_req *req,
-                         const struct keyrange *r, const struct mvcc_values *v, struct buf *body)
+static int delete_encode_response(struct mvcc_store *s, const struct wire_delete_req *req,
+                                  const struct keyrange *r, const struct mvcc_values *v,
+                                  struct buf *body)
 {
     if (body == NULL) {
         return 0;
     }
     struct keysum sum = write_range_sum(s, r);
-    int err = body_room(body, write_delete_body_size(sum, req->prev_kv));
+    int err = body_check_limit(body, write_delete_body_size(sum, req->prev_kv));
     if (err != 0) {
         return err;
     }
     wire_append_u64(body, FIELD_DELETED, sum.count);
     struct prev_arg arg = {v, body};
-    return req->prev_kv ? range_each(s, r, prev_one, &arg) : 0;
+    return req->prev_kv ? range_each(s, r, append_prev_kv, &arg) : 0;
 }
 
 int write_delete(struct mvcc_store *s, const struct wire_delete_req *req,
@@ -473,9 +475,9 @@ int write_delete(struct mvcc_store *s, const struct wire_delete_req *req,
     if (w->is_in_delete) {
         r.key = buf_slice(&w->key);
     } else {
-        w->answer = delete_answer(s, req, &r, v, body);
-        if (w->answer != 0 && w->answer != ERR_RPC_RESPONSE_TOO_LARGE) {
-            return w->answer;
+        w->delete_err = delete_encode_response(s, req, &r, v, body);
+        if (w->delete_err != 0 && w->delete_err != ERR_RPC_RESPONSE_TOO_LARGE) {
+            return w->delete_err;
         }
     }
     w->is_in_delete = range_each(s, &r, tombstone_one, NULL) == ERR_AGAIN;
@@ -484,30 +486,30 @@ int write_delete(struct mvcc_store *s, const struct wire_delete_req *req,
     }
     s->counts.deletes++;
     s->counts.ranges += req->prev_kv;
-    return w->answer;
+    return w->delete_err;
 }
 
 int mvcc_prefetch_delete(struct mvcc_store *s, const struct wire_delete_req *req, bool has_waiter,
                          struct mvcc_values *v)
 {
-    ensure_lane(LANE_LOOP);
-    values_round(v);
-    int err = write_delete_need(s, req, has_waiter, v);
-    return err != 0 ? err : values_done(v);
+    assert_thread(THREAD_MAIN);
+    values_begin(v);
+    int err = write_delete_prefetch(s, req, has_waiter, v);
+    return err != 0 ? err : values_end(v);
 }
 
 int mvcc_apply_delete(struct mvcc_store *s, const struct wire_delete_req *req,
                       struct mvcc_values *v, struct buf *body)
 {
-    if (s->steps.is_resting) {
-        write_go_on(s);
+    if (s->steps.is_suspended) {
+        write_resume(s);
     } else {
         struct keyrange r = keyrange_make(req->key, req->range_end);
         write_begin(s, r.is_single ? 1 : keyindex_sum(&s->index, &r).count);
     }
     int err = write_delete(s, req, v, body);
     if (err == ERR_AGAIN) {
-        return write_rest(s);
+        return write_suspend(s);
     }
     write_end(s);
     return err;
@@ -521,23 +523,23 @@ int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id)
         return ERR_RPC_LEASE_NOT_FOUND;
     }
     size_t count = lessor_key_count(l, lease_id);
-    if (w->is_resting) {
-        write_go_on(s);
+    if (w->is_suspended) {
+        write_resume(s);
     } else {
         write_begin(s, count);
-        ensure(s->revoking == 0);
-        s->revoking = lease_id;
+        ensure(s->revoking_lease == 0);
+        s->revoking_lease = lease_id;
     }
-    ensure(s->revoking == lease_id);
+    ensure(s->revoking_lease == lease_id);
     for (size_t i = w->op; i < count; i++) {
         struct keyrange r = keyrange_make(lessor_key_at(l, lease_id, i), SLICE_NULL);
         if (range_each(s, &r, tombstone_one, NULL) == ERR_AGAIN) {
             w->op = i;
-            return write_rest(s);
+            return write_suspend(s);
         }
         s->counts.deletes++;
     }
-    s->revoking = 0;
+    s->revoking_lease = 0;
     write_end(s);
     return lessor_remove(l, lease_id);
 }

@@ -14,7 +14,7 @@ struct walk {
 
 /* ---- growth: arrays double in the arena; what is left behind goes with it ---- */
 
-static void *grown(struct arena *a, const void *old, size_t count, size_t item)
+static void *grow_array(struct arena *a, const void *old, size_t count, size_t item)
 {
     void *p = arena_try_alloc(a, (count == 0 ? 1 : count * 2) * item);
     if (p != NULL && count > 0) {
@@ -24,15 +24,15 @@ static void *grown(struct arena *a, const void *old, size_t count, size_t item)
 }
 
 /* The capacity is always the next power of two. */
-static bool needs_room(size_t count)
+static bool is_at_capacity(size_t count)
 {
     return (count & (count - 1)) == 0;
 }
 
 #define PUSH(b, list, count, value)                                                                \
     do {                                                                                           \
-        if (needs_room((b)->count)) {                                                              \
-            void *more = grown(&(b)->arena, (b)->list, (b)->count, sizeof((b)->list[0]));          \
+        if (is_at_capacity((b)->count)) {                                                          \
+            void *more = grow_array(&(b)->arena, (b)->list, (b)->count, sizeof((b)->list[0]));     \
             if (more == NULL) {                                                                    \
                 return ERR_NOMEM;                                                                  \
             }                                                                                      \
@@ -202,16 +202,16 @@ int schema_boot_load(struct bolt_tx *tx, struct schema_boot *out)
     arena_init(&out->arena, 0);
     for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
         struct walk w = {out, steps[i].fn};
-        out->what = SCHEMA_BUCKET_NAMES[steps[i].bucket];
+        out->failed_bucket = SCHEMA_BUCKET_NAMES[steps[i].bucket];
         int err = schema_bucket_walk(tx, steps[i].bucket, on_pair, &w);
         if (err != 0) {
             return err;
         }
     }
     if (!out->has_storage_version) {
-        out->storage_version = level_storage_detect(SLICE_NULL, out->consistent_index, out->term);
+        out->storage_version = compat_storage_detect(SLICE_NULL, out->consistent_index, out->term);
     }
-    out->what = NULL;
+    out->failed_bucket = NULL;
     return 0;
 }
 
@@ -221,7 +221,7 @@ void schema_boot_deinit(struct schema_boot *b)
     memset(b, 0, sizeof(*b));
 }
 
-int schema_last_record(struct bolt_tx *tx, int64_t *out)
+int schema_last_revision(struct bolt_tx *tx, int64_t *out)
 {
     struct bolt_bucket *keys;
     struct bolt_cursor cursor;

@@ -21,7 +21,7 @@
 #include "base/arena.h"
 #include "bolt/bolt.h"
 #include "raft/types.h"
-#include "schema/level.h"
+#include "schema/compat_version.h"
 
 enum schema_bucket {
     SCHEMA_KEY = BACKEND_BUCKET_KEY,
@@ -123,14 +123,14 @@ struct schema_boot {
     struct schema_lease *leases;
     size_t lease_count;
     struct arena arena;
-    const char *what; /* after a failure: the bucket that could not be read */
+    const char *failed_bucket; /* after a failure: the bucket that could not be read */
 };
 
 /* Missing buckets are empty ones.  deinit also after a failure. */
 MUST_USE int schema_boot_load(struct bolt_tx *tx, struct schema_boot *out);
 void schema_boot_deinit(struct schema_boot *b);
 /* Main revision of the newest record of `key`; 0: there is none. */
-MUST_USE int schema_last_record(struct bolt_tx *tx, int64_t *out);
+MUST_USE int schema_last_revision(struct bolt_tx *tx, int64_t *out);
 /* Every pair of a bucket, in order, until each returns what is not 0, which is returned; slices
  * live for the call.  A missing bucket is an empty one. */
 MUST_USE int schema_bucket_walk(struct bolt_tx *tx, enum schema_bucket bucket,
@@ -150,8 +150,8 @@ void schema_batch_put_conf_state(struct backend_batch *batch, const struct raft_
 
 void schema_put_storage_version(struct backend *b, struct semver v);
 void schema_delete_storage_version(struct backend *b);
-/* Does what level_storage_next said. */
-void schema_storage_step(struct backend *b, const struct level_storage_step *step);
+/* Does what compat_storage_next said. */
+void schema_storage_step(struct backend *b, const struct compat_storage_step *step);
 void schema_put_scheduled_compact(struct backend *b, int64_t rev);
 void schema_put_finished_compact(struct backend *b, int64_t rev);
 void schema_put_cluster_version(struct backend *b, struct semver v);
@@ -174,17 +174,17 @@ void schema_forget_member(struct backend *b, uint64_t id);
 
 /* ---- the same straight into a bolt write tx: tools (restore, migrate) ---- */
 
-MUST_USE int schema_tx_buckets(struct bolt_tx *tx); /* creates those missing */
+MUST_USE int schema_tx_create_buckets(struct bolt_tx *tx); /* creates those missing */
 MUST_USE int schema_tx_put(struct bolt_tx *tx, enum schema_bucket bucket, struct slice key,
                            struct slice value);
 MUST_USE int schema_tx_put_index(struct bolt_tx *tx, uint64_t index, uint64_t term);
 MUST_USE int schema_tx_put_member(struct bolt_tx *tx, uint64_t id, struct slice json);
 /* Empties members and members_removed, nothing else (5.4 step 5). */
-MUST_USE int schema_tx_trim_members(struct bolt_tx *tx);
+MUST_USE int schema_tx_clear_members(struct bolt_tx *tx);
 /* Alarms speak of members: none of them is one of a new cluster. */
-MUST_USE int schema_tx_trim_alarms(struct bolt_tx *tx);
+MUST_USE int schema_tx_clear_alarms(struct bolt_tx *tx);
 /* Keys may name leases that are not there: nothing takes those keys away. */
-MUST_USE int schema_tx_trim_leases(struct bolt_tx *tx);
+MUST_USE int schema_tx_clear_leases(struct bolt_tx *tx);
 MUST_USE int schema_tx_put_auth_enabled(struct bolt_tx *tx, bool enabled);
 MUST_USE int schema_tx_put_scheduled_compact(struct bolt_tx *tx, int64_t rev);
 /* none deletes the key. */

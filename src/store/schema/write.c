@@ -62,13 +62,13 @@ void schema_delete_storage_version(struct backend *b)
     backend_delete(b, SCHEMA_META, slice_cstr(SCHEMA_META_STORAGE_VERSION));
 }
 
-void schema_storage_step(struct backend *b, const struct level_storage_step *step)
+void schema_storage_step(struct backend *b, const struct compat_storage_step *step)
 {
-    ensure(step->action != LEVEL_STORAGE_KEEP);
+    ensure(step->action != COMPAT_STORAGE_KEEP);
     switch (step->action) {
-    case LEVEL_STORAGE_SET: schema_put_storage_version(b, step->version); break;
-    case LEVEL_STORAGE_DELETE: schema_delete_storage_version(b); break;
-    case LEVEL_STORAGE_KEEP:
+    case COMPAT_STORAGE_SET: schema_put_storage_version(b, step->version); break;
+    case COMPAT_STORAGE_DELETE: schema_delete_storage_version(b); break;
+    case COMPAT_STORAGE_KEEP:
     default: break;
     }
 }
@@ -198,7 +198,7 @@ void schema_forget_member(struct backend *b, uint64_t id)
 
 /* ---- tools ---- */
 
-int schema_tx_buckets(struct bolt_tx *tx)
+int schema_tx_create_buckets(struct bolt_tx *tx)
 {
     int err = 0;
     for (int i = 0; err == 0 && i < SCHEMA_BUCKET_COUNT; i++) {
@@ -241,7 +241,7 @@ int schema_tx_put_member(struct bolt_tx *tx, uint64_t id, struct slice json)
     return schema_tx_put(tx, SCHEMA_MEMBERS, slice_make(key, n), json);
 }
 
-static int tx_empty(struct bolt_tx *tx, enum schema_bucket bucket)
+static int tx_clear_bucket(struct bolt_tx *tx, enum schema_bucket bucket)
 {
     struct slice name = slice_cstr(SCHEMA_BUCKET_NAMES[bucket]);
     struct bolt_bucket *b;
@@ -251,20 +251,20 @@ static int tx_empty(struct bolt_tx *tx, enum schema_bucket bucket)
     return err != 0 && err != ERR_NOT_FOUND ? err : bolt_bucket_create(tx, NULL, name, &b);
 }
 
-int schema_tx_trim_members(struct bolt_tx *tx)
+int schema_tx_clear_members(struct bolt_tx *tx)
 {
-    int err = tx_empty(tx, SCHEMA_MEMBERS);
-    return err != 0 ? err : tx_empty(tx, SCHEMA_MEMBERS_REMOVED);
+    int err = tx_clear_bucket(tx, SCHEMA_MEMBERS);
+    return err != 0 ? err : tx_clear_bucket(tx, SCHEMA_MEMBERS_REMOVED);
 }
 
-int schema_tx_trim_alarms(struct bolt_tx *tx)
+int schema_tx_clear_alarms(struct bolt_tx *tx)
 {
-    return tx_empty(tx, SCHEMA_ALARM);
+    return tx_clear_bucket(tx, SCHEMA_ALARM);
 }
 
-int schema_tx_trim_leases(struct bolt_tx *tx)
+int schema_tx_clear_leases(struct bolt_tx *tx)
 {
-    return tx_empty(tx, SCHEMA_LEASE);
+    return tx_clear_bucket(tx, SCHEMA_LEASE);
 }
 
 int schema_tx_put_auth_enabled(struct bolt_tx *tx, bool enabled)

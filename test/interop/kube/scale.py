@@ -23,11 +23,11 @@ from bench import cpu_of  # noqa: E402
 from cairn_test import HANG_S, Skip, Test  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from control_plane import ApiServer, ControllerManager, Kubelets  # noqa: E402
-from revive_test import page  # noqa: E402
+from auto_restore_test import page  # noqa: E402
 
 DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments'
 DEPLOYMENT_COUNT = 20
-CALM_S = 10 * HANG_S  # thousands of pods on two cores
+CONVERGE_TIMEOUT_S = 10 * HANG_S  # thousands of pods on two cores
 SAMPLE = re.compile(r'(\w+)_bucket\{(.*)\} (\d+)')
 STAGES = 'cairn_request_stage_seconds'
 
@@ -42,7 +42,7 @@ def buckets(text, family, label):
     return out
 
 
-class Watched:
+class HistogramDelta:
     """One histogram on several pages, since the last look."""
 
     def __init__(self, pages, family, label):
@@ -99,7 +99,7 @@ def scale(api, i, replicas):
 
 
 def wait_for(api, pods):
-    end = time.monotonic() + CALM_S
+    end = time.monotonic() + CONVERGE_TIMEOUT_S
     while True:
         states = [d.get('status', {}) for d in api.ok('GET', DEPLOYMENTS + '?resourceVersion=0')['items']]
         if sum(s.get('replicas', 0) for s in states) == sum(s.get('readyReplicas', 0) for s in states) == pods:
@@ -120,7 +120,7 @@ def load(apis, pods):
         wait_for(apis[1], replicas * DEPLOYMENT_COUNT)
 
 
-def say(title, by_value):
+def print_latencies(title, by_value):
     for value, counts in sorted(by_value.items()):
         print(f'    {title:22} {value:20} {max(counts.values()):7} times  p50 {quantile_ms(counts, 0.5):7.1f} ms  '
               f'p99 {quantile_ms(counts, 0.99):7.1f} ms', flush=True)
@@ -133,18 +133,18 @@ def measure(t, name, binary, pods):
     apis = [ApiServer(t, c.members) for _ in range(2)]
     ControllerManager(apis[0])
     Kubelets(apis)
-    asked = Watched([lambda api=api: api.ok('GET', '/metrics') for api in apis], 'etcd_request_duration_seconds', 'operation')
+    asked = HistogramDelta([lambda api=api: api.ok('GET', '/metrics') for api in apis], 'etcd_request_duration_seconds', 'operation')
     members = [lambda m=m: page(m, '/metrics')[1] for m in c.members]
-    served = Watched(members, 'etcd_server_request_duration_seconds', 'type')
-    stages = Watched(members, STAGES, 'stage')
+    served = HistogramDelta(members, 'etcd_server_request_duration_seconds', 'type')
+    stages = HistogramDelta(members, STAGES, 'stage')
     begin, cpu = time.monotonic(), cpu_of(c)
     load(apis, pods)
     took, cpu = time.monotonic() - begin, cpu_of(c) - cpu
     print(f'  {name}: {pods} pods up, half down, up and down in {took:.0f} s; members used {cpu:.1f} s of CPU')
     by_operation = asked.look()
-    say('asked by apiservers', by_operation)
-    say('served by members', served.look())
-    say('of that, by stage', {k: v for k, v in stages.look().items() if k != 'all'})
+    print_latencies('asked by apiservers', by_operation)
+    print_latencies('served by members', served.look())
+    print_latencies('of that, by stage', {k: v for k, v in stages.look().items() if k != 'all'})
     return [quantile_ms(by_operation['all'], q) for q in (0.5, 0.99)]
 
 

@@ -156,7 +156,7 @@ def leases():
     check('revoke none', lambda: client.revoke_lease(999))
 
 
-def gathered(make, count, action):
+def collect_events(make, count, action):
     """So many events of a watch; the action begins when it is there."""
     events, cancel = make()
     out = []
@@ -183,12 +183,12 @@ def watches():
     def nothing():
         pass
 
-    check('watch a key', gathered, lambda: client.watch('w/1'), 2, write)
-    check('watch a prefix', gathered, lambda: client.watch_prefix('w/'), 4, write)
-    check('watch with previous', gathered, lambda: client.watch_prefix('w/', prev_kv=True), 4, write)
+    check('watch a key', collect_events, lambda: client.watch('w/1'), 2, write)
+    check('watch a prefix', collect_events, lambda: client.watch_prefix('w/'), 4, write)
+    check('watch with previous', collect_events, lambda: client.watch_prefix('w/', prev_kv=True), 4, write)
     now = rev()
-    check('watch from a revision', gathered, lambda: client.watch_prefix('w/', start_revision=now - 4), 4, nothing)
-    check('watch from the future', gathered, lambda: client.watch('w/1', start_revision=now + 2), 1, write)
+    check('watch from a revision', collect_events, lambda: client.watch_prefix('w/', start_revision=now - 4), 4, nothing)
+    check('watch from the future', collect_events, lambda: client.watch('w/1', start_revision=now + 2), 1, write)
 
     def once():
         threading.Timer(0.5, lambda: client.put('once', 'v')).start()
@@ -259,7 +259,7 @@ def call(service, method, body, timeout=HANG_S):
     return channel.unary_unary(f'/{service}/{method}')(body, timeout=timeout)
 
 
-def flat(data):
+def decode_response(data):
     """Of an answer: its revision, and the rest as numbers and texts."""
     f = dict(fields(data))
     h = dict(fields(f.get(1, b'')))
@@ -273,47 +273,47 @@ def lock_service():
 
     def locked(name, id, timeout=HANG_S):
         return call(lock, 'Lock', field(1, name) + field(2, id), timeout)
-    check('Lock', lambda: flat(locked(b'n', 61)))
-    check('Lock again', lambda: flat(locked(b'n', 61)))
+    check('Lock', lambda: decode_response(locked(b'n', 61)))
+    check('Lock again', lambda: decode_response(locked(b'n', 61)))
     check('Lock without its lease', locked, b'n', 999)
-    check('Lock, empty name', lambda: flat(locked(b'', 61)))
+    check('Lock, empty name', lambda: decode_response(locked(b'', 61)))
     waiting = channel.unary_unary(f'/{lock}/Lock').future(field(1, b'n') + field(2, 62), timeout=HANG_S)
     until(lambda: client.get_prefix_response('n/').count == 2)
     check('Lock waits', waiting.done)
-    check('Unlock', lambda: flat(call(lock, 'Unlock', field(1, b'n/3d'))))
-    check('Lock has waited', lambda: flat(waiting.result()))
-    check('Unlock again', lambda: flat(call(lock, 'Unlock', field(1, b'n/3d'))))
+    check('Unlock', lambda: decode_response(call(lock, 'Unlock', field(1, b'n/3d'))))
+    check('Lock has waited', lambda: decode_response(waiting.result()))
+    check('Unlock again', lambda: decode_response(call(lock, 'Unlock', field(1, b'n/3d'))))
     check('Unlock nothing', call, lock, 'Unlock', b'')
     gone = channel.unary_unary(f'/{lock}/Lock').future(field(1, b'n') + field(2, 63), timeout=HANG_S)
     until(lambda: client.get_prefix_response('n/').count == 2)
     gone.cancel()
     check('Lock is cancelled', lambda: until(lambda: client.get_prefix_response('n/').count == 1))
-    check('Lock ends of its lease', lambda: [client.revoke_lease(62), flat(locked(b'n', 63))])
+    check('Lock ends of its lease', lambda: [client.revoke_lease(62), decode_response(locked(b'n', 63))])
     check('Leader of none', call, election, 'Leader', field(1, b'e'))
     first = []
     check('Campaign', lambda: first.append(call(election, 'Campaign', field(1, b'e') + field(2, 61) + field(3, b'one')))
-          or flat(first[0])[0])
+          or decode_response(first[0])[0])
     key = dict(fields(first[0]))[2]
     check('LeaderKey', lambda: [v for _, v in fields(key)])
     stream = channel.unary_stream(f'/{election}/Observe')(field(1, b'e'), timeout=HANG_S)
 
     def observed():
         data = next(stream)
-        return [flat(data)[0], list(kv(dict(fields(data))[2]).values())]
+        return [decode_response(data)[0], list(kv(dict(fields(data))[2]).values())]
     check('Observe', observed)
-    check('Proclaim', lambda: flat(call(election, 'Proclaim', field(1, key) + field(2, b'uno'))))
+    check('Proclaim', lambda: decode_response(call(election, 'Proclaim', field(1, key) + field(2, b'uno'))))
     check('Observe what is proclaimed', observed)
     check('Leader', lambda: kv(dict(fields(call(election, 'Leader', field(1, b'e'))))[2]))
-    check('Campaign again', lambda: flat(call(election, 'Campaign', field(1, b'e') + field(2, 61) + field(3, b'1')))[0])
+    check('Campaign again', lambda: decode_response(call(election, 'Campaign', field(1, b'e') + field(2, 61) + field(3, b'1')))[0])
     check('Observe what is campaigned', observed)
     second = channel.unary_unary(f'/{election}/Campaign').future(field(1, b'e') + field(2, 63) + field(3, b'two'),
                                                                 timeout=HANG_S)
     until(lambda: client.get_prefix_response('e/').count == 2)
-    check('Resign', lambda: flat(call(election, 'Resign', field(1, key))))
-    check('Campaign has waited', lambda: flat(second.result())[0])
+    check('Resign', lambda: decode_response(call(election, 'Resign', field(1, key))))
+    check('Campaign has waited', lambda: decode_response(second.result())[0])
     check('Observe the next', observed)
     check('Proclaim, not leader', call, election, 'Proclaim', field(1, key) + field(2, b'x'))
-    check('Resign, not leader', lambda: flat(call(election, 'Resign', field(1, key))))
+    check('Resign, not leader', lambda: decode_response(call(election, 'Resign', field(1, key))))
     check('Proclaim without a leader', call, election, 'Proclaim', b'')
     check('Resign without a leader', call, election, 'Resign', b'')
     check('Resign of an empty key', call, election, 'Resign', field(1, field(4, 61)))

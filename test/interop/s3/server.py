@@ -17,7 +17,7 @@ from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_ba
 from werkzeug.serving import WSGIRequestHandler, make_server  # noqa: E402
 
 
-def escaped(path):
+def reencode_query(path):
     """moto 5.2 checks the signature of the query as its web server has decoded it, and refuses boto3's own requests
     with a '/' in a value: here it is put back as it was sent."""
     where, _, query = path.partition('?')
@@ -30,7 +30,7 @@ def patch():
     make = access_control.IAMRequestBase._create_aws_request
 
     def made(self):
-        self._path = escaped(self._path)
+        self._path = reencode_query(self._path)
         return make(self)
     access_control.IAMRequestBase._create_aws_request = made
 

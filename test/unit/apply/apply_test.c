@@ -14,7 +14,7 @@
 #include "apply/apply.h"
 #include "sim/disk.h"
 
-enum { SELF = 0xabc, NOW_MS = 1000, COST_OF_NOTHING = 256 };
+enum { SELF = 0xabc, NOW_MS = 1000, PUT_BASE_COST = 256 };
 
 struct fixture {
     struct sim_disk *disk;
@@ -25,8 +25,8 @@ struct fixture {
     struct membership members;
     struct mvcc_values *values;
     struct apply *a;
-    struct buf body;  /* of the last response */
-    struct buf first; /* of the last entry: apply_first_key */
+    struct buf body;      /* of the last response */
+    struct buf first_key; /* of the last entry: apply_first_key */
     struct apply_result res;
     uint64_t next_id;
     uint64_t index;
@@ -40,11 +40,11 @@ static void add_member(struct fixture *f, uint64_t id)
     struct member m;
     member_init(&m);
     m.id = id;
-    strs_add(&m.peer_urls, SLICE_LIT("http://h:1"));
+    strv_add(&m.peer_urls, SLICE_LIT("http://h:1"));
     (void)membership_add(&f->members, &m);
 }
 
-static void make_apply(struct fixture *f, enum level level)
+static void make_apply(struct fixture *f, enum compat_version level)
 {
     struct apply_options o = {
         .backend = f->b,
@@ -53,7 +53,7 @@ static void make_apply(struct fixture *f, enum level level)
         .auth = f->auth,
         .members = &f->members,
         .member_id = SELF,
-        .level = level_fixed(level),
+        .compat_version = compat_fixed(level),
     };
     f->a = apply_create(&o);
 }
@@ -72,13 +72,13 @@ static int setup(void **state)
     struct lessor_options lo = {.backend = f->b, .bucket_lease = SCHEMA_LEASE, .min_ttl_s = 2};
     f->lessor = lessor_create(&lo);
     f->auth = auth_store_create(f->b, NULL);
-    auth_store_begin(f->auth);
+    auth_store_activate(f->auth);
     struct mvcc_options mo = {.backend = f->b, .lessor = f->lessor, .bucket_meta = SCHEMA_META};
     f->store = mvcc_create(&mo);
     f->values = mvcc_values_create(f->store);
     membership_init(&f->members);
     add_member(f, SELF);
-    make_apply(f, LEVEL_3_7);
+    make_apply(f, COMPAT_3_7);
     *state = f;
     return 0;
 }
@@ -95,12 +95,12 @@ static int teardown(void **state)
     backend_close(f->b);
     sim_disk_destroy(f->disk);
     buf_deinit(&f->body);
-    buf_deinit(&f->first);
+    buf_deinit(&f->first_key);
     mem_free(f);
     return 0;
 }
 
-static void remake(struct fixture *f, enum level level)
+static void recreate_apply(struct fixture *f, enum compat_version level)
 {
     apply_destroy(f->a);
     make_apply(f, level);
@@ -117,10 +117,10 @@ static int run_data(struct fixture *f, struct slice data)
         err = apply_prefetch(f->a, true, f->values);
     }
     if (err == 0) {
-        const struct apply_now now = {.index = f->index + 1,
-                                      .now_ms = NOW_MS,
-                                      .used_bytes = f->used_bytes,
-                                      .quota_bytes = f->quota_bytes};
+        const struct apply_context now = {.index = f->index + 1,
+                                          .now_ms = NOW_MS,
+                                          .used_bytes = f->used_bytes,
+                                          .quota_bytes = f->quota_bytes};
         err = apply_run(f->a, f->values, &now, &f->body, &f->res);
     }
     mvcc_values_clear(f->values);
@@ -135,8 +135,8 @@ static int run_body(struct fixture *f, uint32_t which, struct slice body)
     uint8_t *data = mem_alloc(n);
     wire_internal_encode(&req, data);
     int err = run_data(f, slice_make(data, n));
-    buf_clear(&f->first);
-    buf_append_slice(&f->first, apply_first_key(slice_make(data, n)));
+    buf_clear(&f->first_key);
+    buf_append_slice(&f->first_key, apply_first_key(slice_make(data, n)));
     mem_free(data);
     if (err == 0) {
         assert_int_equal(f->id, req.id);
@@ -184,7 +184,8 @@ static int compact(struct fixture *f, int64_t rev)
     return run_buf(f, WIRE_INTERNAL_COMPACTION, &body);
 }
 
-static int numbers(struct fixture *f, uint32_t which, uint64_t one, uint64_t two, uint64_t three)
+static int run_u64_fields(struct fixture *f, uint32_t which, uint64_t one, uint64_t two,
+                          uint64_t three)
 {
     struct buf body = BUF_INIT;
     wire_append_u64(&body, 1, one);
@@ -193,14 +194,14 @@ static int numbers(struct fixture *f, uint32_t which, uint64_t one, uint64_t two
     return run_buf(f, which, &body);
 }
 
-static int alarm_do(struct fixture *f, int action, uint64_t member, int type)
+static int run_alarm(struct fixture *f, int action, uint64_t member, int type)
 {
-    return numbers(f, WIRE_INTERNAL_ALARM, (uint64_t)action, member, (uint64_t)type);
+    return run_u64_fields(f, WIRE_INTERNAL_ALARM, (uint64_t)action, member, (uint64_t)type);
 }
 
 static int grant(struct fixture *f, int64_t id, int64_t ttl)
 {
-    return numbers(f, WIRE_INTERNAL_LEASE_GRANT, (uint64_t)ttl, (uint64_t)id, 0);
+    return run_u64_fields(f, WIRE_INTERNAL_LEASE_GRANT, (uint64_t)ttl, (uint64_t)id, 0);
 }
 
 /* ---- looking ---- */
@@ -208,9 +209,9 @@ static int grant(struct fixture *f, int64_t id, int64_t ttl)
 /* What the file holds when everything is committed; NULL: nothing. */
 static void expect_row(struct fixture *f, unsigned bucket, const char *key, const char *want)
 {
-    struct backend_batch *batch = backend_batch_take(f->b, f->index, NOW_MS, true);
+    struct backend_batch *batch = backend_batch_prepare(f->b, f->index, NOW_MS, true);
     if (batch != NULL) {
-        assert_int_equal(backend_batch_done(f->b, batch, backend_batch_commit(batch)), 0);
+        assert_int_equal(backend_batch_finish(f->b, batch, backend_batch_commit(batch)), 0);
     }
     struct backend_record r;
     struct backend_view *v = backend_view_pin(f->b);
@@ -260,7 +261,7 @@ static unsigned rows_in_body(const struct fixture *f)
 
 /* ---- tests: the store ---- */
 
-static void writes_and_their_revisions(void **state)
+static void each_write_advances_the_revision_once(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(put(f, "a", "1"), 0);
@@ -282,7 +283,7 @@ static void writes_and_their_revisions(void **state)
     expect_get(f, "y", "2");
 }
 
-static void compaction_says_what_it_did(void **state)
+static void compaction_is_reported_in_the_result(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(put(f, "a", "1"), 0);
@@ -297,7 +298,7 @@ static void compaction_says_what_it_did(void **state)
     assert_false(f->res.is_compaction);
 }
 
-static void a_client_error_leaves_nothing(void **state)
+static void client_error_has_no_effect(void **state)
 {
     struct fixture *f = *state;
     struct buf body = BUF_INIT;
@@ -310,7 +311,7 @@ static void a_client_error_leaves_nothing(void **state)
     expect_get(f, "k", NULL);
 }
 
-static void what_no_etcd_wrote_stops_the_member(void **state)
+static void malformed_entry_is_fatal(void **state)
 {
     struct fixture *f = *state;
     assert_int_not_equal(run_data(f, SLICE_LIT("\xff\xff\xff")), 0);
@@ -322,28 +323,29 @@ static void what_no_etcd_wrote_stops_the_member(void **state)
 
 /* ---- tests: alarms ---- */
 
-static void alarms_are_rows(void **state)
+static void alarms_are_persisted(void **state)
 {
     struct fixture *f = *state;
-    assert_int_equal(alarm_do(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
+    assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
     assert_int_equal(rows_in_body(f), 1);
     uint64_t position = backend_position(f->b);
-    assert_int_equal(alarm_do(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0); /* again: answered, not written */
+    assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_NOSPACE),
+                     0); /* again: answered, not written */
     assert_int_equal(rows_in_body(f), 1);
     assert_int_equal(backend_position(f->b), position);
-    assert_int_equal(alarm_do(f, 1, 6, SCHEMA_ALARM_NOSPACE), 0);
-    assert_int_equal(alarm_do(f, 1, 6, SCHEMA_ALARM_CORRUPT), 0);
-    assert_int_equal(alarm_do(f, 1, 6, SCHEMA_ALARM_NONE), 0); /* no alarm */
+    assert_int_equal(run_alarm(f, 1, 6, SCHEMA_ALARM_NOSPACE), 0);
+    assert_int_equal(run_alarm(f, 1, 6, SCHEMA_ALARM_CORRUPT), 0);
+    assert_int_equal(run_alarm(f, 1, 6, SCHEMA_ALARM_NONE), 0); /* no alarm */
     assert_int_equal(rows_in_body(f), 0);
     assert_int_equal(apply_alarm_count(f->a), 3);
-    assert_int_equal(alarm_do(f, 0, 0, SCHEMA_ALARM_NONE), 0);
+    assert_int_equal(run_alarm(f, 0, 0, SCHEMA_ALARM_NONE), 0);
     assert_int_equal(rows_in_body(f), 3);
-    assert_int_equal(alarm_do(f, 0, 0, SCHEMA_ALARM_CORRUPT), 0);
+    assert_int_equal(run_alarm(f, 0, 0, SCHEMA_ALARM_CORRUPT), 0);
     assert_int_equal(rows_in_body(f), 1);
     expect_row(f, SCHEMA_ALARM, "\x08\x06\x10\x02", "");
-    assert_int_equal(alarm_do(f, 2, 6, SCHEMA_ALARM_CORRUPT), 0);
+    assert_int_equal(run_alarm(f, 2, 6, SCHEMA_ALARM_CORRUPT), 0);
     assert_int_equal(rows_in_body(f), 1);
-    assert_int_equal(alarm_do(f, 2, 6, SCHEMA_ALARM_CORRUPT), 0);
+    assert_int_equal(run_alarm(f, 2, 6, SCHEMA_ALARM_CORRUPT), 0);
     assert_int_equal(rows_in_body(f), 0);
     expect_row(f, SCHEMA_ALARM, "\x08\x06\x10\x02", NULL);
     expect_row(f, SCHEMA_ALARM, "\x08\x05\x10\x01", "");
@@ -355,18 +357,18 @@ static void alarms_are_bounded(void **state)
 {
     struct fixture *f = *state;
     for (uint64_t member = 0; member < APPLY_ALARMS_MAX; member++) {
-        assert_int_equal(alarm_do(f, 1, member, 9), 0);
+        assert_int_equal(run_alarm(f, 1, member, 9), 0);
     }
     uint64_t position = backend_position(f->b);
-    assert_int_equal(alarm_do(f, 1, APPLY_ALARMS_MAX, 9), 0);
+    assert_int_equal(run_alarm(f, 1, APPLY_ALARMS_MAX, 9), 0);
     assert_int_equal(rows_in_body(f), 0);
     assert_int_equal(backend_position(f->b), position);
-    assert_int_equal(alarm_do(f, 1, 3, 9), 0);
+    assert_int_equal(run_alarm(f, 1, 3, 9), 0);
     assert_int_equal(rows_in_body(f), 1);
     assert_int_equal(apply_alarm_count(f->a), APPLY_ALARMS_MAX);
 }
 
-static void loaded_alarms_count(void **state)
+static void loaded_alarms_take_effect(void **state)
 {
     struct fixture *f = *state;
     apply_alarm_load(f->a, (struct schema_alarm){9, SCHEMA_ALARM_NOSPACE});
@@ -377,7 +379,7 @@ static void loaded_alarms_count(void **state)
     assert_int_equal(put(f, "a", "1"), ERR_RPC_NO_SPACE);
 }
 
-static void nospace_lets_space_be_made(void **state)
+static void nospace_alarm_allows_freeing_space(void **state)
 {
     struct fixture *f = *state;
     struct wire_op op_put = {.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("n")}};
@@ -390,7 +392,7 @@ static void nospace_lets_space_be_made(void **state)
     assert_int_equal(put(f, "a", "1"), 0);
     assert_int_equal(put(f, "b", "1"), 0);
     assert_int_equal(grant(f, 3, 10), 0);
-    assert_int_equal(alarm_do(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
+    assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
     assert_int_equal(put(f, "a", "2"), ERR_RPC_NO_SPACE);
     assert_int_equal(txn(f, &puts), ERR_RPC_NO_SPACE); /* the branch not taken counts too */
     assert_int_equal(txn(f, &nests), ERR_RPC_NO_SPACE);
@@ -400,64 +402,64 @@ static void nospace_lets_space_be_made(void **state)
     assert_int_equal(delete_key(f, "a"), 0);
     assert_int_equal(txn(f, &deletes), 0);
     assert_int_equal(mvcc_rev(f->store), 5);
-    assert_int_equal(numbers(f, WIRE_INTERNAL_LEASE_REVOKE, 3, 0, 0), 0);
+    assert_int_equal(run_u64_fields(f, WIRE_INTERNAL_LEASE_REVOKE, 3, 0, 0), 0);
     assert_int_equal(compact(f, 4), 0);
-    assert_int_equal(alarm_do(f, 2, 5, SCHEMA_ALARM_NOSPACE), 0);
+    assert_int_equal(run_alarm(f, 2, 5, SCHEMA_ALARM_NOSPACE), 0);
     assert_int_equal(put(f, "a", "3"), 0);
 }
 
-static void corrupt_refuses_everything_of_the_store(void **state)
+static void corrupt_alarm_rejects_store_requests(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(put(f, "a", "1"), 0);
     assert_int_equal(grant(f, 3, 10), 0);
-    assert_int_equal(alarm_do(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
-    assert_int_equal(alarm_do(f, 1, 5, SCHEMA_ALARM_CORRUPT), 0);
+    assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
+    assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_CORRUPT), 0);
     assert_int_equal(put(f, "a", "2"), ERR_RPC_CORRUPT); /* the outer gate answers */
     assert_int_equal(delete_key(f, "a"), ERR_RPC_CORRUPT);
     assert_int_equal(compact(f, 2), ERR_RPC_CORRUPT);
     assert_int_equal(grant(f, 4, 10), ERR_RPC_CORRUPT);
-    assert_int_equal(numbers(f, WIRE_INTERNAL_LEASE_REVOKE, 3, 0, 0), ERR_RPC_CORRUPT);
+    assert_int_equal(run_u64_fields(f, WIRE_INTERNAL_LEASE_REVOKE, 3, 0, 0), ERR_RPC_CORRUPT);
     assert_int_equal(mvcc_rev(f->store), 2);
     assert_true(lessor_has(f->lessor, 3));
-    assert_int_equal(alarm_do(f, 2, 5, SCHEMA_ALARM_CORRUPT), 0);
+    assert_int_equal(run_alarm(f, 2, 5, SCHEMA_ALARM_CORRUPT), 0);
     assert_int_equal(delete_key(f, "a"), 0);
 }
 
-static int quota_alarm_do(struct fixture *f, bool is_on)
+static int run_quota_alarm(struct fixture *f, bool is_on)
 {
     struct buf b = BUF_INIT;
-    apply_alarm_by_quota(&b, SELF, is_on);
+    apply_encode_quota_alarm(&b, SELF, is_on);
     return run_buf(f, WIRE_INTERNAL_ALARM, &b);
 }
 
 /* The member may take back what it has raised, and not what a person wants to stand. */
-static void an_alarm_says_whose_it_is(void **state)
+static void alarm_records_its_origin(void **state)
 {
     struct fixture *f = *state;
-    assert_int_equal(quota_alarm_do(f, true), 0);
+    assert_int_equal(run_quota_alarm(f, true), 0);
     assert_true(apply_alarm_at(f->a, 0).is_by_quota);
     assert_int_equal(put(f, "a", "1"), ERR_RPC_NO_SPACE); /* for others it is like any */
-    assert_int_equal(quota_alarm_do(f, false), 0);
-    assert_false(f->res.took_alarm);
+    assert_int_equal(run_quota_alarm(f, false), 0);
+    assert_false(f->res.cleared_manual_alarm);
     assert_int_equal(apply_alarm_count(f->a), 0);
-    assert_int_equal(quota_alarm_do(f, true), 0);
-    assert_int_equal(alarm_do(f, 1, SELF, SCHEMA_ALARM_NOSPACE), 0); /* a person sets it, too */
+    assert_int_equal(run_quota_alarm(f, true), 0);
+    assert_int_equal(run_alarm(f, 1, SELF, SCHEMA_ALARM_NOSPACE), 0); /* a person sets it, too */
     assert_false(apply_alarm_at(f->a, 0).is_by_quota);
-    assert_int_equal(quota_alarm_do(f, true), 0); /* and it stays his */
+    assert_int_equal(run_quota_alarm(f, true), 0); /* and it stays his */
     assert_false(apply_alarm_at(f->a, 0).is_by_quota);
-    assert_int_equal(quota_alarm_do(f, false), 0); /* on its way already: gone, as on an etcd */
+    assert_int_equal(run_quota_alarm(f, false), 0); /* on its way already: gone, as on an etcd */
     assert_int_equal(apply_alarm_count(f->a), 0);
-    assert_true(f->res.took_alarm);
+    assert_true(f->res.cleared_manual_alarm);
 }
 
 /* ---- tests: quota ---- */
 
-static void the_quota_raises_the_alarm_only(void **state)
+static void over_quota_write_is_applied_and_flagged(void **state)
 {
     struct fixture *f = *state;
     f->quota_bytes = 10000;
-    f->used_bytes = 10000 - COST_OF_NOTHING - 3;
+    f->used_bytes = 10000 - PUT_BASE_COST - 3;
     assert_int_equal(put(f, "a", "1"), 0); /* one byte below */
     assert_false(f->res.is_over_quota);
     assert_int_equal(put(f, "a", "22"), 0); /* admitted before: done, and said so */
@@ -475,7 +477,7 @@ static void the_quota_raises_the_alarm_only(void **state)
     assert_false(f->res.is_over_quota);
 }
 
-static void cost_of_a_txn_is_its_dearer_branch(void **state)
+static void txn_cost_is_that_of_the_larger_branch(void **state)
 {
     (void)state;
     struct wire_op p1 = {.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("k")}};
@@ -487,32 +489,32 @@ static void cost_of_a_txn_is_its_dearer_branch(void **state)
     struct wire_op nested[2] = {{.kind = WIRE_OP_TXN, .txn = &inner}, p1};
     struct wire_txn_req t = {
         .success = &p1, .success_count = 1, .failure = nested, .failure_count = 2};
-    assert_int_equal(apply_txn_cost(&inner), COST_OF_NOTHING + 4);
-    assert_int_equal(apply_txn_cost(&t), 2 * COST_OF_NOTHING + 5);
+    assert_int_equal(apply_txn_cost(&inner), PUT_BASE_COST + 4);
+    assert_int_equal(apply_txn_cost(&t), 2 * PUT_BASE_COST + 5);
 }
 
 static void the_first_key_of_an_entry_is_found(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(put(f, "a", "1"), 0);
-    assert_string_equal(buf_cstr(&f->first), "a");
+    assert_string_equal(buf_cstr(&f->first_key), "a");
     assert_int_equal(delete_key(f, "bb"), 0);
-    assert_string_equal(buf_cstr(&f->first), "bb");
+    assert_string_equal(buf_cstr(&f->first_key), "bb");
     struct wire_compare is_new = {.key = SLICE_LIT("ccc")};
     struct wire_txn_req t = {.compares = &is_new, .compare_count = 1};
     assert_int_equal(txn(f, &t), 0);
-    assert_string_equal(buf_cstr(&f->first), "ccc");
+    assert_string_equal(buf_cstr(&f->first_key), "ccc");
     assert_int_equal(txn(f, &(struct wire_txn_req){.success = NULL}), 0);
-    assert_int_equal(f->first.len, 0);
+    assert_int_equal(f->first_key.len, 0);
     assert_int_equal(grant(f, 7, 60), 0);
-    assert_int_equal(f->first.len, 0);
+    assert_int_equal(f->first_key.len, 0);
     assert_int_equal(apply_first_key(SLICE_LIT("\x22\x05\x0a\x09")).len, 0); /* cut off */
     assert_int_equal(apply_first_key(SLICE_NULL).len, 0);
 }
 
 /* ---- tests: leases ---- */
 
-static void leases_take_their_keys_along(void **state)
+static void lease_revoke_deletes_attached_keys(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(grant(f, 3, 1), 0);
@@ -525,10 +527,11 @@ static void leases_take_their_keys_along(void **state)
     struct wire_put_req req = {.key = SLICE_LIT("k"), .value = SLICE_LIT("v"), .lease = 3};
     wire_put_req_encode(&body, &req);
     assert_int_equal(run_buf(f, WIRE_INTERNAL_PUT, &body), 0);
-    assert_int_equal(numbers(f, WIRE_INTERNAL_LEASE_REVOKE, 3, 0, 0), 0);
+    assert_int_equal(run_u64_fields(f, WIRE_INTERNAL_LEASE_REVOKE, 3, 0, 0), 0);
     expect_get(f, "k", NULL);
     assert_int_equal(f->res.rev, 3);
-    assert_int_equal(numbers(f, WIRE_INTERNAL_LEASE_REVOKE, 3, 0, 0), ERR_RPC_LEASE_NOT_FOUND);
+    assert_int_equal(run_u64_fields(f, WIRE_INTERNAL_LEASE_REVOKE, 3, 0, 0),
+                     ERR_RPC_LEASE_NOT_FOUND);
 }
 
 static int64_t remaining_of(struct fixture *f, int64_t id)
@@ -548,7 +551,7 @@ static int checkpoint(struct fixture *f, int64_t id, int64_t remaining)
     return run_buf(f, WIRE_INTERNAL_LEASE_CHECKPOINT, &body);
 }
 
-static void checkpoints_reach_the_lease(void **state)
+static void checkpoint_updates_remaining_ttl(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(grant(f, 3, 100), 0);
@@ -570,7 +573,7 @@ static int set_version(struct fixture *f, const char *text)
     return err;
 }
 
-static void versions_rise_and_fall(void **state)
+static void cluster_version_upgrades_and_downgrades(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(set_version(f, "3.7.0"), 0);
@@ -635,7 +638,7 @@ static void downgrade_job_is_stored(void **state)
 /* ---- tests: what 3.5 wrote (storage-formats 3.11) ---- */
 
 /* As gogo writes Request: every field, also the empty ones. */
-static int v2(struct fixture *f, const char *method, const char *path, const char *val)
+static int run_v2_request(struct fixture *f, const char *method, const char *path, const char *val)
 {
     struct buf b = BUF_INIT;
     wire_append_u64(&b, 1, ++f->next_id);
@@ -651,26 +654,26 @@ static int v2(struct fixture *f, const char *method, const char *path, const cha
     return err;
 }
 
-static void v2_requests_of_3_5(void **state)
+static void v2_requests_of_etcd_3_5_are_applied(void **state)
 {
     struct fixture *f = *state;
-    remake(f, LEVEL_3_5);
-    assert_int_equal(v2(f, "PUT", "/0/version", "3.5.0"), 0);
+    recreate_apply(f, COMPAT_3_5);
+    assert_int_equal(run_v2_request(f, "PUT", "/0/version", "3.5.0"), 0);
     assert_true(f->res.version_changed);
     assert_int_equal(apply_cluster_version(f->a).minor, 5);
     expect_row(f, SCHEMA_CLUSTER, SCHEMA_CLUSTER_VERSION_KEY, "3.5.0");
     expect_row(f, SCHEMA_META, SCHEMA_META_STORAGE_VERSION, NULL); /* there is none in 3.5 */
-    assert_int_equal(v2(f, "PUT", "/0/members/abc/attributes",
-                        "{\"name\":\"me\",\"clientURLs\":[\"http://c:1\"]}"),
+    assert_int_equal(run_v2_request(f, "PUT", "/0/members/abc/attributes",
+                                    "{\"name\":\"me\",\"clientURLs\":[\"http://c:1\"]}"),
                      0);
     assert_true(f->res.published);
     assert_string_equal(membership_find(&f->members, SELF)->name, "me");
-    assert_int_equal(v2(f, "PUT", "/0/members/abc/attributes", "{rubbish"), 0);
+    assert_int_equal(run_v2_request(f, "PUT", "/0/members/abc/attributes", "{rubbish"), 0);
     assert_string_equal(membership_find(&f->members, SELF)->name, "me");
-    assert_int_equal(v2(f, "SYNC", "", ""), 0);
-    assert_int_equal(v2(f, "PUT", "/0/members/", "x"), 0);
-    assert_int_equal(v2(f, "PUT", "/1/keys/a", "x"), 0);
-    assert_int_equal(v2(f, "DELETE", "/0/version", ""), 0);
+    assert_int_equal(run_v2_request(f, "SYNC", "", ""), 0);
+    assert_int_equal(run_v2_request(f, "PUT", "/0/members/", "x"), 0);
+    assert_int_equal(run_v2_request(f, "PUT", "/1/keys/a", "x"), 0);
+    assert_int_equal(run_v2_request(f, "DELETE", "/0/version", ""), 0);
     assert_int_equal(apply_cluster_version(f->a).minor, 5);
     assert_int_equal(f->res.rev, 1);
 }
@@ -680,25 +683,25 @@ static void v2_requests_of_3_5(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(writes_and_their_revisions),
-        TEST(compaction_says_what_it_did),
-        TEST(a_client_error_leaves_nothing),
-        TEST(what_no_etcd_wrote_stops_the_member),
-        TEST(alarms_are_rows),
+        TEST(each_write_advances_the_revision_once),
+        TEST(compaction_is_reported_in_the_result),
+        TEST(client_error_has_no_effect),
+        TEST(malformed_entry_is_fatal),
+        TEST(alarms_are_persisted),
         TEST(alarms_are_bounded),
-        TEST(loaded_alarms_count),
-        TEST(nospace_lets_space_be_made),
-        TEST(corrupt_refuses_everything_of_the_store),
-        TEST(an_alarm_says_whose_it_is),
-        TEST(the_quota_raises_the_alarm_only),
-        TEST(cost_of_a_txn_is_its_dearer_branch),
+        TEST(loaded_alarms_take_effect),
+        TEST(nospace_alarm_allows_freeing_space),
+        TEST(corrupt_alarm_rejects_store_requests),
+        TEST(alarm_records_its_origin),
+        TEST(over_quota_write_is_applied_and_flagged),
+        TEST(txn_cost_is_that_of_the_larger_branch),
         TEST(the_first_key_of_an_entry_is_found),
-        TEST(leases_take_their_keys_along),
-        TEST(checkpoints_reach_the_lease),
-        TEST(versions_rise_and_fall),
+        TEST(lease_revoke_deletes_attached_keys),
+        TEST(checkpoint_updates_remaining_ttl),
+        TEST(cluster_version_upgrades_and_downgrades),
         TEST(attributes_are_published),
         TEST(downgrade_job_is_stored),
-        TEST(v2_requests_of_3_5),
+        TEST(v2_requests_of_etcd_3_5_are_applied),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

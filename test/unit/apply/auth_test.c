@@ -21,7 +21,7 @@
 enum { NOW_MS = 1000, LEASE = 7, KEYS = 26, ROUNDS = 60 };
 
 struct fixture {
-    struct level_now level;
+    struct compat_state level;
     struct sim_disk *disk;
     struct backend *b;
     struct lessor *lessor;
@@ -41,7 +41,7 @@ struct fixture {
 static int setup(void **state)
 {
     struct fixture *f = mem_zalloc(sizeof(*f));
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     f->disk = sim_disk_create();
     struct backend_options bo = {
         .disk = sim_disk_env(f->disk),
@@ -53,22 +53,22 @@ static int setup(void **state)
     struct lessor_options lo = {.backend = f->b, .bucket_lease = SCHEMA_LEASE, .min_ttl_s = 2};
     f->lessor = lessor_create(&lo);
     const struct auth_tokens_options to = {.spec = "simple"};
-    assert_int_equal(auth_tokens_create(&to, &why, &f->tokens), 0);
-    buf_deinit(&why);
+    assert_int_equal(auth_tokens_create(&to, &error, &f->tokens), 0);
+    buf_deinit(&error);
     f->auth = auth_store_create(f->b, f->tokens);
-    auth_store_begin(f->auth);
+    auth_store_activate(f->auth);
     struct mvcc_options mo = {.backend = f->b, .lessor = f->lessor, .bucket_meta = SCHEMA_META};
     f->store = mvcc_create(&mo);
     f->values = mvcc_values_create(f->store);
     membership_init(&f->members);
-    f->level = *level_fixed(LEVEL_3_7);
+    f->level = *compat_fixed(COMPAT_3_7);
     struct apply_options ao = {.backend = f->b,
                                .store = f->store,
                                .lessor = f->lessor,
                                .auth = f->auth,
                                .members = &f->members,
                                .member_id = 1,
-                               .level = &f->level};
+                               .compat_version = &f->level};
     f->a = apply_create(&ao);
     f->user = "";
     *state = f;
@@ -110,7 +110,7 @@ static int run(struct fixture *f, uint32_t which, struct buf *body)
     uint64_t id;
     wire_internal_encode(&req, data);
     buf_clear(&f->body);
-    const struct apply_now now = {.index = ++f->index, .now_ms = NOW_MS};
+    const struct apply_context now = {.index = ++f->index, .now_ms = NOW_MS};
     assert_int_equal(apply_begin(f->a, slice_make(data, n), &id), 0);
     assert_int_equal(apply_prefetch(f->a, true, f->values), 0);
     assert_int_equal(apply_run(f->a, f->values, &now, &f->body, &f->res), 0);
@@ -122,8 +122,8 @@ static int run(struct fixture *f, uint32_t which, struct buf *body)
 }
 
 /* Fields 1, 2 and 3 as texts; NULL: not there. */
-static int texts(struct fixture *f, uint32_t which, const char *one, const char *two,
-                 const char *three)
+static int run_string_fields(struct fixture *f, uint32_t which, const char *one, const char *two,
+                             const char *three)
 {
     const char *const all[] = {one, two, three};
     struct buf body = BUF_INIT;
@@ -185,20 +185,21 @@ static int do_txn(struct fixture *f, const struct wire_txn_req *req)
 }
 
 /* On; user "u" with role "r": reads and writes [a, c), reads "r", writes "w". */
-static void turn_on(struct fixture *f)
+static void enable_auth(struct fixture *f)
 {
     f->user = "";
     assert_int_equal(add_user(f, "root"), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "root", "root", NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "root", "root", NULL),
+                     0);
     assert_int_equal(add_user(f, "u"), 0);
     assert_int_equal(add_user(f, "v"), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ROLE_ADD, "r", NULL, NULL), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "u", "r", NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_ADD, "r", NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "u", "r", NULL), 0);
     assert_int_equal(grant_perm(f, "r", 2, SLICE_LIT("a"), SLICE_LIT("b")), 0);
     assert_int_equal(grant_perm(f, "r", 2, SLICE_LIT("b"), SLICE_LIT("c")), 0);
     assert_int_equal(grant_perm(f, "r", 0, SLICE_LIT("r"), SLICE_NULL), 0);
     assert_int_equal(grant_perm(f, "r", 1, SLICE_LIT("w"), SLICE_NULL), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ENABLE, NULL, NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ENABLE, NULL, NULL, NULL), 0);
 }
 
 static void expect_body(const struct fixture *f, struct slice want)
@@ -208,41 +209,45 @@ static void expect_body(const struct fixture *f, struct slice want)
 
 /* ---- answers ---- */
 
-static void what_the_requests_answer(void **state)
+static void auth_responses_are_encoded_correctly(void **state)
 {
     struct fixture *f = *state;
-    turn_on(f);
+    enable_auth(f);
     f->user = "root";
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_STATUS, NULL, NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_STATUS, NULL, NULL, NULL), 0);
     expect_body(f, SLICE_LIT("\x10\x01\x18\x0b"));
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_LIST, NULL, NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_LIST, NULL, NULL, NULL), 0);
     expect_body(f, SLICE_LIT("\x12\x04root\x12\x01u\x12\x01v"));
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ROLE_LIST, NULL, NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_LIST, NULL, NULL, NULL), 0);
     expect_body(f, SLICE_LIT("\x12\x01r"));
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_GET, "u", NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GET, "u", NULL, NULL), 0);
     expect_body(f, SLICE_LIT("\x12\x01r"));
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION, "r", "a", "b"), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION, "r", "b", "c"), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ROLE_GET, "r", NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION, "r", "a", "b"),
+                     0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION, "r", "b", "c"),
+                     0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_GET, "r", NULL, NULL), 0);
     expect_body(f, SLICE_LIT("\x12\x03\x12\x01r\x12\x05\x08\x01\x12\x01w"));
     /* The token ends in the index before its entry. */
     f->user = "";
     uint64_t before = f->index;
     char want[64];
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTHENTICATE, "u", NULL, "abcdefghijklmnop"), 0);
+    assert_int_equal(
+        run_string_fields(f, WIRE_INTERNAL_AUTHENTICATE, "u", NULL, "abcdefghijklmnop"), 0);
     int n = snprintf(want, sizeof(want), "abcdefghijklmnop.%llu", (unsigned long long)before);
     assert_int_equal(f->body.len, n + 2);
     assert_memory_equal(f->body.data + 2, want, (size_t)n);
     assert_int_equal(auth_tokens_count(f->tokens), 1);
     f->user = "root";
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_DELETE, "u", NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_DELETE, "u", NULL, NULL), 0);
     assert_int_equal(auth_tokens_count(f->tokens), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_DISABLE, NULL, NULL, NULL), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTHENTICATE, "v", NULL, "abcdefghijklmnop"),
-                     ERR_RPC_AUTH_NOT_ENABLED);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_DISABLE, NULL, NULL, NULL), 0);
+    assert_int_equal(
+        run_string_fields(f, WIRE_INTERNAL_AUTHENTICATE, "v", NULL, "abcdefghijklmnop"),
+        ERR_RPC_AUTH_NOT_ENABLED);
 }
 
-static void who_may_change_users(void **state)
+static void only_root_manages_users_and_roles(void **state)
 {
     struct fixture *f = *state;
     static const uint32_t root_only[] = {
@@ -260,40 +265,42 @@ static void who_may_change_users(void **state)
         WIRE_INTERNAL_AUTH_ROLE_GRANT_PERMISSION,
         WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION,
     };
-    turn_on(f);
+    enable_auth(f);
     uint64_t rev = auth_revision(f->auth);
     for (size_t i = 0; i < ARRAY_LEN(root_only); i++) {
         f->user = "";
-        assert_int_equal(texts(f, root_only[i], "u", "r", NULL), ERR_RPC_USER_EMPTY);
+        assert_int_equal(run_string_fields(f, root_only[i], "u", "r", NULL), ERR_RPC_USER_EMPTY);
         f->user = "u";
-        assert_int_equal(texts(f, root_only[i], "u", "r", NULL), ERR_RPC_PERMISSION_DENIED);
+        assert_int_equal(run_string_fields(f, root_only[i], "u", "r", NULL),
+                         ERR_RPC_PERMISSION_DENIED);
         f->user = "x";
-        assert_int_equal(texts(f, root_only[i], "u", "r", NULL), ERR_RPC_USER_NOT_FOUND);
+        assert_int_equal(run_string_fields(f, root_only[i], "u", "r", NULL),
+                         ERR_RPC_USER_NOT_FOUND);
     }
     assert_int_equal(auth_revision(f->auth), rev);
     f->user = "u"; /* looks at himself and at what he has */
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_GET, "u", NULL, NULL), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_GET, "v", NULL, NULL),
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GET, "u", NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GET, "v", NULL, NULL),
                      ERR_RPC_PERMISSION_DENIED);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ROLE_GET, "r", NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_GET, "r", NULL, NULL), 0);
     f->user = "v";
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ROLE_GET, "r", NULL, NULL),
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_GET, "r", NULL, NULL),
                      ERR_RPC_PERMISSION_DENIED);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_STATUS, NULL, NULL, NULL), 0);
-    f->level = *level_fixed(LEVEL_3_6); /* root's, before 3.7 */
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_STATUS, NULL, NULL, NULL),
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_STATUS, NULL, NULL, NULL), 0);
+    f->level = *compat_fixed(COMPAT_3_6); /* root's, before 3.7 */
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_STATUS, NULL, NULL, NULL),
                      ERR_RPC_PERMISSION_DENIED);
     f->user = "root";
     f->is_stale = true; /* is no matter here */
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_LIST, NULL, NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_LIST, NULL, NULL, NULL), 0);
 }
 
 /* ---- keys ---- */
 
-static void writes_need_their_keys(void **state)
+static void writes_require_permission(void **state)
 {
     struct fixture *f = *state;
-    turn_on(f);
+    enable_auth(f);
     assert_int_equal(put(f, "a"), ERR_RPC_USER_EMPTY);
     f->user = "u";
     assert_int_equal(put(f, "a"), 0);
@@ -314,13 +321,13 @@ static void writes_need_their_keys(void **state)
     assert_int_equal(put(f, "zz"), 0);
 }
 
-static void a_lease_brings_its_keys(void **state)
+static void lease_requires_access_to_its_keys(void **state)
 {
     struct fixture *f = *state;
     const struct wire_put_req mine = {.key = SLICE_LIT("a"), .lease = LEASE};
     const struct wire_put_req roots = {.key = SLICE_LIT("zz"), .lease = LEASE};
     struct buf body = BUF_INIT;
-    turn_on(f);
+    enable_auth(f);
     f->user = "u";
     wire_append_u64(&body, 1, 100);
     wire_append_u64(&body, 2, LEASE);
@@ -342,7 +349,7 @@ static void a_lease_brings_its_keys(void **state)
 }
 
 /* Both branches, and those of txns inside, whatever is chosen. */
-static void a_txn_needs_all_its_keys(void **state)
+static void txn_requires_access_to_all_keys(void **state)
 {
     struct fixture *f = *state;
     static const struct wire_op denied[] = {
@@ -353,7 +360,7 @@ static void a_txn_needs_all_its_keys(void **state)
         {.kind = WIRE_OP_DELETE,
          .del = {.key = {(const uint8_t *)"a", 1}, .range_end = {(const uint8_t *)"d", 1}}},
     };
-    turn_on(f);
+    enable_auth(f);
     f->user = "u";
     struct wire_op good = {.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("a")}};
     struct wire_compare seen = {.key = SLICE_LIT("r"), .target = WIRE_COMPARE_MOD};
@@ -386,31 +393,31 @@ static void a_txn_needs_all_its_keys(void **state)
 /* ---- random permissions: exactly what they hold can be written ---- */
 
 /* May v have a lease with these keys? */
-static int permit_lease_of(struct fixture *f, unsigned from, unsigned to)
+static int authorize_lease_with_keys(struct fixture *f, unsigned from, unsigned to)
 {
     int64_t ttl = 0;
-    const struct auth_who v = {
-        .user = SLICE_LIT("v"), .revision = auth_revision(f->auth), .is_known = true};
+    const struct auth_info v = {
+        .user = SLICE_LIT("v"), .revision = auth_revision(f->auth), .is_authenticated = true};
     assert_int_equal(lessor_grant(f->lessor, LEASE, 100, NOW_MS, &ttl), 0);
     for (unsigned k = from; k < to; k++) {
         const char key = (char)('a' + k);
         assert_true(lessor_attach(f->lessor, LEASE, slice_make(&key, 1)));
     }
-    int err = apply_permit_lease(f->a, &v, LEASE);
+    int err = apply_authorize_lease_write(f->a, &v, LEASE);
     assert_int_equal(lessor_remove(f->lessor, LEASE), 0);
     return err;
 }
 
-static void random_permissions(void **state)
+static void random_permissions_match_model(void **state)
 {
     struct fixture *f = *state;
     struct prng p;
     prng_init(&p, 11);
-    turn_on(f);
+    enable_auth(f);
     f->user = "root";
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_ROLE_ADD, "s", NULL, NULL), 0);
-    assert_int_equal(texts(f, WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "v", "s", NULL), 0);
-    bool may[KEYS] = {false};
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_ADD, "s", NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "v", "s", NULL), 0);
+    bool is_writable[KEYS] = {false};
     for (unsigned round = 0; round < ROUNDS; round++) {
         uint8_t lo = (uint8_t)('a' + prng_below(&p, KEYS));
         uint8_t hi = (uint8_t)(lo + 1 + prng_below(&p, 3));
@@ -419,20 +426,21 @@ static void random_permissions(void **state)
         if (is_grant) {
             assert_int_equal(grant_perm(f, "s", 1, slice_make(&lo, 1), slice_make(&hi, 1)), 0);
             for (unsigned k = lo; k < hi && k - 'a' < KEYS; k++) {
-                may[k - 'a'] = true;
+                is_writable[k - 'a'] = true;
             }
         }
         f->user = "v";
         for (unsigned k = 0; k < KEYS; k++) {
             char key[2] = {(char)('a' + k), 0};
-            assert_int_equal(put(f, key), may[k] ? 0 : ERR_RPC_PERMISSION_DENIED);
+            assert_int_equal(put(f, key), is_writable[k] ? 0 : ERR_RPC_PERMISSION_DENIED);
         }
         unsigned from = (unsigned)prng_below(&p, KEYS), to = (unsigned)prng_below(&p, KEYS + 1);
         bool is_all = true;
         for (unsigned k = from; k < to; k++) {
-            is_all = is_all && may[k];
+            is_all = is_all && is_writable[k];
         }
-        assert_int_equal(permit_lease_of(f, from, to), is_all ? 0 : ERR_RPC_PERMISSION_DENIED);
+        assert_int_equal(authorize_lease_with_keys(f, from, to),
+                         is_all ? 0 : ERR_RPC_PERMISSION_DENIED);
         if (from < to) {
             char key[2] = {(char)('a' + from), 0}, end[2] = {(char)('a' + to), 0};
             assert_int_equal(do_delete(f, key, end, false), is_all ? 0 : ERR_RPC_PERMISSION_DENIED);
@@ -445,9 +453,12 @@ static void random_permissions(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(what_the_requests_answer), TEST(who_may_change_users),
-        TEST(writes_need_their_keys),   TEST(a_lease_brings_its_keys),
-        TEST(a_txn_needs_all_its_keys), TEST(random_permissions),
+        TEST(auth_responses_are_encoded_correctly),
+        TEST(only_root_manages_users_and_roles),
+        TEST(writes_require_permission),
+        TEST(lease_requires_access_to_its_keys),
+        TEST(txn_requires_access_to_all_keys),
+        TEST(random_permissions_match_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

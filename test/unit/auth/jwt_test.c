@@ -78,21 +78,21 @@ static int tear_down(void **state)
     return 0;
 }
 
-static struct auth_tokens *make(struct memfs *fs, const char *spec)
+static struct auth_tokens *create_tokens(struct memfs *fs, const char *spec)
 {
     struct auth_tokens *t = NULL;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct auth_tokens_options o = {.spec = spec, .disk = &fs->disk};
-    if (auth_tokens_create(&o, &why, &t) != 0) {
-        fail_msg("%s: %s", spec, buf_cstr(&why));
+    if (auth_tokens_create(&o, &error, &t) != 0) {
+        fail_msg("%s: %s", spec, buf_cstr(&error));
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     return t;
 }
 
 /* ---- what the flag takes; the texts are etcd 3.7.1's ---- */
 
-static void test_refused(void **state)
+static void test_invalid_specs_are_rejected(void **state)
 {
     static const char OPTIONS[] = "auth: invalid auth options";
     static const char MISSING[] = "auth: missing key data";
@@ -103,7 +103,7 @@ static void test_refused(void **state)
                                  "for this key format)";
     static const struct {
         const char *spec;
-        const char *why;
+        const char *error;
     } rows[] = {
         {"jwt", OPTIONS},
         {"jwt,", OPTIONS},
@@ -145,20 +145,20 @@ static void test_refused(void **state)
     };
     struct memfs *fs = *state;
     for (size_t i = 0; i < COUNT(rows); i++) {
-        struct buf why = BUF_INIT;
+        struct buf error = BUF_INIT;
         struct auth_tokens *t = NULL;
         struct auth_tokens_options o = {.spec = rows[i].spec, .disk = &fs->disk};
-        assert_int_equal(auth_tokens_create(&o, &why, &t), ERR_INVALID);
+        assert_int_equal(auth_tokens_create(&o, &error, &t), ERR_INVALID);
         assert_null(t);
-        if (strcmp(buf_cstr(&why), rows[i].why) != 0) {
-            fail_msg("%s: %s", rows[i].spec, buf_cstr(&why));
+        if (strcmp(buf_cstr(&error), rows[i].error) != 0) {
+            fail_msg("%s: %s", rows[i].spec, buf_cstr(&error));
         }
-        buf_deinit(&why);
+        buf_deinit(&error);
     }
     assert_int_equal(ERR_peek_error(), 0);
 }
 
-static void test_accepted(void **state)
+static void test_valid_specs_are_accepted(void **state)
 {
     static const char *const rows[] = {
         "jwt,sign-method=RS256,priv-key=rsa.own,pub-key=rsa.pub,ttl=-1s",
@@ -168,14 +168,14 @@ static void test_accepted(void **state)
         "jwt,sign-method=EdDSA,pub-key=ed.pub",
     };
     for (size_t i = 0; i < COUNT(rows); i++) {
-        auth_tokens_destroy(make(*state, rows[i]));
+        auth_tokens_destroy(create_tokens(*state, rows[i]));
     }
 }
 
 /* ---- tokens ---- */
 
-static int look(struct auth_tokens *t, struct slice token, struct auth_now now,
-                struct auth_identity *out)
+static int lookup(struct auth_tokens *t, struct slice token, struct auth_now now,
+                  struct auth_identity *out)
 {
     int err = auth_tokens_lookup(t, token, 99, now, out);
     auth_tokens_check(t);
@@ -191,19 +191,19 @@ static void check_golden(struct memfs *fs, const char *alg, const char *key, str
     memfs_put(fs, "key", slice_cstr(key));
     (void)snprintf(spec, sizeof(spec), "jwt,sign-method=%s,%s-key=key", alg,
                    is_hmac ? "priv" : "pub");
-    struct auth_tokens *t = make(fs, spec);
+    struct auth_tokens *t = create_tokens(fs, spec);
     for (int i = 0; i < 2; i++) { /* verified, then known */
-        assert_int_equal(look(t, token, NOW, &id), 0);
+        assert_int_equal(lookup(t, token, NOW, &id), 0);
         assert_true(slice_equal_cstr(id.user, "al<i>ce"));
         assert_int_equal(id.revision, 7);
     }
     assert_int_equal(auth_tokens_count(t), 1);
     struct auth_now late = {0, NOW.wall_ms + 1000};
-    assert_int_equal(look(t, token, late, &id), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(lookup(t, token, late, &id), ERR_RPC_INVALID_AUTH_TOKEN);
     late.wall_ms++;
     auth_tokens_tick(t, late);
     assert_int_equal(auth_tokens_count(t), 0);
-    assert_int_equal(look(t, token, late, &id), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(lookup(t, token, late, &id), ERR_RPC_INVALID_AUTH_TOKEN);
     struct buf out = BUF_INIT;
     assert_int_equal(auth_tokens_sign(t, SLICE_LIT("x"), 1, 0, &out),
                      is_hmac ? 0 : ERR_RPC_VERIFY_ONLY);
@@ -211,7 +211,7 @@ static void check_golden(struct memfs *fs, const char *alg, const char *key, str
     auth_tokens_destroy(t);
 }
 
-static void test_tokens_of_go(void **state)
+static void test_go_tokens_verify(void **state)
 {
     for (size_t i = 0; i < COUNT(GOLDEN_TOKENS); i++) {
         check_golden(*state, GOLDEN_TOKENS[i].alg, GOLDEN_TOKENS[i].key,
@@ -220,12 +220,12 @@ static void test_tokens_of_go(void **state)
 }
 
 /* HMAC is the one method that gives the same bytes each time. */
-static void test_signed_as_go(void **state)
+static void test_signature_matches_go(void **state)
 {
     struct memfs *fs = *state;
     memfs_put(fs, "key", SLICE_LIT(GOLDEN_HMAC));
     struct buf out = BUF_INIT;
-    struct auth_tokens *t = make(fs, "jwt,sign-method=HS256,priv-key=key,ttl=1m0.5s");
+    struct auth_tokens *t = create_tokens(fs, "jwt,sign-method=HS256,priv-key=key,ttl=1m0.5s");
     assert_int_equal(auth_tokens_sign(t, SLICE_LIT("al<i>ce"), 7, 1999999939500, &out), 0);
     assert_string_equal(buf_cstr(&out), GOLDEN_TOKENS[0].token);
     buf_clear(&out); /* a millisecond earlier it is a second earlier */
@@ -233,30 +233,30 @@ static void test_signed_as_go(void **state)
     assert_string_not_equal(buf_cstr(&out), GOLDEN_TOKENS[0].token);
     struct auth_now now = {0, INT64_C(1999999999000)};
     struct auth_identity id;
-    assert_int_equal(look(t, buf_slice(&out), now, &id), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(lookup(t, buf_slice(&out), now, &id), ERR_RPC_INVALID_AUTH_TOKEN);
     now.wall_ms--;
-    assert_int_equal(look(t, buf_slice(&out), now, &id), 0);
+    assert_int_equal(lookup(t, buf_slice(&out), now, &id), 0);
     buf_deinit(&out);
     auth_tokens_destroy(t);
 }
 
 /* Every byte changed, every prefix: nothing of it is valid, except where base64 has spare bits. */
-static void spoil(struct auth_tokens *t, struct buf *token)
+static void expect_tampering_rejected(struct auth_tokens *t, struct buf *token)
 {
     struct auth_identity id;
     for (size_t len = 0; len < token->len; len++) {
-        assert_int_not_equal(look(t, slice_make(token->data, len), NOW, &id), 0);
+        assert_int_not_equal(lookup(t, slice_make(token->data, len), NOW, &id), 0);
     }
     for (size_t i = 0; i + 1 < token->len; i++) {
         uint8_t old = token->data[i];
         token->data[i] = old == 'A' ? 'B' : 'A';
         if (i + 1 == token->len || token->data[i + 1] != '.') {
-            assert_int_not_equal(look(t, buf_slice(token), NOW, &id), 0);
+            assert_int_not_equal(lookup(t, buf_slice(token), NOW, &id), 0);
         }
         token->data[i] = old;
     }
     buf_append_cstr(token, ".");
-    assert_int_not_equal(look(t, buf_slice(token), NOW, &id), 0);
+    assert_int_not_equal(lookup(t, buf_slice(token), NOW, &id), 0);
 }
 
 static void test_round_trip(void **state)
@@ -276,53 +276,53 @@ static void test_round_trip(void **state)
         struct auth_identity id;
         (void)snprintf(spec, sizeof(spec), "jwt,sign-method=%s,priv-key=%s", rows[i].alg,
                        rows[i].key);
-        struct auth_tokens *t = make(*state, spec);
+        struct auth_tokens *t = create_tokens(*state, spec);
         assert_int_equal(auth_tokens_sign(t, SLICE_LIT("bob"), 1 << 20, NOW.wall_ms, &token), 0);
-        assert_int_equal(look(t, buf_slice(&token), NOW, &id), 0);
+        assert_int_equal(lookup(t, buf_slice(&token), NOW, &id), 0);
         assert_true(slice_equal_cstr(id.user, "bob"));
         assert_int_equal(id.revision, 1 << 20);
-        spoil(t, &token);
+        expect_tampering_rejected(t, &token);
         assert_int_equal(auth_tokens_count(t), 1);
         auth_tokens_destroy(t);
         buf_deinit(&token);
     }
 }
 
-static void test_wrong_curve(void **state)
+static void test_wrong_curve_cannot_sign(void **state)
 {
     struct buf out = BUF_INIT;
-    struct auth_tokens *t = make(*state, "jwt,sign-method=ES256,priv-key=ec384.pem");
+    struct auth_tokens *t = create_tokens(*state, "jwt,sign-method=ES256,priv-key=ec384.pem");
     assert_int_equal(auth_tokens_sign(t, SLICE_LIT("x"), 1, 0, &out), ERR_RPC_KEY_INVALID);
     assert_int_equal(out.len, 0);
     auth_tokens_destroy(t);
 }
 
 /* A token does not choose how it is checked: "none", or HMAC with the public key as the secret. */
-static void test_algorithm_confusion(void **state)
+static void test_algorithm_confusion_is_rejected(void **state)
 {
     struct memfs *fs = *state;
-    struct auth_tokens *rsa = make(fs, "jwt,sign-method=RS256,pub-key=rsa.pub");
-    struct auth_tokens *hmac = make(fs, "jwt,sign-method=HS256,priv-key=rsa.pub");
+    struct auth_tokens *rsa = create_tokens(fs, "jwt,sign-method=RS256,pub-key=rsa.pub");
+    struct auth_tokens *hmac = create_tokens(fs, "jwt,sign-method=HS256,priv-key=rsa.pub");
     struct buf token = BUF_INIT;
     struct auth_identity id;
     assert_int_equal(auth_tokens_sign(hmac, SLICE_LIT("root"), 1, NOW.wall_ms, &token), 0);
-    assert_int_equal(look(hmac, buf_slice(&token), NOW, &id), 0);
-    assert_int_equal(look(rsa, buf_slice(&token), NOW, &id), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(lookup(hmac, buf_slice(&token), NOW, &id), 0);
+    assert_int_equal(lookup(rsa, buf_slice(&token), NOW, &id), ERR_RPC_INVALID_AUTH_TOKEN);
     buf_clear(&token);
-    base64_put(&token, SLICE_LIT("{\"alg\":\"none\",\"typ\":\"JWT\"}"), JWT_BASE64);
+    base64_encode(&token, SLICE_LIT("{\"alg\":\"none\",\"typ\":\"JWT\"}"), JWT_BASE64);
     buf_append_byte(&token, '.');
-    base64_put(&token, SLICE_LIT("{\"username\":\"root\",\"revision\":1}"), JWT_BASE64);
+    base64_encode(&token, SLICE_LIT("{\"username\":\"root\",\"revision\":1}"), JWT_BASE64);
     buf_append_byte(&token, '.');
-    assert_int_equal(look(rsa, buf_slice(&token), NOW, &id), ERR_RPC_INVALID_AUTH_TOKEN);
-    assert_int_equal(look(hmac, buf_slice(&token), NOW, &id), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(lookup(rsa, buf_slice(&token), NOW, &id), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(lookup(hmac, buf_slice(&token), NOW, &id), ERR_RPC_INVALID_AUTH_TOKEN);
     buf_deinit(&token);
     auth_tokens_destroy(rsa);
     auth_tokens_destroy(hmac);
 }
 
-static void test_known_is_bounded(void **state)
+static void test_token_cache_is_bounded(void **state)
 {
-    struct auth_tokens *t = make(*state, "jwt,sign-method=HS256,priv-key=hmac");
+    struct auth_tokens *t = create_tokens(*state, "jwt,sign-method=HS256,priv-key=hmac");
     struct buf token = BUF_INIT;
     struct auth_identity id;
     for (uint64_t i = 0; i < AUTH_JWT_KNOWN_MAX + 10; i++) {
@@ -340,7 +340,7 @@ static void test_known_is_bounded(void **state)
 
 /* ---- claims ---- */
 
-static void test_claims(void **state)
+static void test_claims_parsing(void **state)
 {
     (void)state;
     static const struct {
@@ -377,19 +377,19 @@ static void test_claims(void **state)
     };
     struct jwt_claims c = {.user = BUF_INIT};
     for (size_t i = 0; i < COUNT(rows); i++) {
-        c.revision = c.start_ms = c.expiry_ms = 0;
+        c.revision = c.not_before_ms = c.expiry_ms = 0;
         if ((jwt_claims_parse(slice_cstr(rows[i].json), &c) == 0) != rows[i].is_good) {
             fail_msg("%s", rows[i].json);
         }
         assert_int_equal(c.revision, rows[i].revision);
-        assert_int_equal(c.start_ms, rows[i].start_ms);
+        assert_int_equal(c.not_before_ms, rows[i].start_ms);
         assert_int_equal(c.expiry_ms, rows[i].expiry_ms);
         assert_true(!rows[i].is_good || slice_equal_cstr(buf_slice(&c.user), "a"));
     }
     buf_deinit(&c.user);
 }
 
-static void test_base64(void **state)
+static void test_base64_round_trip(void **state)
 {
     (void)state;
     static const char *const bad[] = {"A", "AAAAA", "AA==", "A+AA", "A/AA", "A AA", "AA\n"};
@@ -399,14 +399,14 @@ static void test_base64(void **state)
         memset(bytes, (int)(255 - len), sizeof(bytes));
         buf_clear(&text);
         buf_clear(&back);
-        base64_put(&text, slice_make(bytes, len), JWT_BASE64);
+        base64_encode(&text, slice_make(bytes, len), JWT_BASE64);
         assert_int_equal(text.len, (len * 4 + 2) / 3);
-        assert_int_equal(base64_take(&back, buf_slice(&text), JWT_BASE64, NULL), 0);
+        assert_int_equal(base64_decode(&back, buf_slice(&text), JWT_BASE64, NULL), 0);
         assert_true(slice_equal(buf_slice(&back), slice_make(bytes, len)));
     }
     buf_clear(&back);
     for (size_t i = 0; i < COUNT(bad); i++) {
-        assert_int_equal(base64_take(&back, slice_cstr(bad[i]), JWT_BASE64, NULL), ERR_MALFORMED);
+        assert_int_equal(base64_decode(&back, slice_cstr(bad[i]), JWT_BASE64, NULL), ERR_MALFORMED);
         assert_int_equal(back.len, 0);
     }
     buf_deinit(&text);
@@ -416,11 +416,16 @@ static void test_base64(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_refused),          cmocka_unit_test(test_accepted),
-        cmocka_unit_test(test_tokens_of_go),     cmocka_unit_test(test_signed_as_go),
-        cmocka_unit_test(test_round_trip),       cmocka_unit_test(test_wrong_curve),
-        cmocka_unit_test(test_known_is_bounded), cmocka_unit_test(test_algorithm_confusion),
-        cmocka_unit_test(test_claims),           cmocka_unit_test(test_base64),
+        cmocka_unit_test(test_invalid_specs_are_rejected),
+        cmocka_unit_test(test_valid_specs_are_accepted),
+        cmocka_unit_test(test_go_tokens_verify),
+        cmocka_unit_test(test_signature_matches_go),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_wrong_curve_cannot_sign),
+        cmocka_unit_test(test_token_cache_is_bounded),
+        cmocka_unit_test(test_algorithm_confusion_is_rejected),
+        cmocka_unit_test(test_claims_parsing),
+        cmocka_unit_test(test_base64_round_trip),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -15,7 +15,7 @@
 
 static const uint8_t SALT[AUTH_SALT_BYTES] = "0123456789abcdef";
 
-static void test_hashes_of_go(void **state)
+static void test_go_hashes_verify(void **state)
 {
     (void)state;
     for (size_t i = 0; i < COUNT(GOLDEN_HASHES); i++) {
@@ -27,7 +27,7 @@ static void test_hashes_of_go(void **state)
     }
 }
 
-static void test_forms_of_go(void **state)
+static void test_hash_variants_match_go(void **state)
 {
     (void)state;
     for (size_t i = 0; i < COUNT(GOLDEN_FORMS); i++) {
@@ -58,7 +58,7 @@ static void test_round_trip(void **state)
 }
 
 /* Go hashes no more than 72 bytes, but compares by them. */
-static void test_long(void **state)
+static void test_password_length_limit(void **state)
 {
     (void)state;
     char hash[AUTH_HASH_LEN + 1] = "as it was";
@@ -73,7 +73,7 @@ static void test_long(void **state)
     assert_false(auth_password_verify(slice_make(hash, AUTH_HASH_LEN), too_long));
 }
 
-static void test_nul(void **state)
+static void test_nul_in_password_is_rejected(void **state)
 {
     (void)state;
     char hash[AUTH_HASH_LEN + 1] = "as it was";
@@ -87,9 +87,11 @@ static void test_nul(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_hashes_of_go), cmocka_unit_test(test_forms_of_go),
-        cmocka_unit_test(test_round_trip),   cmocka_unit_test(test_long),
-        cmocka_unit_test(test_nul),
+        cmocka_unit_test(test_go_hashes_verify),
+        cmocka_unit_test(test_hash_variants_match_go),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_password_length_limit),
+        cmocka_unit_test(test_nul_in_password_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

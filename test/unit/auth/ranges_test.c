@@ -38,16 +38,16 @@ static struct slice end_of(const struct span *s)
     return is_open(s->range_end) ? SLICE_NULL : s->range_end;
 }
 
-static bool holds(const struct span *s, struct slice at)
+static bool contains(const struct span *s, struct slice at)
 {
     struct slice end = end_of(s);
     return slice_compare(s->key, at) <= 0 && (end.data == NULL || slice_compare(at, end) < 0);
 }
 
-static bool any_holds(const struct span *perms, size_t count, struct slice at)
+static bool any_contains(const struct span *perms, size_t count, struct slice at)
 {
     for (size_t i = 0; i < count; i++) {
-        if (holds(&perms[i], at)) {
+        if (contains(&perms[i], at)) {
             return true;
         }
     }
@@ -69,15 +69,15 @@ static bool model_covers(const struct span *perms, size_t count, const struct sp
 {
     struct slice end = end_of(q);
     if (end.data != NULL && slice_compare(q->key, end) >= 0) {
-        return any_holds(perms, count, q->key); /* no keys: as etcd, the first one decides */
+        return any_contains(perms, count, q->key); /* no keys: as etcd, the first one decides */
     }
     struct slice last = q->key;
-    bool is_covered = any_holds(perms, count, q->key);
+    bool is_covered = any_contains(perms, count, q->key);
     for (size_t i = 0; i < 2 * count; i++) {
         const struct span *p = &perms[i / 2];
         struct slice at = i % 2 == 0 ? p->key : end_of(p);
-        if (at.data != NULL && holds(q, at)) {
-            is_covered = is_covered && any_holds(perms, count, at);
+        if (at.data != NULL && contains(q, at)) {
+            is_covered = is_covered && any_contains(perms, count, at);
             last = slice_compare(at, last) > 0 ? at : last;
         }
     }
@@ -86,7 +86,7 @@ static bool model_covers(const struct span *perms, size_t count, const struct sp
 
 /* ---- drawing ---- */
 
-static struct slice draw_key(struct prng *p)
+static struct slice random_key(struct prng *p)
 {
     static const uint8_t bytes[] = {0, 'a', 'b', 'c', 0xff};
     uint8_t text[KEY_MAX];
@@ -94,27 +94,27 @@ static struct slice draw_key(struct prng *p)
     for (size_t i = 0; i < len; i++) {
         text[i] = bytes[prng_below(p, sizeof(bytes))];
     }
-    return auth_text(slice_make(text, len));
+    return auth_slice_dup(slice_make(text, len));
 }
 
-static struct span draw_span(struct prng *p)
+static struct span random_span(struct prng *p)
 {
-    struct span s = {.key = draw_key(p)};
+    struct span s = {.key = random_key(p)};
     switch (prng_below(p, 4)) {
-    case 0: s.range_end = auth_text(SLICE_NULL); break;
-    case 1: s.range_end = auth_text(SLICE_LIT("\0")); break;
-    default: s.range_end = draw_key(p); break;
+    case 0: s.range_end = auth_slice_dup(SLICE_NULL); break;
+    case 1: s.range_end = auth_slice_dup(SLICE_LIT("\0")); break;
+    default: s.range_end = random_key(p); break;
     }
     return s;
 }
 
 static void span_free(struct span *s)
 {
-    auth_text_free(&s->key);
-    auth_text_free(&s->range_end);
+    auth_slice_free(&s->key);
+    auth_slice_free(&s->range_end);
 }
 
-static void as_the_model(void **state)
+static void random_ranges_match_model(void **state)
 {
     (void)state;
     struct prng p;
@@ -122,11 +122,11 @@ static void as_the_model(void **state)
     size_t covered = 0;
     prng_init(&p, 7);
     for (unsigned round = 0; round < ROUNDS; round++) {
-        struct span perms[PERMS_MAX], q = draw_span(&p);
+        struct span perms[PERMS_MAX], q = random_span(&p);
         size_t count = prng_below(&p, PERMS_MAX + 1);
         auth_ranges_clear(&r);
         for (size_t i = 0; i < count; i++) {
-            perms[i] = draw_span(&p);
+            perms[i] = random_span(&p);
             auth_ranges_add(&r, perms[i].key, perms[i].range_end);
         }
         auth_ranges_merge(&r);
@@ -145,7 +145,7 @@ static void as_the_model(void **state)
 
 /* ---- what people write ---- */
 
-static void adjacent_ranges_are_one(void **state)
+static void adjacent_ranges_are_merged(void **state)
 {
     (void)state;
     struct auth_ranges r = {.count = 0};
@@ -183,8 +183,8 @@ static void adjacent_ranges_are_one(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(as_the_model),
-        cmocka_unit_test(adjacent_ranges_are_one),
+        cmocka_unit_test(random_ranges_match_model),
+        cmocka_unit_test(adjacent_ranges_are_merged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

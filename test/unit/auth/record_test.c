@@ -32,7 +32,7 @@ static void expect_user(const uint8_t *bytes, size_t len)
     buf_deinit(&out);
 }
 
-static void users(void **state)
+static void user_encoding_round_trips(void **state)
 {
     (void)state;
     struct auth_user u;
@@ -51,7 +51,7 @@ static void users(void **state)
     assert_int_not_equal(auth_user_decode(SLICE_LIT("\x22\x02\x08\x80"), &u), 0);
 }
 
-static void roles(void **state)
+static void role_encoding_round_trips(void **state)
 {
     (void)state;
     struct auth_role r;
@@ -83,7 +83,7 @@ static void roles_of_a_user_are_sorted(void **state)
 {
     (void)state;
     static const char *const names[] = {"m", "a", "z", "b", "y"};
-    struct auth_user u = {.name = auth_text(SLICE_LIT("u"))};
+    struct auth_user u = {.name = auth_slice_dup(SLICE_LIT("u"))};
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
         auth_user_role_add(&u, slice_cstr(names[i]));
         assert_true(auth_user_has_role(&u, slice_cstr(names[i])));
@@ -108,10 +108,10 @@ static void grant(struct auth_role *r, int32_t type, const char *key, const char
 }
 
 /* The order in which etcd keeps them: by key; only the first of a key can be changed in place. */
-static void permissions_of_a_role(void **state)
+static void permissions_keep_etcd_order(void **state)
 {
     (void)state;
-    struct auth_role r = {.name = auth_text(SLICE_LIT("r"))};
+    struct auth_role r = {.name = auth_slice_dup(SLICE_LIT("r"))};
     grant(&r, AUTH_PERM_READ, "b", "");
     grant(&r, AUTH_PERM_READ, "a", "z");
     grant(&r, AUTH_PERM_WRITE, "b", "c");
@@ -131,26 +131,24 @@ static void permissions_of_a_role(void **state)
     auth_role_deinit(&r);
 }
 
-static void a_permission_in_etcds_form(void **state)
+static void permission_is_normalized(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
     /* key twice, an empty end, an unknown field */
     struct slice odd = SLICE_LIT("\x12\x01x\x12\x01k\x1a\x00\x38\x01\x08\x01");
-    assert_int_equal(auth_perm_plain(odd, &out), 0);
+    assert_int_equal(auth_perm_canonicalize(odd, &out), 0);
     assert_true(slice_equal(buf_slice(&out), SLICE_LIT("\x08\x01\x12\x01k")));
-    assert_int_not_equal(auth_perm_plain(SLICE_LIT("\x12\x05k"), &out), 0);
+    assert_int_not_equal(auth_perm_canonicalize(SLICE_LIT("\x12\x05k"), &out), 0);
     buf_deinit(&out);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(users),
-        cmocka_unit_test(roles),
-        cmocka_unit_test(roles_of_a_user_are_sorted),
-        cmocka_unit_test(permissions_of_a_role),
-        cmocka_unit_test(a_permission_in_etcds_form),
+        cmocka_unit_test(user_encoding_round_trips),  cmocka_unit_test(role_encoding_round_trips),
+        cmocka_unit_test(roles_of_a_user_are_sorted), cmocka_unit_test(permissions_keep_etcd_order),
+        cmocka_unit_test(permission_is_normalized),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -28,13 +28,13 @@ struct fixture {
 static int setup(void **state)
 {
     struct fixture *f = mem_zalloc(sizeof(*f));
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     const struct auth_tokens_options o = {.spec = "simple"};
     f->db = fakedb_create(SCHEMA_BUCKET_NAMES, SCHEMA_BUCKET_COUNT);
-    assert_int_equal(auth_tokens_create(&o, &why, &f->tokens), 0);
+    assert_int_equal(auth_tokens_create(&o, &error, &f->tokens), 0);
     f->a = auth_store_create(fakedb_backend(f->db), f->tokens);
-    auth_store_begin(f->a);
-    buf_deinit(&why);
+    auth_store_activate(f->a);
+    buf_deinit(&error);
     *state = f;
     return 0;
 }
@@ -82,12 +82,12 @@ static void expect_row(struct fixture *f, const char *bucket, const char *key, s
     assert_true(slice_equal(got, want));
 }
 
-static struct auth_who who_is(struct fixture *f, const char *user)
+static struct auth_info identity_of(struct fixture *f, const char *user)
 {
-    return (struct auth_who){slice_cstr(user), auth_revision(f->a), true};
+    return (struct auth_info){slice_cstr(user), auth_revision(f->a), true};
 }
 
-static void turn_on(struct fixture *f)
+static void enable_auth(struct fixture *f)
 {
     assert_int_equal(user_add(f, "root"), 0);
     assert_int_equal(grant_role(f, "root", "root"), 0);
@@ -96,13 +96,13 @@ static void turn_on(struct fixture *f)
 
 /* ---- one thing at a time ---- */
 
-static void a_file_gets_its_first_revision(void **state)
+static void new_store_starts_at_revision_1(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(auth_revision(f->a), 1);
     expect_row(f, "auth", "authRevision", slice_make("\0\0\0\0\0\0\0\1", 8));
     assert_null(fakedb_get(f->db, "auth", SLICE_LIT("authEnabled")).data);
-    auth_store_begin(f->a);
+    auth_store_activate(f->a);
     assert_int_equal(auth_revision(f->a), 1);
 }
 
@@ -129,7 +129,7 @@ static void enable_and_disable(void **state)
     assert_int_equal(auth_user_delete(f->a, SLICE_LIT("root")), 0);
 }
 
-static void users_are_checked(void **state)
+static void user_requests_are_validated(void **state)
 {
     struct fixture *f = *state;
     const struct auth_new_password bad = {.hashed = SLICE_LIT("!")};
@@ -152,7 +152,7 @@ static void users_are_checked(void **state)
     assert_null(fakedb_get(f->db, "authUsers", SLICE_LIT("u")).data);
 }
 
-static void roles_are_checked(void **state)
+static void role_requests_are_validated(void **state)
 {
     struct fixture *f = *state;
     struct slice k = SLICE_LIT("k"), none = SLICE_NULL, open = SLICE_LIT("\0");
@@ -189,7 +189,7 @@ static void roles_are_checked(void **state)
     expect_row(f, "authUsers", "u", SLICE_LIT("\x0a\x01u\x12\x07$2a$04$\x22\x00"));
 }
 
-static void what_role_get_shows(void **state)
+static void role_get_of_root(void **state)
 {
     struct fixture *f = *state;
     struct buf out = BUF_INIT;
@@ -206,17 +206,18 @@ static void what_role_get_shows(void **state)
 
 /* ---- who may ---- */
 
-static void who_is_root(void **state)
+static void root_check(void **state)
 {
     struct fixture *f = *state;
-    struct auth_who nobody = {.user = SLICE_NULL}, root = who_is(f, "root"), u = who_is(f, "u");
-    assert_int_equal(auth_check_root(f->a, &nobody), 0); /* off */
-    turn_on(f);
+    struct auth_info anonymous = {.user = SLICE_NULL}, root = identity_of(f, "root"),
+                     u = identity_of(f, "u");
+    assert_int_equal(auth_check_root(f->a, &anonymous), 0); /* off */
+    enable_auth(f);
     assert_int_equal(user_add(f, "u"), 0);
-    assert_int_equal(auth_check_root(f->a, &nobody), ERR_RPC_USER_EMPTY);
-    assert_int_equal(auth_check_known(f->a, &nobody), ERR_RPC_USER_EMPTY);
+    assert_int_equal(auth_check_root(f->a, &anonymous), ERR_RPC_USER_EMPTY);
+    assert_int_equal(auth_check_authenticated(f->a, &anonymous), ERR_RPC_USER_EMPTY);
     assert_int_equal(auth_check_root(f->a, &u), ERR_RPC_PERMISSION_DENIED);
-    assert_int_equal(auth_check_known(f->a, &u), 0);
+    assert_int_equal(auth_check_authenticated(f->a, &u), 0);
     u.user = SLICE_LIT("x");
     assert_int_equal(auth_check_root(f->a, &u), ERR_RPC_USER_NOT_FOUND);
     assert_int_equal(auth_check_root(f->a, &root), 0); /* an old revision is no matter */
@@ -224,40 +225,40 @@ static void who_is_root(void **state)
                      ERR_RPC_AUTH_OLD_REVISION);
 }
 
-static void who_may_touch_a_key(void **state)
+static void key_permission_checks(void **state)
 {
     struct fixture *f = *state;
     struct slice k = SLICE_LIT("k"), l = SLICE_LIT("l"), none = SLICE_NULL;
-    struct auth_who u = who_is(f, "u");
+    struct auth_info u = identity_of(f, "u");
     assert_int_equal(auth_check_write(f->a, &u, k, none), 0);
-    turn_on(f);
+    enable_auth(f);
     assert_int_equal(user_add(f, "u"), 0);
     assert_int_equal(auth_role_add(f->a, SLICE_LIT("r")), 0);
     assert_int_equal(grant_role(f, "u", "r"), 0);
     assert_int_equal(grant_perm(f, "r", 0, k, l), 0);
-    u = who_is(f, "u");
+    u = identity_of(f, "u");
     assert_int_equal(auth_check_read(f->a, &u, k, l), 0);
     assert_int_equal(auth_check_read(f->a, &u, l, none), ERR_RPC_PERMISSION_DENIED);
     assert_int_equal(auth_check_write(f->a, &u, k, none), ERR_RPC_PERMISSION_DENIED);
     assert_int_equal(grant_perm(f, "r", 2, k, l), 0);
     assert_int_equal(auth_check_write(f->a, &u, k, none), ERR_RPC_AUTH_OLD_REVISION);
-    u = who_is(f, "u");
+    u = identity_of(f, "u");
     assert_int_equal(auth_check_write(f->a, &u, k, none), 0);
     u.user = SLICE_LIT("x");
     assert_int_equal(auth_check_write(f->a, &u, k, none), ERR_RPC_PERMISSION_DENIED);
     u.revision = 0;
     assert_int_equal(auth_check_write(f->a, &u, k, none), ERR_RPC_USER_EMPTY);
-    struct auth_who root = who_is(f, "root");
+    struct auth_info root = identity_of(f, "root");
     assert_int_equal(auth_check_write(f->a, &root, SLICE_LIT("z"), SLICE_LIT("\0")), 0);
 }
 
 /* ---- logins ---- */
 
-static int ask(struct fixture *f, struct slice token, const char *name, uint64_t now_ms,
-               struct auth_who *out)
+static int identify(struct fixture *f, struct slice token, const char *name, uint64_t now_ms,
+                    struct auth_info *out)
 {
-    const struct auth_caller c = {.token = token,
-                                  .common_name = name != NULL ? slice_cstr(name) : SLICE_NULL};
+    const struct auth_credentials c = {.token = token,
+                                       .common_name = name != NULL ? slice_cstr(name) : SLICE_NULL};
     return auth_identify(f->a, &c, now_ms, out);
 }
 
@@ -267,68 +268,74 @@ static int login(struct fixture *f, const char *user, struct buf *token)
     return auth_login(f->a, slice_cstr(user), SLICE_LIT("abcdefghijklmnop"), 41, 1000, token);
 }
 
-static void a_login_gives_a_token(void **state)
+static void login_issues_a_token(void **state)
 {
     struct fixture *f = *state;
     struct buf token = BUF_INIT, bearer = BUF_INIT;
-    struct auth_who who;
+    struct auth_info identity;
     assert_int_equal(login(f, "root", &token), ERR_RPC_AUTH_NOT_ENABLED);
-    turn_on(f);
+    enable_auth(f);
     assert_int_equal(auth_user_add(f->a, SLICE_LIT("n"), true, &(struct auth_new_password){0}), 0);
     assert_int_equal(login(f, "x", &token), ERR_RPC_AUTH_FAILED);
     assert_int_equal(login(f, "n", &token), ERR_RPC_AUTH_FAILED);
     assert_int_equal(login(f, "root", &token), 0);
     assert_true(slice_equal_cstr(buf_slice(&token), "abcdefghijklmnop.41"));
-    assert_int_equal(ask(f, buf_slice(&token), NULL, 1000, &who), 0);
-    assert_true(slice_equal_cstr(who.user, "root") && who.revision == auth_revision(f->a));
+    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity), 0);
+    assert_true(slice_equal_cstr(identity.user, "root") &&
+                identity.revision == auth_revision(f->a));
     buf_append_cstr(&bearer, "Bearer ");
     buf_append_slice(&bearer, buf_slice(&token));
-    assert_int_equal(ask(f, buf_slice(&bearer), NULL, 1000, &who), 0);
+    assert_int_equal(identify(f, buf_slice(&bearer), NULL, 1000, &identity), 0);
     /* A bad token is refused, also with a good certificate; a certificate alone will do. */
-    assert_int_equal(ask(f, SLICE_LIT("x.1"), "root", 1000, &who), ERR_RPC_INVALID_AUTH_TOKEN);
-    assert_int_equal(ask(f, SLICE_NULL, "cn", 1000, &who), 0);
-    assert_true(slice_equal_cstr(who.user, "cn") && who.is_known);
-    assert_int_equal(ask(f, SLICE_NULL, NULL, 1000, &who), 0);
-    assert_true(who.revision == 0 && !who.is_known);
+    assert_int_equal(identify(f, SLICE_LIT("x.1"), "root", 1000, &identity),
+                     ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(identify(f, SLICE_NULL, "cn", 1000, &identity), 0);
+    assert_true(slice_equal_cstr(identity.user, "cn") && identity.is_authenticated);
+    assert_int_equal(identify(f, SLICE_NULL, NULL, 1000, &identity), 0);
+    assert_true(identity.revision == 0 && !identity.is_authenticated);
     const struct auth_new_password p = {.hashed = SLICE_LIT(HASH)};
     assert_int_equal(auth_user_change_password(f->a, SLICE_LIT("root"), &p), 0);
-    assert_int_equal(ask(f, buf_slice(&token), NULL, 1000, &who), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity),
+                     ERR_RPC_INVALID_AUTH_TOKEN);
     assert_int_equal(login(f, "root", &token), 0);
     auth_disable(f->a);
-    assert_int_equal(ask(f, buf_slice(&token), NULL, 1000, &who), 0); /* not looked at */
-    assert_false(who.is_known);
+    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity), 0); /* not looked at */
+    assert_false(identity.is_authenticated);
     assert_int_equal(auth_enable(f->a), 0);
-    assert_int_equal(ask(f, buf_slice(&token), NULL, 1000, &who), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity),
+                     ERR_RPC_INVALID_AUTH_TOKEN);
     buf_deinit(&token);
     buf_deinit(&bearer);
 }
 
 /* Its users may have been deleted, or have other passwords, in entries that nobody here applied. */
-static void a_snapshot_ends_logins(void **state)
+static void snapshot_invalidates_tokens(void **state)
 {
     struct fixture *f = *state;
     struct buf token = BUF_INIT;
-    struct auth_who who;
-    turn_on(f);
+    struct auth_info identity;
+    enable_auth(f);
     assert_int_equal(login(f, "root", &token), 0);
-    assert_int_equal(ask(f, buf_slice(&token), NULL, 1000, &who), 0);
-    auth_store_begin(f->a);
-    assert_int_equal(ask(f, buf_slice(&token), NULL, 1000, &who), ERR_RPC_INVALID_AUTH_TOKEN);
+    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity), 0);
+    auth_store_activate(f->a);
+    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity),
+                     ERR_RPC_INVALID_AUTH_TOKEN);
     assert_int_equal(login(f, "root", &token), 0);
-    assert_int_equal(ask(f, buf_slice(&token), NULL, 1000, &who), 0);
+    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity), 0);
     buf_deinit(&token);
 }
 
-static void passwords_to_check(void **state)
+static void password_hash_lookup(void **state)
 {
     struct fixture *f = *state;
     struct slice hash;
-    assert_int_equal(auth_password_of(f->a, SLICE_LIT("root"), &hash), ERR_RPC_AUTH_NOT_ENABLED);
-    turn_on(f);
+    assert_int_equal(auth_get_password_hash(f->a, SLICE_LIT("root"), &hash),
+                     ERR_RPC_AUTH_NOT_ENABLED);
+    enable_auth(f);
     assert_int_equal(auth_user_add(f->a, SLICE_LIT("n"), true, &(struct auth_new_password){0}), 0);
-    assert_int_equal(auth_password_of(f->a, SLICE_LIT("n"), &hash), ERR_RPC_NO_PASSWORD_USER);
-    assert_int_equal(auth_password_of(f->a, SLICE_LIT(""), &hash), ERR_RPC_AUTH_FAILED);
-    assert_int_equal(auth_password_of(f->a, SLICE_LIT("root"), &hash), 0);
+    assert_int_equal(auth_get_password_hash(f->a, SLICE_LIT("n"), &hash), ERR_RPC_NO_PASSWORD_USER);
+    assert_int_equal(auth_get_password_hash(f->a, SLICE_LIT(""), &hash), ERR_RPC_AUTH_FAILED);
+    assert_int_equal(auth_get_password_hash(f->a, SLICE_LIT("root"), &hash), 0);
     assert_true(slice_equal_cstr(hash, "$2a$04$"));
 }
 
@@ -342,7 +349,7 @@ static const char *const role_names[NAMES] = {"root", "p", "q", "r", "s", "t"};
 struct model {
     bool has_user[NAMES];
     bool has_role[NAMES];
-    bool holds[NAMES][NAMES]; /* user, role */
+    bool is_granted[NAMES][NAMES]; /* user, role */
     bool is_on;
     uint64_t revision;
 };
@@ -356,7 +363,7 @@ static int model_user(struct model *m, bool is_add, size_t u)
         return ERR_RPC_USER_NOT_FOUND;
     }
     m->has_user[u] = is_add;
-    memset(m->holds[u], 0, sizeof(m->holds[u]));
+    memset(m->is_granted[u], 0, sizeof(m->is_granted[u]));
     m->revision++;
     return 0;
 }
@@ -371,7 +378,7 @@ static int model_role(struct model *m, bool is_add, size_t r)
     }
     m->has_role[r] = is_add;
     for (size_t u = 0; !is_add && u < NAMES; u++) {
-        m->holds[u][r] = false;
+        m->is_granted[u][r] = false;
     }
     m->revision++;
     return 0;
@@ -385,8 +392,8 @@ static int model_grant(struct model *m, size_t u, size_t r)
     if (r != 0 && !m->has_role[r]) {
         return ERR_RPC_ROLE_NOT_FOUND;
     }
-    m->revision += !m->holds[u][r];
-    m->holds[u][r] = true;
+    m->revision += !m->is_granted[u][r];
+    m->is_granted[u][r] = true;
     return 0;
 }
 
@@ -395,17 +402,17 @@ static int model_revoke(struct model *m, size_t u, size_t r)
     if (m->is_on && u == 0 && r == 0) {
         return ERR_RPC_INVALID_AUTH_MGMT;
     }
-    if (!m->has_user[u] || !m->holds[u][r]) {
+    if (!m->has_user[u] || !m->is_granted[u][r]) {
         return m->has_user[u] ? ERR_RPC_ROLE_NOT_GRANTED : ERR_RPC_USER_NOT_FOUND;
     }
-    m->holds[u][r] = false;
+    m->is_granted[u][r] = false;
     m->revision++;
     return 0;
 }
 
 static int model_switch(struct model *m, bool is_on)
 {
-    if (is_on && !m->is_on && !m->holds[0][0]) {
+    if (is_on && !m->is_on && !m->is_granted[0][0]) {
         return m->has_user[0] ? ERR_RPC_ROOT_ROLE_NOT_EXIST : ERR_RPC_ROOT_USER_NOT_EXIST;
     }
     m->revision += !is_on && m->is_on;
@@ -413,23 +420,23 @@ static int model_switch(struct model *m, bool is_on)
     return 0;
 }
 
-static int model_step(struct model *m, unsigned what, size_t u, size_t r)
+static int model_step(struct model *m, unsigned op, size_t u, size_t r)
 {
-    switch (what) {
+    switch (op) {
     case 0:
-    case 1: return model_user(m, what == 0, u);
+    case 1: return model_user(m, op == 0, u);
     case 2:
-    case 3: return model_role(m, what == 2, r);
+    case 3: return model_role(m, op == 2, r);
     case 4: return model_grant(m, u, r);
     case 5: return model_revoke(m, u, r);
-    default: return model_switch(m, what == 6);
+    default: return model_switch(m, op == 6);
     }
 }
 
-static int store_step(struct fixture *f, unsigned what, size_t u, size_t r)
+static int store_step(struct fixture *f, unsigned op, size_t u, size_t r)
 {
     struct slice user = slice_cstr(user_names[u]), role = slice_cstr(role_names[r]);
-    switch (what) {
+    switch (op) {
     case 0: return user_add(f, user_names[u]);
     case 1: return auth_user_delete(f->a, user);
     case 2: return auth_role_add(f->a, role);
@@ -449,7 +456,7 @@ static void expect_model(const struct auth_store *a, const struct model *m)
         roles += m->has_role[u];
         for (size_t r = 0; r < NAMES; r++) {
             assert_int_equal(auth_has_role(a, slice_cstr(user_names[u]), slice_cstr(role_names[r])),
-                             m->holds[u][r]);
+                             m->is_granted[u][r]);
         }
     }
     assert_int_equal(auth_user_count(a), users);
@@ -468,7 +475,7 @@ static void expect_reload(struct fixture *f, const struct model *m)
     auth_store_destroy(again);
 }
 
-static void random_changes(void **state)
+static void random_changes_match_model(void **state)
 {
     struct fixture *f = *state, *twin;
     struct model m = {.revision = 1};
@@ -478,11 +485,11 @@ static void random_changes(void **state)
     (void)setup(&twin_state);
     twin = twin_state;
     for (unsigned i = 0; i < STEPS; i++) {
-        unsigned what = (unsigned)prng_below(&p, 8);
+        unsigned op = (unsigned)prng_below(&p, 8);
         size_t u = prng_below(&p, NAMES), r = prng_below(&p, NAMES);
-        int want = model_step(&m, what, u, r);
-        assert_int_equal(store_step(f, what, u, r), want);
-        assert_int_equal(store_step(twin, what, u, r), want);
+        int want = model_step(&m, op, u, r);
+        assert_int_equal(store_step(f, op, u, r), want);
+        assert_int_equal(store_step(twin, op, u, r), want);
         expect_model(f->a, &m);
         if (i % 97 == 0) {
             expect_reload(f, &m);
@@ -496,7 +503,7 @@ static void random_changes(void **state)
     (void)teardown(&twin_state);
 }
 
-static void damage_is_told(void **state)
+static void corrupt_records_are_reported(void **state)
 {
     (void)state;
     static const struct {
@@ -521,19 +528,19 @@ static void damage_is_told(void **state)
 }
 
 /* An entry of before 3.5: our members agree on the hash, whenever they apply it. */
-static void an_old_entry_has_the_password(void **state)
+static void plaintext_hash_is_deterministic(void **state)
 {
     struct fixture *f = *state;
     const struct auth_new_password p = {.plain = SLICE_LIT("secret")};
     struct slice hash;
     assert_int_equal(auth_user_add(f->a, SLICE_LIT("a"), false, &p), 0);
     assert_int_equal(auth_user_add(f->a, SLICE_LIT("b"), false, &p), 0);
-    turn_on(f);
-    assert_int_equal(auth_password_of(f->a, SLICE_LIT("a"), &hash), 0);
+    enable_auth(f);
+    assert_int_equal(auth_get_password_hash(f->a, SLICE_LIT("a"), &hash), 0);
     assert_true(auth_password_verify(hash, SLICE_LIT("secret")));
     assert_false(auth_password_verify(hash, SLICE_LIT("secrex")));
     struct slice other;
-    assert_int_equal(auth_password_of(f->a, SLICE_LIT("b"), &other), 0);
+    assert_int_equal(auth_get_password_hash(f->a, SLICE_LIT("b"), &other), 0);
     assert_true(slice_equal(hash, other));
 }
 
@@ -542,19 +549,19 @@ static void an_old_entry_has_the_password(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_file_gets_its_first_revision),
+        TEST(new_store_starts_at_revision_1),
         TEST(enable_and_disable),
-        TEST(users_are_checked),
-        TEST(roles_are_checked),
-        TEST(what_role_get_shows),
-        TEST(who_is_root),
-        TEST(who_may_touch_a_key),
-        TEST(a_login_gives_a_token),
-        TEST(a_snapshot_ends_logins),
-        TEST(passwords_to_check),
-        TEST(random_changes),
-        TEST(an_old_entry_has_the_password),
-        cmocka_unit_test(damage_is_told),
+        TEST(user_requests_are_validated),
+        TEST(role_requests_are_validated),
+        TEST(role_get_of_root),
+        TEST(root_check),
+        TEST(key_permission_checks),
+        TEST(login_issues_a_token),
+        TEST(snapshot_invalidates_tokens),
+        TEST(password_hash_lookup),
+        TEST(random_changes_match_model),
+        TEST(plaintext_hash_is_deterministic),
+        cmocka_unit_test(corrupt_records_are_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,14 +14,14 @@
 
 enum { TTL_S = 10, TTL_MS = TTL_S * 1000 };
 
-static struct auth_tokens *make(const char *spec)
+static struct auth_tokens *create_tokens(const char *spec)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct auth_tokens *t = NULL;
     struct auth_tokens_options o = {.spec = spec, .ttl_s = TTL_S, .hash_seed = 5};
-    assert_int_equal(auth_tokens_create(&o, &why, &t), 0);
-    assert_int_equal(why.len, 0);
-    buf_deinit(&why);
+    assert_int_equal(auth_tokens_create(&o, &error, &t), 0);
+    assert_int_equal(error.len, 0);
+    buf_deinit(&error);
     return t;
 }
 
@@ -37,7 +37,7 @@ static void assign(struct auth_tokens *t, uint64_t index, const char *user, uint
 }
 
 /* NULL or the user's name. */
-static const char *look(struct auth_tokens *t, uint64_t index, uint64_t now_ms)
+static const char *lookup_user(struct auth_tokens *t, uint64_t index, uint64_t now_ms)
 {
     static char name[64];
     char text[64];
@@ -56,52 +56,52 @@ static const char *look(struct auth_tokens *t, uint64_t index, uint64_t now_ms)
     return name;
 }
 
-static void test_simple(void **state)
+static void test_assign_and_invalidate(void **state)
 {
     (void)state;
-    struct auth_tokens *t = make("simple");
+    struct auth_tokens *t = create_tokens("simple");
     assert_int_equal(auth_tokens_kind(t), AUTH_TOKEN_SIMPLE);
     assign(t, 1, "alice", 0); /* the text is the same on every member, whatever it thinks of it */
     assert_int_equal(auth_tokens_count(t), 0);
     auth_tokens_enable(t);
     assign(t, 2, "alice", 0);
     assign(t, 3, "bob", 0);
-    assert_string_equal(look(t, 2, 5), "alice");
-    assert_string_equal(look(t, 3, 5), "bob");
-    assert_null(look(t, 1, 5));
+    assert_string_equal(lookup_user(t, 2, 5), "alice");
+    assert_string_equal(lookup_user(t, 3, 5), "bob");
+    assert_null(lookup_user(t, 1, 5));
     assign(t, 3, "carol", 5);
-    assert_string_equal(look(t, 3, 5), "carol");
+    assert_string_equal(lookup_user(t, 3, 5), "carol");
     assert_int_equal(auth_tokens_count(t), 2);
     auth_tokens_invalidate_user(t, SLICE_LIT("alice"));
     auth_tokens_check(t);
-    assert_null(look(t, 2, 5));
-    assert_string_equal(look(t, 3, 5), "carol");
+    assert_null(lookup_user(t, 2, 5));
+    assert_string_equal(lookup_user(t, 3, 5), "carol");
     auth_tokens_disable(t);
     auth_tokens_check(t);
-    assert_null(look(t, 3, 5));
+    assert_null(lookup_user(t, 3, 5));
     auth_tokens_destroy(t);
 }
 
-static void test_simple_life(void **state)
+static void test_use_extends_the_ttl(void **state)
 {
     (void)state;
-    struct auth_tokens *t = make("simple,any=thing");
+    struct auth_tokens *t = create_tokens("simple,any=thing");
     auth_tokens_enable(t);
     assign(t, 1, "alice", 0);
     assign(t, 2, "bob", 1);
-    assert_non_null(look(t, 1, TTL_MS)); /* begins anew */
+    assert_non_null(lookup_user(t, 1, TTL_MS)); /* begins anew */
     auth_tokens_tick(t, (struct auth_now){TTL_MS + 2, 0});
     auth_tokens_check(t);
     assert_int_equal(auth_tokens_count(t), 1);
-    assert_null(look(t, 2, TTL_MS + 2));
-    assert_non_null(look(t, 1, 2 * TTL_MS));
-    assert_null(look(t, 1, 3 * TTL_MS + 1)); /* without a tick as well */
+    assert_null(lookup_user(t, 2, TTL_MS + 2));
+    assert_non_null(lookup_user(t, 1, 2 * TTL_MS));
+    assert_null(lookup_user(t, 1, 3 * TTL_MS + 1)); /* without a tick as well */
     auth_tokens_tick(t, (struct auth_now){3 * TTL_MS + 1, 0});
     assert_int_equal(auth_tokens_count(t), 0);
     auth_tokens_destroy(t);
 }
 
-static void test_index(void **state)
+static void test_index_is_parsed(void **state)
 {
     (void)state;
     static const struct {
@@ -117,7 +117,7 @@ static void test_index(void **state)
         {"abc.007", true, 7}, {"abc.18446744073709551615", true, UINT64_MAX},
         {"abc. 3", false, 0}, {"abc.18446744073709551616", false, 0},
     };
-    struct auth_tokens *t = make("simple"), *none = make("");
+    struct auth_tokens *t = create_tokens("simple"), *none = create_tokens("");
     for (size_t i = 0; i < COUNT(rows); i++) {
         uint64_t index = 0;
         assert_int_equal(auth_tokens_index(t, slice_cstr(rows[i].text), &index), rows[i].is_good);
@@ -137,12 +137,12 @@ static void fill_ramp(struct env_rand *r, void *out, size_t len)
     }
 }
 
-static void test_prefix(void **state)
+static void test_prefix_uses_all_letters(void **state)
 {
     (void)state;
     static const struct env_rand_ops ops = {.fill = fill_ramp};
     struct env_rand rand = {.ops = &ops};
-    struct auth_tokens *t = make("simple");
+    struct auth_tokens *t = create_tokens("simple");
     struct buf text = BUF_INIT;
     unsigned seen[256] = {0};
     for (int i = 0; i < 52; i++) { /* 52 * 4 bytes of the ramp are fair */
@@ -162,14 +162,14 @@ static void test_prefix(void **state)
 }
 
 /* Against an array: every token by index, with its end. */
-static void test_model(void **state)
+static void test_random_steps_match_model(void **state)
 {
     (void)state;
     enum { TOKENS = 300, STEPS = 20000 };
     static const char *const users[] = {"alice", "bob", "carol"};
     const char *user_of[TOKENS] = {0};
-    uint64_t end_of[TOKENS] = {0};
-    struct auth_tokens *t = make("simple");
+    uint64_t expiry_ms[TOKENS] = {0};
+    struct auth_tokens *t = create_tokens("simple");
     struct prng r;
     uint64_t now = 0;
     prng_init(&r, 11);
@@ -190,16 +190,16 @@ static void test_model(void **state)
         case 4:
         case 5:
             user_of[i] = users[prng_below(&r, 3)];
-            end_of[i] = now + TTL_MS;
+            expiry_ms[i] = now + TTL_MS;
             assign(t, i, user_of[i], now);
             break;
         default: {
-            const char *name = look(t, i, now);
-            bool is_valid = user_of[i] != NULL && end_of[i] >= now;
+            const char *name = lookup_user(t, i, now);
+            bool is_valid = user_of[i] != NULL && expiry_ms[i] >= now;
             assert_int_equal(name != NULL, is_valid);
             if (is_valid) {
                 assert_string_equal(name, user_of[i]);
-                end_of[i] = now + TTL_MS;
+                expiry_ms[i] = now + TTL_MS;
             }
         }
         }
@@ -208,10 +208,10 @@ static void test_model(void **state)
     auth_tokens_destroy(t);
 }
 
-static void test_none(void **state)
+static void test_empty_spec_issues_no_tokens(void **state)
 {
     (void)state;
-    struct auth_tokens *t = make("");
+    struct auth_tokens *t = create_tokens("");
     struct buf out = BUF_INIT;
     assert_int_equal(auth_tokens_kind(t), AUTH_TOKEN_NONE);
     auth_tokens_enable(t);
@@ -219,16 +219,19 @@ static void test_none(void **state)
     auth_tokens_assign(t, SLICE_NULL, 3, SLICE_LIT("alice"), 0, &out);
     assert_int_equal(auth_tokens_sign(t, SLICE_LIT("alice"), 3, 0, &out), ERR_RPC_AUTH_FAILED);
     assert_int_equal(out.len, 0);
-    assert_null(look(t, 3, 0));
+    assert_null(lookup_user(t, 3, 0));
     auth_tokens_destroy(t);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_simple), cmocka_unit_test(test_simple_life),
-        cmocka_unit_test(test_index),  cmocka_unit_test(test_prefix),
-        cmocka_unit_test(test_model),  cmocka_unit_test(test_none),
+        cmocka_unit_test(test_assign_and_invalidate),
+        cmocka_unit_test(test_use_extends_the_ttl),
+        cmocka_unit_test(test_index_is_parsed),
+        cmocka_unit_test(test_prefix_uses_all_letters),
+        cmocka_unit_test(test_random_steps_match_model),
+        cmocka_unit_test(test_empty_spec_issues_no_tokens),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

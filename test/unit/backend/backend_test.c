@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "backend/backend.h"
-#include "backend/tail.h"
+#include "backend/write_buffer.h"
 #include "base/limits.h"
 #include "bolt/page.h"
 #include "sim/disk.h"
@@ -79,12 +79,12 @@ static void record(struct fixture *f, int64_t main, const char *text)
 
 static int commit(struct fixture *f, uint64_t durable, uint64_t now)
 {
-    struct backend_batch *batch = backend_batch_take(f->b, durable, now, true);
+    struct backend_batch *batch = backend_batch_prepare(f->b, durable, now, true);
     if (batch == NULL) {
         return ERR_AGAIN;
     }
     int err = backend_batch_commit(batch);
-    return backend_batch_done(f->b, batch, err);
+    return backend_batch_finish(f->b, batch, err);
 }
 
 static void expect(struct fixture *f, int64_t main, const char *text)
@@ -105,7 +105,7 @@ static void expect(struct fixture *f, int64_t main, const char *text)
     backend_record_release(&r);
 }
 
-static void from_tail_and_from_file(void **state)
+static void reads_from_write_buffer_and_file(void **state)
 {
     struct fixture *f = *state;
     record(f, 2, "two");
@@ -114,7 +114,7 @@ static void from_tail_and_from_file(void **state)
     backend_seal(f->b, 5, 1, 100);
     assert_int_equal(commit(f, 5, 100), 0);
     assert_int_equal(backend_committed_index(f->b), 5);
-    assert_int_equal(backend_tail_bytes(f->b), 0);
+    assert_int_equal(backend_buffer_bytes(f->b), 0);
     expect(f, 2, "two");
     expect(f, 3, "three");
     expect(f, 4, NULL);
@@ -125,7 +125,7 @@ static void from_tail_and_from_file(void **state)
     backend_check(f->b);
 }
 
-static void where_records_lie(void **state)
+static void leaves_cover_all_records(void **state)
 {
     enum { RECORDS = 3000, BYTES = 300, AT_ONCE = 7 };
     struct fixture *f = *state;
@@ -165,7 +165,7 @@ static void record_of_revision_0_is_removed(void **state)
     expect(f, 0, NULL);
 }
 
-static void never_above_the_durable_index(void **state)
+static void commit_stops_at_the_durable_index(void **state)
 {
     struct fixture *f = *state;
     record(f, 2, "a");
@@ -179,35 +179,35 @@ static void never_above_the_durable_index(void **state)
     assert_int_equal(f->last_index, 11);
     assert_int_equal(backend_committed_index(f->b), 11);
     expect(f, 4, "c"); /* still in the tail */
-    assert_true(backend_tail_bytes(f->b) > 0);
+    assert_true(backend_buffer_bytes(f->b) > 0);
     assert_int_equal(commit(f, 12, 1), 0);
     expect(f, 4, "c");
 }
 
-static void due_by_interval_and_by_operations(void **state)
+static void batch_is_due_by_time_or_op_count(void **state)
 {
     struct fixture *f = *state;
     record(f, 2, "a");
     backend_seal(f->b, 1, 1, 1000);
-    assert_null(backend_batch_take(f->b, 1, 1000 + LIMIT_BATCH_INTERVAL_MS - 1, false));
+    assert_null(backend_batch_prepare(f->b, 1, 1000 + LIMIT_BATCH_INTERVAL_MS - 1, false));
     assert_int_equal(backend_due_ms(f->b), 1000 + LIMIT_BATCH_INTERVAL_MS);
     struct backend_batch *batch =
-        backend_batch_take(f->b, 1, 1000 + LIMIT_BATCH_INTERVAL_MS, false);
+        backend_batch_prepare(f->b, 1, 1000 + LIMIT_BATCH_INTERVAL_MS, false);
     assert_non_null(batch);
     assert_true(backend_is_busy(f->b));
-    assert_null(backend_batch_take(f->b, 1, 5000, true)); /* one at a time */
-    assert_int_equal(backend_batch_done(f->b, batch, backend_batch_commit(batch)), 0);
+    assert_null(backend_batch_prepare(f->b, 1, 5000, true)); /* one at a time */
+    assert_int_equal(backend_batch_finish(f->b, batch, backend_batch_commit(batch)), 0);
     assert_int_equal(backend_due_ms(f->b), UINT64_MAX);
     for (int64_t i = 0; i < LIMIT_BATCH_OPS; i++) {
         record(f, 10 + i, "x");
     }
     backend_seal(f->b, 2, 1, 2000);
-    batch = backend_batch_take(f->b, 2, 2000, false);
+    batch = backend_batch_prepare(f->b, 2, 2000, false);
     assert_non_null(batch);
-    assert_int_equal(backend_batch_done(f->b, batch, backend_batch_commit(batch)), 0);
+    assert_int_equal(backend_batch_finish(f->b, batch, backend_batch_commit(batch)), 0);
 }
 
-static void an_empty_step_moves_the_index(void **state)
+static void empty_segment_advances_the_index(void **state)
 {
     struct fixture *f = *state;
     backend_seal(f->b, 7, 2, 1);
@@ -218,16 +218,16 @@ static void an_empty_step_moves_the_index(void **state)
     assert_int_equal(commit(f, 7, 1), ERR_AGAIN);
 }
 
-static void a_view_stays_as_it_was(void **state)
+static void view_is_a_stable_snapshot(void **state)
 {
     struct fixture *f = *state;
     struct backend_record r;
     record(f, 2, "a");
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
-    assert_false(backend_is_read(f->b));
+    assert_false(backend_has_readers(f->b));
     struct backend_view *v = backend_view_pin(f->b);
-    assert_true(backend_is_read(f->b)); /* also the newest */
+    assert_true(backend_has_readers(f->b)); /* also the newest */
     for (int64_t i = 3; i < 40; i++) {
         record(f, i, "later");
         backend_record_remove(f->b, rev(i - 1), 0);
@@ -239,14 +239,14 @@ static void a_view_stays_as_it_was(void **state)
     assert_true(slice_equal_cstr(r.value, "a"));
     backend_record_release(&r);
     assert_int_equal(backend_view_record_get(v, rev(5), &r), ERR_NOT_FOUND);
-    assert_true(backend_is_read(f->b));
+    assert_true(backend_has_readers(f->b));
     backend_view_unpin(v);
     expect(f, 2, NULL);
     assert_int_equal(backend_open_views(f->b), 1);
-    assert_false(backend_is_read(f->b));
+    assert_false(backend_has_readers(f->b));
 }
 
-static void other_buckets(void **state)
+static void put_and_delete_in_other_buckets(void **state)
 {
     struct fixture *f = *state;
     struct backend_record r;
@@ -267,12 +267,12 @@ static void other_buckets(void **state)
     backend_view_unpin(v);
 }
 
-static void full_by_operations(void **state)
+static void write_buffer_fills_by_op_count(void **state)
 {
     struct fixture *f = *state;
     int64_t i = 2;
     for (; !backend_is_full(f->b); i++) {
-        assert_true(i < (int64_t)LIMIT_BATCH_OPS * (LIMIT_TAIL_BATCHES + 1));
+        assert_true(i < (int64_t)LIMIT_BATCH_OPS * (LIMIT_WRITE_BUFFER_BATCHES + 1));
         record(f, i, "x");
     }
     backend_seal(f->b, 1, 1, 1);
@@ -282,69 +282,70 @@ static void full_by_operations(void **state)
 }
 
 /* Whoever writes beside a compaction does not wait for the file to take what that has removed. */
-static void a_compaction_leaves_room_for_clients(void **state)
+static void compaction_does_not_block_clients(void **state)
 {
     struct fixture *f = *state;
     int64_t i = 2;
-    for (; !backend_upkeep_waits(f->b); i++) {
-        assert_true(i < (int64_t)LIMIT_BATCH_OPS * LIMIT_TAIL_BATCHES / 4);
+    for (; !backend_compaction_must_wait(f->b); i++) {
+        assert_true(i < (int64_t)LIMIT_BATCH_OPS * LIMIT_WRITE_BUFFER_BATCHES / 4);
         backend_record_remove(f->b, rev(i), 0);
     }
-    for (int64_t end = i + (int64_t)LIMIT_BATCH_OPS * LIMIT_TAIL_BATCHES / 2; i < end; i++) {
+    for (int64_t end = i + (int64_t)LIMIT_BATCH_OPS * LIMIT_WRITE_BUFFER_BATCHES / 2; i < end;
+         i++) {
         record(f, i, "x");
     }
     assert_false(backend_is_full(f->b));
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
-    assert_false(backend_upkeep_waits(f->b));
+    assert_false(backend_compaction_must_wait(f->b));
 }
 
-static void clients_leave_room_for_a_compaction(void **state)
+static void clients_do_not_block_compaction(void **state)
 {
     struct fixture *f = *state;
     for (int64_t i = 2; !backend_is_full(f->b); i++) {
         record(f, i, "x");
     }
-    assert_false(backend_upkeep_waits(f->b));
+    assert_false(backend_compaction_must_wait(f->b));
 }
 
 /* A commit has all leaves in memory that it removes something from: 5,000 of a megabyte once. */
-static void few_large_records_are_enough_for_a_commit(void **state)
+static void large_leaves_limit_removals_per_commit(void **state)
 {
-    enum { LEAF = 1 << 20, MOST = LIMIT_TAIL_LEAVES_BYTES / LEAF };
+    enum { LEAF = 1 << 20, LEAVES_MAX = LIMIT_COMMIT_LEAVES_BYTES / LEAF };
     struct fixture *f = *state;
-    for (int64_t i = 2; i < 2 + 2 * MOST; i++) {
+    for (int64_t i = 2; i < 2 + 2 * LEAVES_MAX; i++) {
         record(f, i, "x");
     }
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
     for (int64_t round = 0; round < 2; round++) {
-        for (int64_t i = 0; i < MOST; i++) {
-            assert_false(backend_upkeep_waits(f->b));
-            backend_record_remove(f->b, rev(2 + round * MOST + i), LEAF);
+        for (int64_t i = 0; i < LEAVES_MAX; i++) {
+            assert_false(backend_compaction_must_wait(f->b));
+            backend_record_remove(f->b, rev(2 + round * LEAVES_MAX + i), LEAF);
         }
-        assert_true(backend_upkeep_waits(f->b));
+        assert_true(backend_compaction_must_wait(f->b));
         assert_false(backend_is_full(f->b));
         backend_seal(f->b, 1, 1, 1);
         assert_int_equal(commit(f, 1, 1), 0);
     }
 }
 
-static void full_by_bytes(void **state)
+static void write_buffer_fills_by_bytes(void **state)
 {
     struct fixture *f = *state;
     for (int64_t i = 2; !backend_is_full(f->b); i++) {
         assert_true(i < 100);
         memset(backend_record_add(f->b, rev(i), 1 << 20), 'x', 1 << 20);
     }
-    assert_true(backend_tail_bytes(f->b) >= LIMIT_TAIL_BYTES);
+    assert_true(backend_buffer_bytes(f->b) >= LIMIT_WRITE_BUFFER_BYTES);
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
-    assert_int_equal(backend_tail_bytes(f->b), 0);
+    assert_int_equal(backend_buffer_bytes(f->b), 0);
 }
 
 /* A WAL that lags must still reach the changes, however many empty steps follow them. */
-static void empty_steps_do_not_carry_changes_along(void **state)
+static void empty_segments_do_not_delay_changes(void **state)
 {
     struct fixture *f = *state;
     record(f, 2, "a");
@@ -355,14 +356,14 @@ static void empty_steps_do_not_carry_changes_along(void **state)
     }
     assert_int_equal(commit(f, 10, 1000), 0);
     assert_int_equal(f->last_index, 10);
-    assert_int_equal(backend_tail_bytes(f->b), 0);
+    assert_int_equal(backend_buffer_bytes(f->b), 0);
     assert_int_equal(commit(f, 28, 1000), ERR_AGAIN);
     assert_int_equal(commit(f, 29, 1000), 0);
     assert_int_equal(f->last_index, 29);
     assert_false(backend_is_dirty(f->b));
 }
 
-static void a_failed_commit_is_final(void **state)
+static void commit_failure_is_permanent(void **state)
 {
     struct fixture *f = *state;
     record(f, 2, "a");
@@ -380,7 +381,7 @@ static void a_failed_commit_is_final(void **state)
 
 enum { RECORDS = 300, PAGE = 4096 };
 
-static void lose_a_leaf(struct fixture *f)
+static void corrupt_a_leaf(struct fixture *f)
 {
     static const uint8_t zeros[PAGE];
     const struct slice nothing = slice_make(zeros, PAGE);
@@ -389,13 +390,13 @@ static void lose_a_leaf(struct fixture *f)
     struct buf all = BUF_INIT;
     assert_int_equal(env_read_file(d, "db", 1 << 28, &all), 0);
     assert_int_equal(d->ops->open(d, "db", ENV_OPEN_READ | ENV_OPEN_WRITE, 0, &file), 0);
-    bool is_lost = false;
-    for (size_t at = 2 * PAGE; at < all.len && !is_lost; at += PAGE) {
+    bool is_corrupted = false;
+    for (size_t at = 2 * PAGE; at < all.len && !is_corrupted; at += PAGE) {
         const uint8_t *page = all.data + at;
         if (page_flags(page) == PAGE_LEAF && page_count(page) > 2 &&
             page_key(page, 0).len == BACKEND_REV_BYTES) {
             assert_int_equal(file->ops->write_at(file, &nothing, 1, at), 0);
-            is_lost = true;
+            is_corrupted = true;
         }
     }
     file->ops->close(file);
@@ -403,7 +404,7 @@ static void lose_a_leaf(struct fixture *f)
 }
 
 /* Offers the records of the lost leaf, without the first `skip` of them. */
-static int mend(struct fixture *f, const struct bolt_lost *l, size_t skip)
+static int repair_leaf(struct fixture *f, const struct bolt_missing_page *l, size_t skip)
 {
     static uint8_t keys[RECORDS][BACKEND_TOMBSTONE_BYTES];
     struct bolt_item items[RECORDS];
@@ -416,10 +417,10 @@ static int mend(struct fixture *f, const struct bolt_lost *l, size_t skip)
         }
     }
     assert_true(count > skip);
-    return backend_lost_mend(f->b, l, items + skip, count - skip);
+    return backend_page_repair(f->b, l, items + skip, count - skip);
 }
 
-static void fill_and_lose_a_leaf(struct fixture *f, struct bolt_lost *out)
+static void fill_and_corrupt_a_leaf(struct fixture *f, struct bolt_missing_page *out)
 {
     struct bolt_scrub s;
     for (int64_t i = 0; i < RECORDS; i++) {
@@ -427,16 +428,16 @@ static void fill_and_lose_a_leaf(struct fixture *f, struct bolt_lost *out)
     }
     backend_seal(f->b, 5, 1, 100);
     assert_int_equal(commit(f, 5, 100), 0);
-    lose_a_leaf(f);
+    corrupt_a_leaf(f);
     for (int i = 0; i < 3; i++) {
-        backend_shrink(f->b); /* what was used lately stays once, and once more */
+        backend_shrink_cache(f->b); /* what was used lately stays once, and once more */
     }
     struct backend_view *v = backend_view_pin(f->b);
     bolt_scrub_init(&s);
     while (bolt_scrub_step(backend_view_tx(v), &s, PAGE) != ERR_END) {
     }
     bolt_scrub_deinit(&s);
-    size_t found = bolt_lost_find(backend_view_tx(v), out, 1);
+    size_t found = bolt_missing_pages_find(backend_view_tx(v), out, 1);
     backend_view_unpin(v);
     assert_int_equal(found, 1);
 }
@@ -457,11 +458,11 @@ static bool is_compaction_finished(struct fixture *f)
 static void a_compaction_waits_at_a_corrupt_page(void **state)
 {
     struct fixture *f = *state;
-    struct bolt_lost lost;
+    struct bolt_missing_page missing;
     struct backend_rev first;
-    fill_and_lose_a_leaf(f, &lost);
-    assert_true(lost.to.len > 0);
-    assert_int_equal(backend_rev_decode(buf_slice(&lost.from), &first), 0);
+    fill_and_corrupt_a_leaf(f, &missing);
+    assert_true(missing.to.len > 0);
+    assert_int_equal(backend_rev_decode(buf_slice(&missing.from), &first), 0);
     backend_record_remove(f->b, first, 0);
     backend_record_remove(f->b, rev(RECORDS + 1), 0);
     backend_put(f->b, 1, SLICE_LIT("finished"), SLICE_LIT("yes"));
@@ -471,20 +472,20 @@ static void a_compaction_waits_at_a_corrupt_page(void **state)
     expect(f, RECORDS + 1, "a record");
     expect(f, RECORDS + 2, "later");
     assert_false(is_compaction_finished(f));
-    assert_true(backend_has_deferred_removals(f->b) && backend_upkeep_waits(f->b));
+    assert_true(backend_has_deferred_removals(f->b) && backend_compaction_must_wait(f->b));
 
-    assert_int_equal(mend(f, &lost, 1), ERR_MISMATCH);
-    assert_int_equal(mend(f, &lost, 0), 0);
+    assert_int_equal(repair_leaf(f, &missing, 1), ERR_MISMATCH);
+    assert_int_equal(repair_leaf(f, &missing, 0), 0);
     backend_seal(f->b, 7, 1, 300);
     assert_int_equal(commit(f, 7, 300), 0);
     expect(f, first.main, NULL);
     expect(f, RECORDS + 1, NULL);
     assert_true(is_compaction_finished(f));
-    assert_false(backend_has_deferred_removals(f->b) || backend_upkeep_waits(f->b));
-    bolt_lost_deinit(&lost);
+    assert_false(backend_has_deferred_removals(f->b) || backend_compaction_must_wait(f->b));
+    bolt_missing_page_deinit(&missing);
 }
 
-static void rev_keys(void **state)
+static void revision_key_encoding(void **state)
 {
     (void)state;
     uint8_t key[BACKEND_TOMBSTONE_BYTES];
@@ -511,23 +512,15 @@ static void rev_keys(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(from_tail_and_from_file),
-        TEST(where_records_lie),
-        TEST(record_of_revision_0_is_removed),
-        TEST(never_above_the_durable_index),
-        TEST(due_by_interval_and_by_operations),
-        TEST(an_empty_step_moves_the_index),
-        TEST(a_view_stays_as_it_was),
-        TEST(other_buckets),
-        TEST(full_by_operations),
-        TEST(a_compaction_leaves_room_for_clients),
-        TEST(clients_leave_room_for_a_compaction),
-        TEST(few_large_records_are_enough_for_a_commit),
-        TEST(full_by_bytes),
-        TEST(empty_steps_do_not_carry_changes_along),
-        TEST(a_failed_commit_is_final),
-        TEST(a_compaction_waits_at_a_corrupt_page),
-        cmocka_unit_test(rev_keys),
+        TEST(reads_from_write_buffer_and_file),  TEST(leaves_cover_all_records),
+        TEST(record_of_revision_0_is_removed),   TEST(commit_stops_at_the_durable_index),
+        TEST(batch_is_due_by_time_or_op_count),  TEST(empty_segment_advances_the_index),
+        TEST(view_is_a_stable_snapshot),         TEST(put_and_delete_in_other_buckets),
+        TEST(write_buffer_fills_by_op_count),    TEST(compaction_does_not_block_clients),
+        TEST(clients_do_not_block_compaction),   TEST(large_leaves_limit_removals_per_commit),
+        TEST(write_buffer_fills_by_bytes),       TEST(empty_segments_do_not_delay_changes),
+        TEST(commit_failure_is_permanent),       TEST(a_compaction_waits_at_a_corrupt_page),
+        cmocka_unit_test(revision_key_encoding),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,7 +15,7 @@
 #include "base/prng.h"
 #include "sim/disk.h"
 
-enum { DONE_MAX = 20000, KEYS = 8, VIEWS = 3, STEPS = 700, VALUE_MAX = 900, BATCH_OPS = 40 };
+enum { CHANGES_MAX = 20000, KEYS = 8, VIEWS = 3, STEPS = 700, VALUE_MAX = 900, BATCH_OPS = 40 };
 
 static const char *const buckets[] = {"key", "other", "meta"};
 
@@ -34,11 +34,11 @@ struct pinned {
     size_t count; /* changes that it shows */
 };
 
-struct world {
+struct fixture {
     struct prng prng;
     struct sim_disk *disk;
     struct backend *b;
-    struct change done[DONE_MAX];
+    struct change changes[CHANGES_MAX];
     size_t count;
     size_t sealed;    /* changes */
     size_t in_file;   /* changes */
@@ -57,7 +57,7 @@ struct world {
 
 static void on_batch(void *arg, struct backend_batch *batch, uint64_t index, uint64_t term)
 {
-    struct world *w = arg;
+    struct fixture *w = arg;
     char text[32];
     (void)term;
     assert_true(index <= w->durable);
@@ -66,7 +66,7 @@ static void on_batch(void *arg, struct backend_batch *batch, uint64_t index, uin
     backend_batch_put(batch, 2, SLICE_LIT("index"), slice_make(text, (size_t)n));
 }
 
-static void open_backend(struct world *w)
+static void open_backend(struct fixture *w)
 {
     struct backend_options o = {
         .disk = sim_disk_env(w->disk),
@@ -74,8 +74,8 @@ static void open_backend(struct world *w)
         .bucket_names = buckets,
         .bucket_count = ARRAY_LEN(buckets),
         .batch_ops = BATCH_OPS,
-        .space_memory_ms = 1200,
-        .space_spare_bytes = 4096,
+        .defrag_window_ms = 1200,
+        .defrag_spare_bytes = 4096,
         .page_cache_bytes = 64 * 1024,
         .on_batch = on_batch,
         .on_batch_arg = w,
@@ -103,14 +103,14 @@ static struct backend_rev rev_of(int64_t main)
 
 /* ---- changes ---- */
 
-static struct change *change_add(struct world *w, enum kind kind)
+static struct change *change_add(struct fixture *w, enum kind kind)
 {
-    assert_true(w->count < DONE_MAX);
-    w->done[w->count] = (struct change){.kind = kind};
-    return &w->done[w->count++];
+    assert_true(w->count < CHANGES_MAX);
+    w->changes[w->count] = (struct change){.kind = kind};
+    return &w->changes[w->count++];
 }
 
-static void add_record(struct world *w)
+static void add_record(struct fixture *w)
 {
     uint8_t value[VALUE_MAX];
     size_t len = value_make(w->count, value);
@@ -118,7 +118,7 @@ static void add_record(struct world *w)
     memcpy(backend_record_add(w->b, rev_of(w->rev), len), value, len);
 }
 
-static void remove_record(struct world *w)
+static void remove_record(struct fixture *w)
 {
     if (w->rev == 0) {
         return;
@@ -134,7 +134,7 @@ static struct slice key_of(unsigned key, char out[8])
     return slice_make(out, (size_t)n);
 }
 
-static void put_or_delete(struct world *w)
+static void put_or_delete(struct fixture *w)
 {
     char name[8];
     uint8_t value[VALUE_MAX];
@@ -149,7 +149,7 @@ static void put_or_delete(struct world *w)
     }
 }
 
-static void segment(struct world *w)
+static void segment(struct fixture *w)
 {
     unsigned changes = (unsigned)prng_below(&w->prng, 8);
     for (unsigned i = 0; i < changes; i++) {
@@ -166,22 +166,22 @@ static void segment(struct world *w)
     w->index += prng_below(&w->prng, 4);
     backend_seal(w->b, w->index, 1, w->now_ms);
     for (; w->sealed < w->count; w->sealed++) {
-        w->done[w->sealed].index = w->index;
+        w->changes[w->sealed].index = w->index;
     }
 }
 
 /* ---- what a view must show ---- */
 
-static void expect_key(struct world *w, struct backend_view *v, unsigned key, size_t count)
+static void expect_key(struct fixture *w, struct backend_view *v, unsigned key, size_t count)
 {
     char name[8];
     struct backend_record r;
     size_t at = count; /* the last change of this key below count */
-    while (at > 0 && (w->done[at - 1].kind < PUT || w->done[at - 1].key != key)) {
+    while (at > 0 && (w->changes[at - 1].kind < PUT || w->changes[at - 1].key != key)) {
         at--;
     }
     int err = backend_view_get(v, 1, key_of(key, name), &r);
-    if (at == 0 || w->done[at - 1].kind == DELETE) {
+    if (at == 0 || w->changes[at - 1].kind == DELETE) {
         assert_int_equal(err, ERR_NOT_FOUND);
         return;
     }
@@ -190,14 +190,14 @@ static void expect_key(struct world *w, struct backend_view *v, unsigned key, si
     backend_record_release(&r);
 }
 
-static void expect_view(struct world *w, struct backend_view *v, size_t count)
+static void expect_view(struct fixture *w, struct backend_view *v, size_t count)
 {
     size_t *place = mem_zalloc(((size_t)w->rev + 1) * sizeof(*place)); /* of the record + 1 */
     for (size_t i = 0; i < count; i++) {
-        if (w->done[i].kind == ADD) {
-            place[w->done[i].rev] = i + 1;
-        } else if (w->done[i].kind == REMOVE) {
-            place[w->done[i].rev] = 0;
+        if (w->changes[i].kind == ADD) {
+            place[w->changes[i].rev] = i + 1;
+        } else if (w->changes[i].kind == REMOVE) {
+            place[w->changes[i].rev] = 0;
         }
     }
     for (int64_t rev = 1; rev <= w->rev; rev++) {
@@ -215,7 +215,7 @@ static void expect_view(struct world *w, struct backend_view *v, size_t count)
     mem_free(place);
 }
 
-static void expect_newest(struct world *w)
+static void expect_newest(struct fixture *w)
 {
     struct backend_view *v = backend_view_pin(w->b);
     expect_view(w, v, w->in_file);
@@ -223,12 +223,12 @@ static void expect_newest(struct world *w)
 }
 
 /* What is not in the file is read from the tail. */
-static void expect_tail(struct world *w)
+static void expect_write_buffer(struct fixture *w)
 {
     for (size_t i = w->in_file; i < w->count; i++) {
         struct backend_record r;
-        if (w->done[i].kind == ADD) {
-            assert_int_equal(backend_record_get(w->b, rev_of(w->done[i].rev), &r), 0);
+        if (w->changes[i].kind == ADD) {
+            assert_int_equal(backend_record_get(w->b, rev_of(w->changes[i].rev), &r), 0);
             assert_true(is_value(r.value, i));
             backend_record_release(&r);
         }
@@ -237,22 +237,22 @@ static void expect_tail(struct world *w)
 
 /* ---- steps ---- */
 
-static void batch_take(struct world *w)
+static void batch_take(struct fixture *w)
 {
     if (w->batch != NULL) {
-        assert_null(backend_batch_take(w->b, w->durable, w->now_ms, true));
-        assert_null(backend_batch_move(w->b, w->now_ms));
+        assert_null(backend_batch_prepare(w->b, w->durable, w->now_ms, true));
+        assert_null(backend_batch_prepare_maintenance(w->b, w->now_ms));
         return;
     }
-    w->batch = backend_batch_take(w->b, w->durable, w->now_ms, true);
+    w->batch = backend_batch_prepare(w->b, w->durable, w->now_ms, true);
     w->is_written = false;
     size_t reach = w->in_file;
-    for (size_t i = w->in_file; i < w->sealed && w->done[i].index <= w->durable; i++) {
+    for (size_t i = w->in_file; i < w->sealed && w->changes[i].index <= w->durable; i++) {
         reach = i + 1;
     }
     if (w->batch == NULL) {
         assert_int_equal(reach, w->in_file); /* no change is left behind that may go */
-        w->batch = backend_batch_move(w->b, w->now_ms);
+        w->batch = backend_batch_prepare_maintenance(w->b, w->now_ms);
         w->batch_index = backend_committed_index(w->b);
         w->in_batch = w->in_file;
         return;
@@ -260,7 +260,7 @@ static void batch_take(struct world *w)
     w->in_batch = reach;
 }
 
-static void batch_go_on(struct world *w)
+static void batch_advance(struct fixture *w)
 {
     if (w->batch == NULL) {
         return;
@@ -270,7 +270,7 @@ static void batch_go_on(struct world *w)
         w->is_written = true;
         return;
     }
-    assert_int_equal(backend_batch_done(w->b, w->batch, 0), 0);
+    assert_int_equal(backend_batch_finish(w->b, w->batch, 0), 0);
     w->batch = NULL;
     w->in_file = w->in_batch;
     assert_int_equal(backend_committed_position(w->b) + w->base, w->in_file);
@@ -278,7 +278,7 @@ static void batch_go_on(struct world *w)
     expect_newest(w);
 }
 
-static void views_unpin(struct world *w)
+static void views_unpin(struct fixture *w)
 {
     for (size_t i = 0; i < VIEWS; i++) {
         if (w->views[i].view != NULL) {
@@ -288,7 +288,7 @@ static void views_unpin(struct world *w)
     }
 }
 
-static void view_turn(struct world *w)
+static void view_toggle(struct fixture *w)
 {
     struct pinned *p = &w->views[prng_below(&w->prng, VIEWS)];
     if (p->view == NULL) {
@@ -301,13 +301,13 @@ static void view_turn(struct world *w)
 }
 
 /* The machine dies: what a commit promised is there, and nothing else. */
-static void power_cut(struct world *w)
+static void power_cut(struct fixture *w)
 {
     sim_disk_crash(w->disk, (enum sim_crash_policy)prng_below(&w->prng, SIM_CRASH_POLICIES_COUNT),
                    prng_next(&w->prng));
     uint64_t index = backend_committed_index(w->b);
     if (w->batch != NULL) {
-        (void)backend_batch_done(w->b, w->batch, ERR_IO);
+        (void)backend_batch_finish(w->b, w->batch, ERR_IO);
         if (w->is_written) {
             w->in_file = w->in_batch;
             index = w->batch_index;
@@ -315,7 +315,7 @@ static void power_cut(struct world *w)
         w->batch = NULL;
     }
     views_unpin(w);
-    w->moved += backend_sweeps(w->b)->moved_bytes;
+    w->moved += backend_defrag_stats(w->b)->moved_bytes;
     backend_close(w->b);
     open_backend(w);
     backend_committed_index_init(w->b, index, 1);
@@ -324,7 +324,7 @@ static void power_cut(struct world *w)
     expect_newest(w);
 }
 
-static void step(struct world *w)
+static void step(struct fixture *w)
 {
     uint64_t dice = prng_below(&w->prng, 100);
     w->now_ms += prng_below(&w->prng, 100);
@@ -335,13 +335,13 @@ static void step(struct world *w)
     } else if (dice < 70) {
         batch_take(w);
     } else if (dice < 85) {
-        batch_go_on(w);
+        batch_advance(w);
     } else if (dice < 93) {
-        view_turn(w);
+        view_toggle(w);
     } else if (dice < 97) {
-        expect_tail(w);
+        expect_write_buffer(w);
     } else if (dice < 99) {
-        (void)backend_squeeze(w->b, false);
+        (void)backend_defrag_request(w->b, false);
     } else {
         power_cut(w);
     }
@@ -351,7 +351,7 @@ static void step(struct world *w)
 /* Returns how many bytes of pages were moved. */
 static uint64_t run(uint64_t seed)
 {
-    struct world *w = mem_zalloc(sizeof(*w));
+    struct fixture *w = mem_zalloc(sizeof(*w));
     prng_init(&w->prng, seed);
     w->disk = sim_disk_create();
     open_backend(w);
@@ -359,14 +359,14 @@ static uint64_t run(uint64_t seed)
         step(w);
     }
     while (w->batch != NULL) {
-        batch_go_on(w);
+        batch_advance(w);
     }
     w->durable = w->index;
     batch_take(w);
     while (w->batch != NULL) {
-        batch_go_on(w);
+        batch_advance(w);
     }
-    w->moved += backend_sweeps(w->b)->moved_bytes;
+    w->moved += backend_defrag_stats(w->b)->moved_bytes;
     assert_int_equal(w->in_file, w->sealed);
     assert_false(backend_is_dirty(w->b));
     power_cut(w);

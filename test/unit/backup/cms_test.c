@@ -18,14 +18,14 @@
 #include "base/hash.h"
 #include "certs.h"
 
-enum { CONTENT_BYTES = 100000, SUM_BYTES = 2 + SHA256_BYTES };
+enum { CONTENT_BYTES = 100000, CHECKSUM_BYTES = 2 + SHA256_BYTES };
 
-struct bed {
+struct fixture {
     struct certs_env env;
     struct cert rsa, rsa2, ec, other_rsa, other_ec;
 };
 
-static void bed_make(struct bed *b)
+static void fixture_init(struct fixture *b)
 {
     const struct certs_spec rsa = {.cn = "safe", .is_rsa = true};
     const struct certs_spec ec = {.cn = "office"};
@@ -42,7 +42,7 @@ static void bed_make(struct bed *b)
     certs_env_put(&b->env, "other_ec", &b->other_ec, NULL);
 }
 
-static void bed_free(struct bed *b)
+static void fixture_deinit(struct fixture *b)
 {
     struct cert *all[] = {&b->rsa, &b->rsa2, &b->ec, &b->other_rsa, &b->other_ec};
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
@@ -51,16 +51,16 @@ static void bed_free(struct bed *b)
     certs_env_free(&b->env);
 }
 
-static struct env_disk *disk_of(struct bed *b)
+static struct env_disk *disk_of(struct fixture *b)
 {
     return &b->env.fs->disk;
 }
 
-static struct cms_readers *readers(struct bed *b, const char *files)
+static struct cms_recipients *readers(struct fixture *b, const char *files)
 {
-    struct cms_readers *r;
+    struct cms_recipients *r;
     struct buf why = BUF_INIT;
-    int err = cms_readers_load(disk_of(b), files, &r, &why);
+    int err = cms_recipients_load(disk_of(b), files, &r, &why);
     if (err != 0) {
         fail_msg("%s: %s", files, buf_cstr(&why));
     }
@@ -69,7 +69,8 @@ static struct cms_readers *readers(struct bed *b, const char *files)
 }
 
 /* With the key in that file; "": none.  The object stays as it is. */
-static int try_open(struct bed *b, const char *file, const struct rcbuf *object, struct slice want)
+static int try_decrypt(struct fixture *b, const char *file, const struct rcbuf *object,
+                       struct slice want)
 {
     struct cms_key *key = NULL;
     struct buf why = BUF_INIT;
@@ -90,9 +91,9 @@ static int try_open(struct bed *b, const char *file, const struct rcbuf *object,
 }
 
 /* Whoever can write the store can also make the sum behind an object. */
-static void sum_again(struct rcbuf *object)
+static void checksum_recompute(struct rcbuf *object)
 {
-    size_t len = object->len - SUM_BYTES;
+    size_t len = object->len - CHECKSUM_BYTES;
     struct sha256 *s = sha256_create();
     sha256_update(s, object->data, len);
     object->data[len] = 0x04;
@@ -100,12 +101,12 @@ static void sum_again(struct rcbuf *object)
     sha256_finish(s, object->data + len + 2);
 }
 
-static void those_named_can_read_and_nobody_else(void **state)
+static void only_recipients_can_decrypt(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b);
-    struct cms_readers *r = readers(&b, "rsa.crt,both.crt");
+    struct fixture b;
+    fixture_init(&b);
+    struct cms_recipients *r = readers(&b, "rsa.crt,both.crt");
     uint8_t *content = mem_alloc(CONTENT_BYTES);
     for (size_t i = 0; i < CONTENT_BYTES; i++) {
         content[i] = (uint8_t)(i * 7);
@@ -126,79 +127,79 @@ static void those_named_can_read_and_nobody_else(void **state)
         {"", ERR_ACCESS},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        int got = try_open(&b, rows[i].file, object, plain);
+        int got = try_decrypt(&b, rows[i].file, object, plain);
         if (got != rows[i].want) {
             fail_msg("%s: %s", rows[i].file, err_text(got));
         }
     }
     rcbuf_unref(object);
-    cms_readers_free(r);
+    cms_recipients_free(r);
     mem_free(content);
-    bed_free(&b);
+    fixture_deinit(&b);
 }
 
-static void a_plain_object_stays_as_it_is(void **state)
+static void plaintext_object_passes_through(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b);
+    struct fixture b;
+    fixture_init(&b);
     const struct slice plain = SLICE_LIT("\x50\x2a\x4d\x18 and more");
     struct rcbuf *object = rcbuf_from(plain);
     assert_int_equal(cms_encrypt(NULL, &object), 0);
-    assert_int_equal(try_open(&b, "", object, plain), 0);
-    assert_int_equal(try_open(&b, "rsa.key", object, plain), 0);
+    assert_int_equal(try_decrypt(&b, "", object, plain), 0);
+    assert_int_equal(try_decrypt(&b, "rsa.key", object, plain), 0);
     rcbuf_unref(object);
-    bed_free(&b);
+    fixture_deinit(&b);
 }
 
-static void a_changed_bit_is_refused(void **state)
+static void flipped_bit_is_rejected(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b);
-    struct cms_readers *r = readers(&b, "ec.crt");
+    struct fixture b;
+    fixture_init(&b);
+    struct cms_recipients *r = readers(&b, "ec.crt");
     const struct slice plain = SLICE_LIT("the revisions of a day");
     struct rcbuf *object = rcbuf_from(plain);
     assert_int_equal(cms_encrypt(r, &object), 0);
     for (size_t i = 1; i < object->len; i++) {
         object->data[i] ^= 1;
-        assert_int_equal(try_open(&b, "", object, plain), ERR_CORRUPT); /* seen without a key */
+        assert_int_equal(try_decrypt(&b, "", object, plain), ERR_CORRUPT); /* seen without a key */
         object->data[i] ^= 1;
     }
-    assert_int_equal(try_open(&b, "", object, plain), ERR_ACCESS);
-    size_t refused = 0;
-    size_t end = object->len - SUM_BYTES;
+    assert_int_equal(try_decrypt(&b, "", object, plain), ERR_ACCESS);
+    size_t rejected = 0;
+    size_t end = object->len - CHECKSUM_BYTES;
     /* The first byte says that it is encrypted; another one there is no object at all. */
     for (size_t i = 1; i < end; i++) {
         object->data[i] ^= 1;
-        sum_again(object);
+        checksum_recompute(object);
         /* A name that nobody looks at may change; what comes out may not (asserted in there). */
-        refused += try_open(&b, "ec.key", object, plain) != 0 ? 1 : 0;
+        rejected += try_decrypt(&b, "ec.key", object, plain) != 0 ? 1 : 0;
         object->data[i] ^= 1;
     }
-    assert_true(refused > plain.len + 16); /* content and tag at least */
+    assert_true(rejected > plain.len + 16); /* content and tag at least */
     for (size_t i = end - plain.len - 18; i < end; i++) {
         object->data[i] ^= 0x10;
-        sum_again(object);
-        assert_int_not_equal(try_open(&b, "ec.key", object, plain), 0);
+        checksum_recompute(object);
+        assert_int_not_equal(try_decrypt(&b, "ec.key", object, plain), 0);
         object->data[i] ^= 0x10;
     }
-    sum_again(object);
+    checksum_recompute(object);
     size_t len = object->len;
     for (object->len = 1; object->len < len; object->len++) {
-        assert_int_equal(try_open(&b, "ec.key", object, plain), ERR_CORRUPT);
+        assert_int_equal(try_decrypt(&b, "ec.key", object, plain), ERR_CORRUPT);
     }
     rcbuf_unref(object);
-    cms_readers_free(r);
-    bed_free(&b);
+    cms_recipients_free(r);
+    fixture_deinit(&b);
 }
 
 /* Encrypted as `openssl cms -encrypt` does it without authentication: nobody would see a change. */
-static void a_form_that_is_not_ours_is_refused(void **state)
+static void unsupported_cipher_is_rejected(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b);
+    struct fixture b;
+    fixture_init(&b);
     STACK_OF(X509) *to = sk_X509_new_null();
     assert_true(sk_X509_push(to, b.rsa.x509) == 1);
     const EVP_CIPHER *ciphers[] = {EVP_aes_256_cbc(), EVP_aes_128_gcm()};
@@ -208,22 +209,22 @@ static void a_form_that_is_not_ours_is_refused(void **state)
         CMS_ContentInfo *cms = CMS_encrypt(to, in, ciphers[i], CMS_BINARY);
         assert_non_null(cms);
         assert_int_equal(i2d_CMS_bio(out, cms), 1);
-        assert_int_equal(BIO_write(out, (char[SUM_BYTES]){0}, SUM_BYTES), SUM_BYTES);
+        assert_int_equal(BIO_write(out, (char[CHECKSUM_BYTES]){0}, CHECKSUM_BYTES), CHECKSUM_BYTES);
         char *data;
         long len = BIO_get_mem_data(out, &data);
         struct rcbuf *object = rcbuf_from(slice_make(data, (size_t)len));
-        sum_again(object);
-        assert_int_equal(try_open(&b, "rsa.key", object, SLICE_NULL), ERR_CORRUPT);
+        checksum_recompute(object);
+        assert_int_equal(try_decrypt(&b, "rsa.key", object, SLICE_NULL), ERR_CORRUPT);
         rcbuf_unref(object);
         CMS_ContentInfo_free(cms);
         BIO_free(in);
         BIO_free(out);
     }
     sk_X509_free(to);
-    bed_free(&b);
+    fixture_deinit(&b);
 }
 
-static void put_locked_key(struct bed *b)
+static void put_encrypted_key(struct fixture *b)
 {
     BIO *out = BIO_new(BIO_s_mem());
     char pass[] = "secret";
@@ -235,7 +236,7 @@ static void put_locked_key(struct bed *b)
     BIO_free(out);
 }
 
-static void put_signing_cert(struct bed *b)
+static void put_signing_cert(struct fixture *b)
 {
     EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
     X509 *cert = X509_dup(b->ec.x509);
@@ -251,12 +252,12 @@ static void put_signing_cert(struct bed *b)
     EVP_PKEY_free(key);
 }
 
-static void what_is_wrong_with_a_file_is_said(void **state)
+static void invalid_key_files_have_clear_errors(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b);
-    put_locked_key(&b);
+    struct fixture b;
+    fixture_init(&b);
+    put_encrypted_key(&b);
     put_signing_cert(&b);
     memfs_put(b.env.fs, "empty", SLICE_NULL);
     const struct {
@@ -276,26 +277,26 @@ static void what_is_wrong_with_a_file_is_said(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct cms_key *k;
-        struct cms_readers *r;
+        struct cms_recipients *r;
         struct buf why = BUF_INIT;
         int err = rows[i].is_key ? cms_key_load(disk_of(&b), rows[i].file, &k, &why)
-                                 : cms_readers_load(disk_of(&b), rows[i].file, &r, &why);
+                                 : cms_recipients_load(disk_of(&b), rows[i].file, &r, &why);
         if (err == 0 || strstr(buf_cstr(&why), rows[i].want) == NULL) {
             fail_msg("%s: %s", rows[i].file, buf_cstr(&why));
         }
         buf_deinit(&why);
     }
-    bed_free(&b);
+    fixture_deinit(&b);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(those_named_can_read_and_nobody_else),
-        cmocka_unit_test(a_plain_object_stays_as_it_is),
-        cmocka_unit_test(a_changed_bit_is_refused),
-        cmocka_unit_test(a_form_that_is_not_ours_is_refused),
-        cmocka_unit_test(what_is_wrong_with_a_file_is_said),
+        cmocka_unit_test(only_recipients_can_decrypt),
+        cmocka_unit_test(plaintext_object_passes_through),
+        cmocka_unit_test(flipped_bit_is_rejected),
+        cmocka_unit_test(unsupported_cipher_is_rejected),
+        cmocka_unit_test(invalid_key_files_have_clear_errors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,20 +1,20 @@
-foreach name : ['name', 'marks', 'pack', 'plan', 'build', 'keep', 'origin', 'rollcall', 'status', 'turn']
+foreach name : ['object_name', 'time_marks', 'object_format', 'plan', 'db_builder', 'retention', 'timeline_origin', 'restore_barrier', 'status', 'uploader_election']
   test('backup_' + name, executable('backup_' + name + '_test', name + '_test.c',
     include_directories: inc, dependencies: [backup_dep, sim_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit', timeout: 120)
 endforeach
-test('backup_ship', executable('backup_ship_test', 'ship_test.c', '../../lib/member_fixture.c',
+test('backup_ship', executable('backup_uploader_test', 'uploader_test.c', '../../lib/member_fixture.c',
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [node_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
-test('backup_heir', executable('backup_heir_test', 'heir_test.c',
+test('backup_heir', executable('backup_restored_cluster_test', 'restored_cluster_test.c',
   include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
-test('backup_care', executable('backup_care_test', 'care_test.c', '../objstore/bed.c',
+test('backup_care', executable('backup_prune_test', 'prune_test.c', '../objstore/bed.c',
   include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit')
 test('backup_cms', executable('backup_cms_test', 'cms_test.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [backup_dep, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
-test('backup_audit', executable('backup_audit_test', 'audit_test.c', '../../lib/member_fixture.c',
+test('backup_audit', executable('backup_verify_test', 'verify_test.c', '../../lib/member_fixture.c',
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [node_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)

@@ -43,7 +43,7 @@ struct model_period {
 };
 
 struct model_uploader {
-    struct assembly_backup backup;
+    struct node_backup backup;
     bool is_running;
     bool is_stopped;
 };
@@ -56,7 +56,7 @@ struct model_world {
     size_t old_state;
     struct member_fixture member;
     struct sim_bucket *bucket;
-    struct object_store *eye; /* sees the bucket without faults */
+    struct objstore *reliable_store; /* sees the bucket without faults */
     struct model_uploader uploaders[2];
     char token[16];
     /* Configuration. */
@@ -86,7 +86,7 @@ uint32_t model_timeline(const struct model_world *w);
 /* Reads the hashes of a restored database. */
 void model_file_read(struct env_disk *disk, const char *path, struct model_state *out);
 /* A reader with the world's keys. */
-struct backup_fetch model_fetch(struct model_world *w, struct object_store *store);
+struct backup_fetch model_fetch(struct model_world *w, struct objstore *store);
 
 /* ---- copies of the repository ---- */
 
@@ -98,11 +98,11 @@ struct model_object {
 };
 
 struct model_copy {
-    struct object_store store;
+    struct objstore store;
     struct model_object *objects; /* by name */
     size_t count;
     size_t cap;
-    struct object_call *answered;
+    struct objstore_call *completed;
 };
 
 void model_copy_load(struct model_copy *c, struct model_world *w);

@@ -4,14 +4,14 @@
  */
 #include <stdio.h>
 
-#include "backup/log.h"
+#include "backup/change_log.h"
 #include "base/array.h"
 #include "base/err.h"
 #include "model.h"
-#include "objstore/private.h"
+#include "objstore/internal.h"
 #include "wire/kv.h"
 
-static struct model_copy *copy_of(struct object_store *o)
+static struct model_copy *copy_of(struct objstore *o)
 {
     return container_of(o, struct model_copy, store);
 }
@@ -33,7 +33,7 @@ static void object_set(struct model_copy *c, const char *name, struct rcbuf *byt
     struct model_object *o = object_find(c, name);
     if (o == NULL) {
         size_t at = c->count;
-        ARRAY_ROOM(c->objects, c->count, c->cap, 64);
+        ARRAY_RESERVE(c->objects, c->count, c->cap, 64);
         for (; at > 0 && strcmp(c->objects[at - 1].name, name) > 0; at--) {
             c->objects[at] = c->objects[at - 1];
         }
@@ -49,48 +49,48 @@ static void object_set(struct model_copy *c, const char *name, struct rcbuf *byt
 
 /* ---- as a repository ---- */
 
-static void copy_get(struct object_store *o, const char *name, struct object_call *call)
+static void copy_get(struct objstore *o, const char *name, struct objstore_call *call)
 {
     const struct model_object *found = object_find(copy_of(o), name);
     if (found != NULL && found->bytes != NULL) {
         call->bytes = rcbuf_ref(found->bytes);
     } else {
-        (void)object_answer_fail(call, ERR_NOT_FOUND, "%s does not exist", name);
+        (void)objstore_result_fail(call, ERR_NOT_FOUND, "%s does not exist", name);
     }
-    copy_of(o)->answered = call;
+    copy_of(o)->completed = call;
 }
 
-static void copy_list(struct object_store *o, const char *under, const char *after, bool folders,
-                      struct object_call *call)
+static void copy_list(struct objstore *o, const char *prefix, const char *after, bool dirs_only,
+                      struct objstore_call *call)
 {
     struct model_copy *c = copy_of(o);
     char last[BACKUP_NAME_BYTES];
     (void)snprintf(last, sizeof(last), "%s", after == NULL ? "" : after);
-    for (size_t i = 0; i < c->count && !call->is_more; i++) {
+    for (size_t i = 0; i < c->count && !call->has_more; i++) {
         const struct model_object *object = &c->objects[i];
         char name[BACKUP_NAME_BYTES];
         memcpy(name, object->name, sizeof(name));
         char *slash = strchr(name, '/');
         if (object->bytes == NULL || object->is_hidden || slash == NULL ||
-            strncmp(name, under, strlen(under)) != 0) {
+            strncmp(name, prefix, strlen(prefix)) != 0) {
             continue;
         }
-        slash[1] = folders ? '\0' : slash[1];
+        slash[1] = dirs_only ? '\0' : slash[1];
         if (strcmp(name, last) > 0) {
-            (void)object_answer_name(call, name, folders ? 0 : object->bytes->len);
+            (void)objstore_result_add_entry(call, name, dirs_only ? 0 : object->bytes->len);
             memcpy(last, name, sizeof(last));
         }
     }
-    c->answered = call;
+    c->completed = call;
 }
 
-static const struct object_ops ops = {.get = copy_get, .list = copy_list};
+static const struct objstore_ops ops = {.get = copy_get, .list = copy_list};
 
 static void copy_run(void *arg)
 {
     struct model_copy *c = arg;
-    struct object_call *call = c->answered;
-    c->answered = NULL;
+    struct objstore_call *call = c->completed;
+    c->completed = NULL;
     call->on_done(call);
 }
 
@@ -106,12 +106,12 @@ struct env_wait model_copy_wait(struct model_copy *c)
 
 /* ---- copying ---- */
 
-static void on_call(struct object_call *call)
+static void on_call(struct objstore_call *call)
 {
     *(bool *)call->arg = true;
 }
 
-static void call_wait(struct model_world *w, struct object_call *call)
+static void call_wait(struct model_world *w, struct objstore_call *call)
 {
     while (!*(bool *)call->arg) {
         mf_wait_ms(&w->member, 0);
@@ -123,20 +123,21 @@ static void call_wait(struct model_world *w, struct object_call *call)
 void model_copy_load(struct model_copy *c, struct model_world *w)
 {
     bool is_done = false;
-    struct object_call list = {.on_done = on_call, .arg = &is_done};
-    struct object_call get = list;
+    struct objstore_call list = {.on_done = on_call, .arg = &is_done};
+    struct objstore_call get = list;
     *c = (struct model_copy){.store = {&ops, "copy:"}};
     do {
-        object_list(w->eye, "", c->count == 0 ? NULL : c->objects[c->count - 1].name, false, &list);
+        objstore_list(w->reliable_store, "", c->count == 0 ? NULL : c->objects[c->count - 1].name,
+                      false, &list);
         call_wait(w, &list);
         for (size_t i = 0; i < list.count; i++) {
-            object_get(w->eye, list.names[i].name, &get);
+            objstore_get(w->reliable_store, list.entries[i].name, &get);
             call_wait(w, &get);
-            object_set(c, list.names[i].name, rcbuf_ref(get.bytes), false);
+            object_set(c, list.entries[i].name, rcbuf_ref(get.bytes), false);
         }
-    } while (list.is_more);
-    object_call_deinit(&list);
-    object_call_deinit(&get);
+    } while (list.has_more);
+    objstore_call_deinit(&list);
+    objstore_call_deinit(&get);
 }
 
 void model_copy_clone(struct model_copy *c, const struct model_copy *from)
@@ -160,19 +161,19 @@ void model_copy_free(struct model_copy *c)
 void model_copy_apply(const struct model_copy *c, struct model_world *w)
 {
     bool is_done = false;
-    struct object_call call = {.on_done = on_call, .arg = &is_done};
+    struct objstore_call call = {.on_done = on_call, .arg = &is_done};
     for (size_t i = 0; i < c->count; i++) {
         const struct model_object *o = &c->objects[i];
         if (o->is_tampered) {
-            object_remove(w->eye, o->name, &call);
+            objstore_remove(w->reliable_store, o->name, &call);
             call_wait(w, &call);
         }
         if (o->is_tampered && o->bytes != NULL) {
-            object_put(w->eye, o->name, o->bytes, &call);
+            objstore_put(w->reliable_store, o->name, o->bytes, &call);
             call_wait(w, &call);
         }
     }
-    object_call_deinit(&call);
+    objstore_call_deinit(&call);
 }
 
 /* ---- tampering ---- */
@@ -180,43 +181,43 @@ void model_copy_apply(const struct model_copy *c, struct model_world *w)
 /* A valid name like `name`, with another time, revision or timeline. */
 static void name_vary(struct model_world *w, const char *name, char out[BACKUP_NAME_BYTES])
 {
-    struct backup_life life;
-    struct backup_log log;
-    struct backup_image image;
+    struct backup_timeline timeline;
+    struct backup_segment log;
+    struct backup_base base;
     uint64_t how = prng_below(&w->prng, 3);
     int64_t by = 1 + (int64_t)prng_below(&w->prng, how == 0 ? 100000 : 5);
-    if (backup_log_parse(name, &life, &log)) {
+    if (backup_segment_parse(name, &timeline, &log)) {
         log.time_s += how == 0 ? by : 0;
         log.to += how == 1 ? by : 0;
-        life.number += how == 2 ? 1 : 0;
-        backup_log_name(&life, &log, out);
-    } else if (backup_image_parse(name, &life, &image)) {
-        image.time_s += how != 1 ? 100000 : 0;
-        image.revision += how == 1 ? by : 0;
-        life.number += how == 2 ? 1 : 0;
-        backup_image_name(&life, &image, out);
+        timeline.number += how == 2 ? 1 : 0;
+        backup_segment_name(&timeline, &log, out);
+    } else if (backup_base_parse(name, &timeline, &base)) {
+        base.time_s += how != 1 ? 100000 : 0;
+        base.revision += how == 1 ? by : 0;
+        timeline.number += how == 2 ? 1 : 0;
+        backup_base_name(&timeline, &base, out);
     } else {
         (void)snprintf(out, BACKUP_NAME_BYTES, "0060%.100s", name + 4);
     }
 }
 
 /* All pieces of a base backup under another name. */
-static void image_duplicate(struct model_copy *c, const char *name, const char *new_name)
+static void base_duplicate(struct model_copy *c, const char *name, const char *new_name)
 {
-    struct backup_life life;
-    struct backup_life new_life;
-    struct backup_image image;
-    struct backup_image new_image;
-    if (!backup_image_parse(name, &life, &image) ||
-        !backup_image_parse(new_name, &new_life, &new_image)) {
+    struct backup_timeline timeline;
+    struct backup_timeline new_timeline;
+    struct backup_base base;
+    struct backup_base new_base;
+    if (!backup_base_parse(name, &timeline, &base) ||
+        !backup_base_parse(new_name, &new_timeline, &new_base)) {
         return;
     }
-    for (image.piece = 1; image.piece <= image.of; image.piece++) {
+    for (base.piece = 1; base.piece <= base.piece_count; base.piece++) {
         char from[BACKUP_NAME_BYTES];
         char to[BACKUP_NAME_BYTES];
-        new_image.piece = image.piece;
-        backup_image_name(&life, &image, from);
-        backup_image_name(&new_life, &new_image, to);
+        new_base.piece = base.piece;
+        backup_base_name(&timeline, &base, from);
+        backup_base_name(&new_timeline, &new_base, to);
         const struct model_object *o = object_find(c, from);
         if (o != NULL && o->bytes != NULL) {
             object_set(c, to, rcbuf_ref(o->bytes), true);
@@ -226,29 +227,29 @@ static void image_duplicate(struct model_copy *c, const char *name, const char *
 
 /* A well-formed successor of a log object, from an attacker who knows the format but not the
  * authentication key.  It is plaintext.  Without any key such an object cannot be detected. */
-static void log_forge(struct model_copy *c, const struct model_object *o)
+static void segment_forge(struct model_copy *c, const struct model_object *o)
 {
     const struct backup_trust no_key = {.allows_unauthenticated = true};
     struct backup_trust other_key = {.key_count = o->bytes->len % 2};
-    struct backup_head *head = mem_zalloc(sizeof(*head));
-    struct backup_life life;
-    struct backup_log log;
+    struct backup_header *head = mem_zalloc(sizeof(*head));
+    struct backup_timeline timeline;
+    struct backup_segment log;
     struct backup_seal seal;
     struct rcbuf *object;
     char name[BACKUP_NAME_BYTES];
-    if (backup_log_parse(o->name, &life, &log) &&
+    if (backup_segment_parse(o->name, &timeline, &log) &&
         backup_seal_verify(&no_key, o->name, rcbuf_slice(o->bytes), &seal, NULL) == 0) {
-        struct backup_pack *pack = backup_pack_create(1);
-        log = (struct backup_log){.from = log.to, .to = log.to + 1, .time_s = log.time_s + 1};
-        *head = (struct backup_head){.kind = BACKUP_KIND_LOG,
-                                     .cluster_id = life.cluster_id,
-                                     .from = log.from,
-                                     .to = log.to,
-                                     .index = seal.raft_index + 1000,
-                                     .has_state = true}; /* no users */
-        assert_int_equal(backup_pack_finish(pack, head, &object), 0);
-        backup_pack_destroy(pack);
-        backup_log_name(&life, &log, name);
+        struct backup_packer *pack = backup_packer_create(1);
+        log = (struct backup_segment){.from = log.to, .to = log.to + 1, .time_s = log.time_s + 1};
+        *head = (struct backup_header){.kind = BACKUP_KIND_LOG,
+                                       .cluster_id = timeline.cluster_id,
+                                       .from = log.from,
+                                       .to = log.to,
+                                       .index = seal.raft_index + 1000,
+                                       .has_state = true}; /* no users */
+        assert_int_equal(backup_packer_finish(pack, head, &object), 0);
+        backup_packer_destroy(pack);
+        backup_segment_name(&timeline, &log, name);
         seal.previous = (struct backup_link){.hash = seal.hash, .raft_index = seal.raft_index};
         memcpy(seal.previous.name, o->name, sizeof(o->name));
         backup_seal_attach(&other_key, name, &seal, &object);
@@ -289,12 +290,12 @@ void model_copy_tamper(struct model_copy *c, struct model_world *w, bool may_hid
         break;
     case 5:
         object_set(c, name, rcbuf_ref(bytes), true);
-        image_duplicate(c, o.name, name);
+        base_duplicate(c, o.name, name);
         break;
     case 6: object_set(c, name, rcbuf_from(SLICE_NULL), true); break;
     default:
         if (w->trust.key_count > 0 || w->key != NULL) {
-            log_forge(c, &o);
+            segment_forge(c, &o);
         }
     }
     rcbuf_unref(bytes);

@@ -24,7 +24,7 @@ static uint64_t first_seed = 1;
 
 static struct {
     size_t exact[3]; /* by target kind */
-    size_t refused[3];
+    size_t rejected[3];
     size_t tampered;
     size_t green;
     size_t not_green;
@@ -46,20 +46,20 @@ static void trial_run(struct trial *t)
 {
     struct sim_disk *disk = sim_disk_create();
     struct backup_fetch f = model_fetch(t->w, &t->copy->store);
-    struct backup_end *ends;
+    struct backup_timeline_info *ends;
     struct backup_point p;
     size_t count;
     size_t at;
     f.wait = model_copy_wait(t->copy);
     f.disk = sim_disk_env(disk);
-    assert_int_equal(backup_fetch_ends(&f, &ends, &count, &t->why), 0);
-    t->err = backup_end_choose(ends, count, t->number, &at, &t->why);
+    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &t->why), 0);
+    t->err = backup_timeline_choose(ends, count, t->number, &at, &t->why);
     if (t->err == 0 && t->number == 0) {
-        t->err = backup_end_for_target(ends, count, t->target, &at, &t->why);
+        t->err = backup_timeline_for_target(ends, count, t->target, &at, &t->why);
     }
     if (t->err == 0) {
-        t->timeline = ends[at].life.number;
-        t->err = backup_fetch_point(&f, ends[at].life, t->target, "point", &p, &t->why);
+        t->timeline = ends[at].timeline.number;
+        t->err = backup_fetch_point(&f, ends[at].timeline, t->target, "point", &p, &t->why);
     }
     assert_int_equal(env_exists(f.disk, "point"), t->err == 0);
     assert_true(t->err == 0 || t->why.len > 0);
@@ -80,8 +80,8 @@ static void trial_fail(struct trial *t, const char *what)
             print_error("%s %s\n", o->is_tampered ? "tampered" : "        ", o->name);
         }
     }
-    char time[BACKUP_SAID_BYTES];
-    backup_time_say(t->target.at, time);
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(t->target.at, time);
     fail_msg("BROKEN seed %" PRIu64 ": %s; kind %d at %" PRId64
              " (%s), --life %u, timeline %u, got "
              "revision %" PRId64 ": %s",
@@ -107,20 +107,20 @@ static struct inventory inventory_of(const struct model_copy *c, uint32_t timeli
     for (size_t i = 0; i < c->count; i++) {
         const struct model_object *o = &c->objects[i];
         uint32_t number = (uint32_t)strtoul(o->name, NULL, 10);
-        struct backup_life life;
-        struct backup_image image = {0};
-        struct backup_log log = {0};
-        bool is_image = backup_image_parse(o->name, &life, &image);
-        bool is_log = !is_image && backup_log_parse(o->name, &life, &log);
+        struct backup_timeline timeline_name;
+        struct backup_base image = {0};
+        struct backup_segment log = {0};
+        bool is_base = backup_base_parse(o->name, &timeline_name, &image);
+        bool is_log = !is_base && backup_segment_parse(o->name, &timeline_name, &log);
         inv.is_origin_tampered |= o->is_tampered && strstr(o->name, "/origin") != NULL;
         if (number != timeline) {
             continue;
         }
-        int64_t at = is_image ? image.revision : log.to;
+        int64_t at = is_base ? image.revision : log.to;
         inv.is_tampered |= o->is_tampered;
         if (o->is_tampered) {
             inv.tampered_highest = at > inv.tampered_highest ? at : inv.tampered_highest;
-        } else if (is_image && image.piece == image.of && at <= revision) {
+        } else if (is_base && image.piece == image.piece_count && at <= revision) {
             inv.base = inv.reach = at;
         } else if (is_log) {
             inv.intact_highest = at;
@@ -164,7 +164,7 @@ static bool had_users(const struct model_world *w, uint64_t users, int64_t from_
 }
 
 /* Guarantees 1 and 3: the timeline had this state, at the requested time. */
-static void result_judge(struct trial *t)
+static void result_check(struct trial *t)
 {
     const struct model_world *w = t->w;
     int64_t at_ms = t->target.at * 1000;
@@ -190,7 +190,7 @@ static void result_judge(struct trial *t)
 }
 
 /* `latest` may only miss objects at the very end that were removed. */
-static void latest_judge(struct trial *t)
+static void latest_check(struct trial *t)
 {
     const struct model_state *now = &t->w->states[t->w->state_count - 1];
     uint32_t own = model_timeline(t->w);
@@ -238,7 +238,7 @@ static const struct model_state *marked_state(const struct trial *t)
     return NULL;
 }
 
-static bool refusal_is_justified(struct trial *t)
+static bool rejection_is_justified(struct trial *t)
 {
     const struct model_world *w = t->w;
     if (t->timeline == 0) {
@@ -272,21 +272,21 @@ static bool refusal_is_justified(struct trial *t)
     return inv.base == 0 || inv.reach < (revision == INT64_MAX ? inv.intact_highest : revision);
 }
 
-static void trial_judge(struct trial *t)
+static void trial_check(struct trial *t)
 {
     trial_run(t);
     totals.tampered += is_tampered(t->copy) ? 1 : 0;
     if (t->err != 0) {
-        totals.refused[t->target.kind]++;
-        if (!refusal_is_justified(t)) {
+        totals.rejected[t->target.kind]++;
+        if (!rejection_is_justified(t)) {
             trial_fail(t, "unjustified refusal");
         }
         return;
     }
     totals.exact[t->target.kind]++;
-    result_judge(t);
+    result_check(t);
     if (t->target.kind == BACKUP_LATEST) {
-        latest_judge(t);
+        latest_check(t);
     }
 }
 
@@ -313,15 +313,15 @@ static void trial_draw(struct model_world *w, const struct model_copy *original)
         t.number = is_own ? (uint32_t)__builtin_ctzll(s->timelines)
                           : 1 + (uint32_t)prng_below(&w->prng, model_timeline(w));
     }
-    trial_judge(&t);
+    trial_check(&t);
     buf_deinit(&t.why);
     model_copy_free(&copy);
 }
 
 /* Guarantee 6: ten minutes after any damage, a green status means that `latest` is right. */
-static void status_judge(struct model_world *w)
+static void status_check(struct model_world *w)
 {
-    struct assembly_backup_status *status = mem_alloc(sizeof(*status));
+    struct node_backup_status *status = mem_alloc(sizeof(*status));
     struct model_copy copy;
     struct trial t = {.w = w, .copy = &copy, .target = {.kind = BACKUP_LATEST}};
     model_copy_load(&copy, w);
@@ -334,7 +334,7 @@ static void status_judge(struct model_world *w)
         model_write(w);
     }
     model_wait_ms(w, TEN_MINUTES_MS);
-    assert_true(assembly_backup_evaluate(&w->uploaders[0].backup, status));
+    assert_true(node_backup_evaluate(&w->uploaders[0].backup, status));
     bool is_green = status->status.severity <= BACKUP_NOTE;
     totals.green += is_green ? 1 : 0;
     totals.not_green += is_green ? 0 : 1;
@@ -352,15 +352,16 @@ static void status_judge(struct model_world *w)
 /* A new base backup repairs most damage within ten minutes, but not this. */
 static void far_object_add(struct model_world *w)
 {
-    const struct backup_life life = {model_timeline(w),
-                                     core_cluster_id(driver_core(w->member.driver))};
+    const struct backup_timeline timeline_name = {model_timeline(w),
+                                                  core_cluster_id(driver_core(w->member.driver))};
     const int64_t revision = w->states[w->state_count - 1].revision + 1000;
     char name[BACKUP_NAME_BYTES];
-    backup_log_name(&life, &(struct backup_log){.to = revision, .from = revision - 1}, name);
-    sim_bucket_lay(w->bucket, name);
+    backup_segment_name(&timeline_name,
+                        &(struct backup_segment){.to = revision, .from = revision - 1}, name);
+    sim_bucket_add_empty(w->bucket, name);
 }
 
-static void restores_are_exact_or_refused(void **state)
+static void restores_are_exact_or_rejected(void **state)
 {
     (void)state;
     for (uint64_t seed = first_seed; seed < first_seed + world_count; seed++) {
@@ -374,18 +375,18 @@ static void restores_are_exact_or_refused(void **state)
         if (seed % 3 == 0) {
             far_object_add(w);
         }
-        status_judge(w);
-        status_judge(w);
+        status_check(w);
+        status_check(w);
         model_world_free(w);
     }
     print_message("%" PRIu64 " restores, %zu from a tampered repository; none wrong\n"
                   "exact / refused with a reason: latest %zu / %zu, revision %zu / %zu, time %zu / "
                   "%zu\nstatus after damage: %zu green and restorable, %zu not green\n",
                   world_count * RESTORES_PER_WORLD, totals.tampered, totals.exact[0],
-                  totals.refused[0], totals.exact[1], totals.refused[1], totals.exact[2],
-                  totals.refused[2], totals.green, totals.not_green);
+                  totals.rejected[0], totals.exact[1], totals.rejected[1], totals.exact[2],
+                  totals.rejected[2], totals.green, totals.not_green);
     for (size_t kind = 0; world_count >= 10 && kind < 3; kind++) {
-        assert_true(totals.exact[kind] > 5 * world_count && totals.refused[kind] > 0);
+        assert_true(totals.exact[kind] > 5 * world_count && totals.rejected[kind] > 0);
     }
 }
 
@@ -397,7 +398,7 @@ static void discard(void *arg, const struct log_line *line)
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(restores_are_exact_or_refused)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(restores_are_exact_or_rejected)};
     world_count = argc > 1 ? strtoull(argv[1], NULL, 10) : world_count;
     first_seed = argc > 2 ? strtoull(argv[2], NULL, 10) : first_seed;
     if (getenv("MODEL_VERBOSE") == NULL) {

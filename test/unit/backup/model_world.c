@@ -12,7 +12,7 @@
 
 enum { STEPS = 90, SETTLE_MS = 45000, PIECE_BYTES = 16384, HOUR_MS = 3600000 };
 
-static uint64_t below(struct model_world *w, uint64_t n)
+static uint64_t random_below(struct model_world *w, uint64_t n)
 {
     return prng_below(&w->prng, n);
 }
@@ -56,14 +56,14 @@ void model_file_read(struct env_disk *disk, const char *path, struct model_state
 {
     struct file_keys keys = {0};
     struct bolt_tx *tx;
-    assert_int_equal(bolt_look_begin(disk, path, NULL, &tx), 0);
+    assert_int_equal(bolt_open_readonly(disk, path, NULL, &tx), 0);
     assert_int_equal(schema_bucket_walk(tx, SCHEMA_KEY, on_record, &keys), 0);
     out->users = 0;
     assert_int_equal(schema_bucket_walk(tx, SCHEMA_AUTH_USERS, on_user, &out->users), 0);
-    bolt_look_end(tx);
+    bolt_close_readonly(tx);
     out->keys = FNV1A64_EMPTY;
     for (size_t i = 0; i < MODEL_KEYS; i++) {
-        out->keys = fnv1a64_more(out->keys, keys.values[i].data, keys.values[i].len);
+        out->keys = fnv1a64_update(out->keys, keys.values[i].data, keys.values[i].len);
         buf_deinit(&keys.values[i]);
     }
 }
@@ -101,12 +101,12 @@ static void state_assign(struct model_world *w, struct model_state *s, uint32_t 
 
 static void uploads_record(struct model_world *w, const struct model_uploader *u)
 {
-    struct backup_ship_stats st;
-    backup_ship_stats(u->backup.ship, &st);
-    assert_true(st.life < 64);
-    for (size_t i = w->state_count - 1; st.life != 0; i = w->states[i].parent) {
+    struct backup_uploader_stats st;
+    backup_uploader_stats(u->backup.uploader, &st);
+    assert_true(st.timeline < 64);
+    for (size_t i = w->state_count - 1; st.timeline != 0; i = w->states[i].parent) {
         if (w->states[i].revision <= st.revision) {
-            state_assign(w, &w->states[i], st.life);
+            state_assign(w, &w->states[i], st.timeline);
         }
         if (w->states[i].parent == i) {
             break;
@@ -116,9 +116,9 @@ static void uploads_record(struct model_world *w, const struct model_uploader *u
 
 uint32_t model_timeline(const struct model_world *w)
 {
-    struct backup_ship_stats st;
-    backup_ship_stats(w->uploaders[0].backup.ship, &st);
-    return st.life;
+    struct backup_uploader_stats st;
+    backup_uploader_stats(w->uploaders[0].backup.uploader, &st);
+    return st.timeline;
 }
 
 void model_wait_ms(struct model_world *w, uint64_t ms)
@@ -150,14 +150,14 @@ static void uploader_start(struct model_world *w, struct model_uploader *u)
     u->backup.trust = w->trust;
     u->backup.data_dir = w->member.config.data_dir;
     u->backup.piece_bytes = PIECE_BYTES;
-    u->backup.image_age_s = w->seed % 2 == 0 ? 100 : 0;
+    u->backup.base_age_s = w->seed % 2 == 0 ? 100 : 0;
     if (w->key != NULL) {
         assert_int_equal(
-            cms_readers_load(&w->certs.fs->disk, "backup.crt", &u->backup.readers, &why), 0);
+            cms_recipients_load(&w->certs.fs->disk, "backup.crt", &u->backup.recipients, &why), 0);
     }
-    assembly_backup_begin(&u->backup, sim_bucket_open(w->bucket, &w->member.env, false),
-                          MODEL_INTERVAL_S * 1000, w->member.driver);
-    assembly_backup_start(&u->backup);
+    node_backup_init(&u->backup, sim_bucket_open(w->bucket, &w->member.env, false),
+                     MODEL_INTERVAL_S * 1000, w->member.driver);
+    node_backup_start(&u->backup);
 }
 
 static void on_stopped(void *arg)
@@ -173,11 +173,11 @@ static bool is_stopped(void *arg)
 static void uploader_stop(struct model_world *w, struct model_uploader *u)
 {
     if (u->is_running) {
-        assembly_backup_leave(&u->backup);
-        assembly_backup_stop(&u->backup, on_stopped, u);
+        node_backup_prepare_stop(&u->backup);
+        node_backup_stop(&u->backup, on_stopped, u);
         assert_true(sim_run_until(sim_of(w->member.sim), is_stopped, u, 10000));
         uploads_record(w, u);
-        assembly_backup_close(&u->backup);
+        node_backup_close(&u->backup);
         u->is_running = false;
     }
 }
@@ -202,10 +202,10 @@ void model_write(struct model_world *w)
 {
     char key[4];
     char value[24];
-    (void)snprintf(key, sizeof(key), "k%d", (int)below(w, MODEL_KEYS));
+    (void)snprintf(key, sizeof(key), "k%d", (int)random_below(w, MODEL_KEYS));
     (void)snprintf(value, sizeof(value), "v%llu", (unsigned long long)++w->counter);
-    assert_int_equal(below(w, 5) > 0 ? mf_put(&w->member, key, value) : mf_delete(&w->member, key),
-                     0);
+    assert_int_equal(
+        random_below(w, 5) > 0 ? mf_put(&w->member, key, value) : mf_delete(&w->member, key), 0);
     state_add(w, w->state_count - 1, current(w)->users);
 }
 
@@ -227,14 +227,14 @@ static bool work(struct model_world *w, uint64_t steps)
 {
     bool has_users = false;
     for (uint64_t i = 0; i < steps; i++) {
-        uint64_t what = below(w, 20);
+        uint64_t what = random_below(w, 20);
         if (what < 10) {
             model_write(w);
         } else if (what < 12) {
             user_add(w);
             has_users = true;
         } else {
-            model_wait_ms(w, 1 + below(w, 4000));
+            model_wait_ms(w, 1 + random_below(w, 4000));
         }
     }
     return has_users;
@@ -242,7 +242,7 @@ static bool work(struct model_world *w, uint64_t steps)
 
 static void compact(struct model_world *w)
 {
-    (void)!mf_compact(&w->member, current(w)->revision - (int64_t)below(w, 6), true);
+    (void)!mf_compact(&w->member, current(w)->revision - (int64_t)random_below(w, 6), true);
 }
 
 /* ---- faults ---- */
@@ -251,9 +251,9 @@ static void compact(struct model_world *w)
 static void outage(struct model_world *w)
 {
     int64_t begin_ms = model_now_ms(w) - 4 * MODEL_INTERVAL_S * 1000;
-    uint64_t second_fault = below(w, 4);
+    uint64_t second_fault = random_below(w, 4);
     sim_bucket_down_set(w->bucket, true);
-    (void)work(w, 5 + below(w, 25));
+    (void)work(w, 5 + random_below(w, 25));
     w->had_interruption = true;
     if (second_fault == 0 || second_fault == 1) {
         compact(w);
@@ -274,7 +274,7 @@ static void outage(struct model_world *w)
 /* Clients write before the new process has found its timeline. */
 static void resume(struct model_world *w, int64_t stopped_ms)
 {
-    w->had_interruption |= work(w, below(w, 2) * below(w, 30));
+    w->had_interruption |= work(w, random_below(w, 2) * random_below(w, 30));
     uploader_start(w, &w->uploaders[0]);
     model_wait_ms(w, 6000);
     unmarked_add(w, stopped_ms);
@@ -288,7 +288,7 @@ static void restart(struct model_world *w)
         w->old_disk = sim_disk_clone(w->disk);
         w->old_state = w->state_count - 1;
     }
-    mf_wait_ms(&w->member, below(w, 20000));
+    mf_wait_ms(&w->member, random_below(w, 20000));
     member_start(w);
     resume(w, begin_ms);
 }
@@ -316,9 +316,9 @@ static void clock_jump(struct model_world *w)
 {
     static const int64_t skews[] = {2 * HOUR_MS, -2 * HOUR_MS, 60000, -60000};
     w->had_skew = true;
-    skew_set(w, skews[below(w, ARRAY_LEN(skews))]);
+    skew_set(w, skews[random_below(w, ARRAY_LEN(skews))]);
     model_write(w);
-    model_wait_ms(w, 3000 + below(w, 2000));
+    model_wait_ms(w, 3000 + random_below(w, 2000));
     skew_set(w, 0);
     model_wait_ms(w, 20000);
 }
@@ -360,7 +360,7 @@ static void roll_back(struct model_world *w)
     w->old_disk = NULL;
     member_start(w);
     state_add(w, w->old_state, w->states[w->old_state].users);
-    if (below(w, 2) == 0) {
+    if (random_below(w, 2) == 0) {
         w->had_interruption |= work(w, 60);
         compact(w);
     }
@@ -377,27 +377,27 @@ static void start_empty(struct model_world *w)
     disk_replace(w, sim_disk_create());
     member_start(w);
     state_add(w, w->state_count, 0);
-    w->had_interruption |= work(w, below(w, 100));
+    w->had_interruption |= work(w, random_below(w, 100));
     resume(w, begin_ms);
 }
 
-static void eye_run(void *arg)
+static void wait_run(void *arg)
 {
     mf_wait_ms(&((struct model_world *)arg)->member, 1);
 }
 
-static void eye_stop(void *arg)
+static void wait_stop(void *arg)
 {
     (void)arg;
 }
 
-struct backup_fetch model_fetch(struct model_world *w, struct object_store *store)
+struct backup_fetch model_fetch(struct model_world *w, struct objstore *store)
 {
     return (struct backup_fetch){.store = store,
                                  .key = w->key,
                                  .key_setting = "",
                                  .trust = w->trust,
-                                 .wait = {eye_run, eye_stop, NULL, w}};
+                                 .wait = {wait_run, wait_stop, NULL, w}};
 }
 
 /* The last state with the contents of a restored file. */
@@ -415,12 +415,12 @@ static size_t state_find(const struct model_world *w, const struct model_state *
 
 /* `backup restore` gives a new token, a revision bump and an origin.  `snapshot restore` may give
  * none of them. */
-static void directory_make(struct model_world *w, const struct backup_end *ends, size_t count,
-                           struct backup_life from, const struct backup_point *p)
+static void directory_make(struct model_world *w, const struct backup_timeline_info *ends,
+                           size_t count, struct backup_timeline from, const struct backup_point *p)
 {
     struct buf why = BUF_INIT;
-    uint64_t how = below(w, 3);
-    int64_t fence = backup_fence_behind(ends, count);
+    uint64_t how = random_below(w, 3);
+    int64_t first_revision = backup_bump_above_timelines(ends, count);
     if (how != 0) {
         (void)snprintf(w->token, sizeof(w->token), "t%llu", (unsigned long long)++w->counter);
     }
@@ -433,46 +433,49 @@ static void directory_make(struct model_world *w, const struct backup_end *ends,
         .initial_advertise_peer_urls = w->member.config.advertise_peer_urls,
         .data_dir = w->member.config.data_dir,
         .wal_dir = "",
-        .bump_revision = how == 2 ? (uint64_t)(fence - p->last_record) : 0,
+        .bump_revision = how == 2 ? (uint64_t)(first_revision - p->last_record) : 0,
         .is_mark_compacted = how == 2,
         .is_skip_hash_check = true,
-        .takes_file = true};
+        .moves_file = true};
     if (restore_snapshot(&conf, &why) != 0) {
         fail_msg("%s", buf_cstr(&why));
     }
-    const struct backup_origin origin = {
-        .parent = from, .parent_id = p->timeline_id, .revision = p->revision, .fence = fence};
-    assert_true(how != 2 || backup_origin_leave(conf.disk, conf.data_dir, &origin) == 0);
+    const struct backup_origin origin = {.parent = from,
+                                         .parent_id = p->timeline_id,
+                                         .revision = p->revision,
+                                         .start_revision = first_revision};
+    assert_true(how != 2 || backup_origin_save(conf.disk, conf.data_dir, &origin) == 0);
     w->may_be_unrelated |= how != 2;
 }
 
 static void restore(struct model_world *w)
 {
-    struct backup_fetch f = model_fetch(w, w->eye);
-    struct backup_end *ends;
+    struct backup_fetch f = model_fetch(w, w->reliable_store);
+    struct backup_timeline_info *ends;
     struct backup_point p;
     struct model_state file;
     struct buf why = BUF_INIT;
     size_t count;
     model_wait_ms(w, SETTLE_MS);
     int64_t begin_ms = model_now_ms(w);
-    const struct backup_life life = {model_timeline(w),
-                                     core_cluster_id(driver_core(w->member.driver))};
-    struct backup_target t = {BACKUP_TO_REVISION, current(w)->revision - (int64_t)below(w, 5)};
+    const struct backup_timeline timeline = {model_timeline(w),
+                                             core_cluster_id(driver_core(w->member.driver))};
+    struct backup_target t = {BACKUP_TO_REVISION,
+                              current(w)->revision - (int64_t)random_below(w, 5)};
     member_stop(w);
     old_disk_drop(w);
     disk_replace(w, sim_disk_create());
     f.disk = sim_disk_env(w->disk);
-    assert_int_equal(backup_fetch_ends(&f, &ends, &count, &why), 0);
-    if (below(w, 2) == 0 || backup_fetch_point(&f, life, t, "point", &p, &why) != 0) {
+    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &why), 0);
+    if (random_below(w, 2) == 0 || backup_fetch_point(&f, timeline, t, "point", &p, &why) != 0) {
         t.kind = BACKUP_LATEST;
-        if (backup_fetch_point(&f, life, t, "point", &p, &why) != 0) {
+        if (backup_fetch_point(&f, timeline, t, "point", &p, &why) != 0) {
             fail_msg("seed %llu: %s", (unsigned long long)w->seed, buf_cstr(&why));
         }
     }
     model_file_read(f.disk, "point", &file);
     file.revision = p.revision;
-    directory_make(w, ends, count, life, &p);
+    directory_make(w, ends, count, timeline, &p);
     member_start(w);
     state_add(w, state_find(w, &file), file.users);
     assert_int_equal(current(w)->keys, file.keys);
@@ -489,11 +492,11 @@ static void keys_make(struct model_world *w)
     struct buf why = BUF_INIT;
     struct cert cert;
     certs_env_make(&w->certs);
-    if (below(w, 2) == 0) {
+    if (random_below(w, 2) == 0) {
         w->trust.key_count = 1;
         memset(w->trust.keys[0], 7, SHA256_BYTES);
     }
-    if (below(w, 6) == 0) {
+    if (random_below(w, 6) == 0) {
         cert_make(&cert, &(struct certs_spec){.cn = "backup"}, NULL);
         certs_env_put(&w->certs, "backup", &cert, NULL);
         cert_free(&cert);
@@ -515,7 +518,7 @@ struct model_world *model_world_run(uint64_t seed)
     (void)snprintf(w->token, sizeof(w->token), "%s", w->member.config.initial_cluster_token);
     w->member.config.initial_cluster_token = w->token;
     w->bucket = sim_bucket_create(sim_of(w->member.sim), seed);
-    w->eye = sim_bucket_open(w->bucket, w->member.sim, true);
+    w->reliable_store = sim_bucket_open(w->bucket, w->member.sim, true);
     member_start(w);
     state_add(w, 0, 0);
     resume(w, model_now_ms(w));
@@ -523,12 +526,12 @@ struct model_world *model_world_run(uint64_t seed)
     state_add(w, w->state_count - 1, current(w)->users);
     for (int i = 0; i < STEPS; i += 10) {
         (void)work(w, 10);
-        if (seed % 4 == 0 && below(w, 5) == 0) {
+        if (seed % 4 == 0 && random_below(w, 5) == 0) {
             clock_jump(w);
-        } else if (seed % 7 == 0 && below(w, 6) == 0) {
+        } else if (seed % 7 == 0 && random_below(w, 6) == 0) {
             start_empty(w);
         } else {
-            events[below(w, ARRAY_LEN(events))](w);
+            events[random_below(w, ARRAY_LEN(events))](w);
         }
     }
     uploader_stop(w, &w->uploaders[1]);
@@ -539,7 +542,7 @@ struct model_world *model_world_run(uint64_t seed)
 void model_world_free(struct model_world *w)
 {
     member_stop(w);
-    object_close(w->eye);
+    objstore_close(w->reliable_store);
     sim_bucket_destroy(w->bucket);
     member_fixture_deinit(&w->member);
     sim_disk_destroy(w->disk);

@@ -18,10 +18,10 @@
 #include "backup/timeline.h"
 #include "base/err.h"
 
-static const struct backup_life life = {1, 7};
+static const struct backup_timeline timeline_name = {1, 7};
 
 struct row {
-    const char *store; /* in the order of names */
+    const char *objects; /* in the order of names */
     const char *target;
     const char *plan; /* "image: end>after ...: revision", '-' for an object of rows only */
     const char *why;  /* a part of it */
@@ -68,40 +68,40 @@ static const struct row rows[] = {
     {"i100@50", "", NULL, "neither a revision nor a time"},
 };
 
-static void add_image(struct backup_list *l, const char *at)
+static void add_base(struct backup_list *l, const char *at)
 {
     char name[BACKUP_NAME_BYTES];
     char *end;
-    struct backup_image i = {.of = 3, .random = 5};
+    struct backup_base i = {.piece_count = 3, .random = 5};
     i.revision = strtoll(at + 1, &end, 10);
     i.time_s = strtoll(end + 1, &end, 10);
-    uint32_t there = *end == '!' ? 2 : 3;
-    for (i.piece = 1; i.piece <= there; i.piece++) {
-        backup_image_name(&life, &i, name);
+    uint32_t present = *end == '!' ? 2 : 3;
+    for (i.piece = 1; i.piece <= present; i.piece++) {
+        backup_base_name(&timeline_name, &i, name);
         assert_int_equal(backup_list_add(l, name, 10), 0);
     }
 }
 
-static void add_log(struct backup_list *l, const char *at)
+static void add_segment(struct backup_list *l, const char *at)
 {
     char name[BACKUP_NAME_BYTES];
     char *end;
-    struct backup_log g = {0};
+    struct backup_segment g = {0};
     g.to = strtoll(at + 1, &end, 10);
     g.from = strtoll(end + 1, &end, 10);
     g.time_s = strtoll(end + 1, &end, 10);
-    backup_log_name(&life, &g, name);
+    backup_segment_name(&timeline_name, &g, name);
     assert_int_equal(backup_list_add(l, name, 10), 0);
 }
 
-static void list_make(struct backup_list *l, const char *store)
+static void list_make(struct backup_list *l, const char *objects)
 {
-    backup_list_init(l, life);
-    for (const char *at = store; at != NULL && *at != '\0';) {
+    backup_list_init(l, timeline_name);
+    for (const char *at = objects; at != NULL && *at != '\0';) {
         if (*at == 'i') {
-            add_image(l, at);
+            add_base(l, at);
         } else {
-            add_log(l, at);
+            add_segment(l, at);
         }
         at = strchr(at, ' ');
         at = at == NULL ? NULL : at + 1;
@@ -117,7 +117,7 @@ static void list_make(struct backup_list *l, const char *store)
 
 static void plan_text(const struct backup_plan *p, struct buf *out)
 {
-    buf_printf(out, "%" PRId64 ":", p->image.revision);
+    buf_printf(out, "%" PRId64 ":", p->base.revision);
     for (size_t i = 0; i < p->part_count; i++) {
         buf_printf(out, " %" PRId64, p->parts[i].name.to);
         if (p->parts[i].after == INT64_MAX) {
@@ -129,7 +129,7 @@ static void plan_text(const struct backup_plan *p, struct buf *out)
     buf_printf(out, ": %" PRId64, p->revision);
 }
 
-static void test_table(void **state)
+static void plans_match_the_table(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
@@ -138,17 +138,17 @@ static void test_table(void **state)
         struct backup_target t;
         struct backup_plan p;
         struct buf text = BUF_INIT;
-        list_make(&l, r->store);
+        list_make(&l, r->objects);
         int err = backup_target_parse(r->target, &t, &text);
         err = err != 0 ? err : backup_plan_make(&l, t, &p, &text);
         if (err == 0) {
             plan_text(&p, &text);
             backup_plan_deinit(&p);
         }
-        bool is_right = r->plan != NULL ? err == 0 && strcmp(buf_cstr(&text), r->plan) == 0
-                                        : err != 0 && strstr(buf_cstr(&text), r->why) != NULL;
-        if (!is_right) {
-            fail_msg("row %zu, [%s] to %s: %s", i, r->store, r->target, buf_cstr(&text));
+        bool is_expected = r->plan != NULL ? err == 0 && strcmp(buf_cstr(&text), r->plan) == 0
+                                           : err != 0 && strstr(buf_cstr(&text), r->why) != NULL;
+        if (!is_expected) {
+            fail_msg("row %zu, [%s] to %s: %s", i, r->objects, r->target, buf_cstr(&text));
         }
         buf_deinit(&text);
         backup_list_deinit(&l);
@@ -178,16 +178,16 @@ struct timeline {
     bool is_same_cluster;
 };
 
-static void ends_make(const struct timeline timelines[3], struct backup_end ends[3])
+static void ends_make(const struct timeline timelines[3], struct backup_timeline_info ends[3])
 {
     for (uint32_t i = 0; i < 3; i++) {
         const struct timeline *t = &timelines[i];
-        ends[i] = (struct backup_end){.life = {i + 1, 7},
-                                      .revision = t->revision,
-                                      .time_s = t->end_s,
-                                      .has_origin = true,
-                                      .first_revision = t->revision,
-                                      .first_time_s = t->begin_s};
+        ends[i] = (struct backup_timeline_info){.timeline = {i + 1, 7},
+                                                .revision = t->revision,
+                                                .time_s = t->end_s,
+                                                .has_origin = true,
+                                                .first_revision = t->revision,
+                                                .first_time_s = t->begin_s};
         ends[i].origin = (struct backup_origin){.parent = {t->parent, 7},
                                                 .revision = 8,
                                                 .time_s = t->begin_s,
@@ -244,11 +244,11 @@ static void timelines_are_ordered_by_ancestry(void **state)
         {"no such timeline", {{0, 1, 0, 10, 100}}, 4, NONE},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        struct backup_end ends[3];
+        struct backup_timeline_info ends[3];
         size_t at;
         struct buf why = BUF_INIT;
         ends_make(cases[i].timelines, ends);
-        int err = backup_end_choose(ends, 3, cases[i].wanted, &at, &why);
+        int err = backup_timeline_choose(ends, 3, cases[i].wanted, &at, &why);
         int got = err == ERR_NOT_FOUND ? NONE : err != 0 ? AMBIGUOUS : (int)at;
         if (got != cases[i].got || (err == 0) != (why.len == 0)) {
             fail_msg("%s: %d %s", cases[i].what, got, buf_cstr(&why));
@@ -272,49 +272,49 @@ static void earlier_targets_are_found_in_the_parent(void **state)
         {{BACKUP_TO_REVISION, 20}, 1},
         {{BACKUP_TO_REVISION, 9}, 1}, /* both timelines used this number */
     };
-    struct backup_end ends[3];
+    struct backup_timeline_info ends[3];
     struct buf why = BUF_INIT;
     size_t at;
     ends_make(timelines, ends);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         at = 1;
-        assert_int_equal(backup_end_for_target(ends, 3, cases[i].target, &at, &why), 0);
+        assert_int_equal(backup_timeline_for_target(ends, 3, cases[i].target, &at, &why), 0);
         assert_int_equal(at, cases[i].got);
     }
     at = 1;
     assert_int_equal(
-        backup_end_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 150}, &at, &why),
+        backup_timeline_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 150}, &at, &why),
         ERR_NOT_FOUND);
     assert_non_null(strstr(buf_cstr(&why), "ends at revision 10"));
     ends[1].first_time_s = 80; /* the child began with a clock that was behind */
     at = 1;
     assert_int_equal(
-        backup_end_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 90}, &at, &why),
+        backup_timeline_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 90}, &at, &why),
         ERR_INVALID);
     buf_deinit(&why);
 }
 
-static void test_fence(void **state)
+static void revision_bump_exceeds_all_timelines(void **state)
 {
     (void)state;
-    assert_int_equal(backup_fence(1), 2000000000);
-    assert_int_equal(backup_fence(999999999), 2000000000);
-    assert_int_equal(backup_fence(1000000000), 3000000000);
-    assert_int_equal(backup_fence(2000000017), 4000000000);
+    assert_int_equal(backup_bump_revision(1), 2000000000);
+    assert_int_equal(backup_bump_revision(999999999), 2000000000);
+    assert_int_equal(backup_bump_revision(1000000000), 3000000000);
+    assert_int_equal(backup_bump_revision(2000000017), 4000000000);
     /* Whichever of them is brought back: of the newest one clients know more. */
-    static const struct backup_end ends[] = {
+    static const struct backup_timeline_info ends[] = {
         {{1, 7}, 48, 1}, {{2, 8}, 2000000017, 2}, {{3, 9}, 12, 3}, {{4, 9}, 0, 0}};
-    assert_int_equal(backup_fence_behind(ends, ARRAY_LEN(ends)), 4000000000);
+    assert_int_equal(backup_bump_above_timelines(ends, ARRAY_LEN(ends)), 4000000000);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_table),
+        cmocka_unit_test(plans_match_the_table),
         cmocka_unit_test(times_are_parsed),
         cmocka_unit_test(timelines_are_ordered_by_ancestry),
         cmocka_unit_test(earlier_targets_are_found_in_the_parent),
-        cmocka_unit_test(test_fence),
+        cmocka_unit_test(revision_bump_exceeds_all_timelines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "backup/cms.h"
-#include "backup/pack.h"
+#include "backup/object_format.h"
 #include "backup/seal.h"
 #include "base/err.h"
 #include "certs.h"
@@ -24,7 +24,7 @@ static const struct backup_trust new_key = {.keys = {{2}}, .key_count = 1};
 static const struct backup_trust both_keys = {.keys = {{2}, {1}}, .key_count = 2};
 
 static struct certs_env certs;
-static struct cms_readers *readers;
+static struct cms_recipients *readers;
 static struct cms_key *private_key;
 
 static int setup(void **state)
@@ -39,14 +39,14 @@ static int setup(void **state)
     certs_env_put(&certs, "backup", &ec, &rsa);
     cert_free(&ec);
     cert_free(&rsa);
-    return cms_readers_load(&certs.fs->disk, "backup.crt", &readers, &why) != 0 ||
+    return cms_recipients_load(&certs.fs->disk, "backup.crt", &readers, &why) != 0 ||
            cms_key_load(&certs.fs->disk, "backup.key", &private_key, &why) != 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    cms_readers_free(readers);
+    cms_recipients_free(readers);
     cms_key_free(private_key);
     certs_env_free(&certs);
     return 0;
@@ -54,13 +54,14 @@ static int teardown(void **state)
 
 static struct rcbuf *object_make(const struct backup_trust *signer, bool is_encrypted)
 {
-    static struct backup_head head = {.kind = BACKUP_KIND_LOG, .cluster_id = 7, .from = 1, .to = 2};
+    static struct backup_header head = {
+        .kind = BACKUP_KIND_LOG, .cluster_id = 7, .from = 1, .to = 2};
     struct backup_seal seal = {.timeline_id = 5, .previous = {OTHER, 6, 7}, .digest = {1, 9}};
-    struct backup_pack *pack = backup_pack_create(1);
+    struct backup_packer *pack = backup_packer_create(1);
     struct rcbuf *object;
-    assert_int_equal(backup_pack_add(pack, SLICE_LIT("content")), 0);
-    assert_int_equal(backup_pack_finish(pack, &head, &object), 0);
-    backup_pack_destroy(pack);
+    assert_int_equal(backup_packer_add(pack, SLICE_LIT("content")), 0);
+    assert_int_equal(backup_packer_finish(pack, &head, &object), 0);
+    backup_packer_destroy(pack);
     assert_int_equal(cms_encrypt(is_encrypted ? readers : NULL, &object), 0);
     backup_seal_attach(signer, NAME, &seal, &object);
     return object;
@@ -76,7 +77,7 @@ static void a_sealed_object_is_still_readable(void **state)
 {
     (void)state;
     for (int is_encrypted = 0; is_encrypted < 2; is_encrypted++) {
-        static struct backup_head head;
+        static struct backup_header head;
         struct rcbuf *object = object_make(&old_key, is_encrypted);
         struct backup_seal seal;
         struct slice content;
@@ -86,7 +87,7 @@ static void a_sealed_object_is_still_readable(void **state)
         assert_string_equal(seal.previous.name, OTHER);
         assert_true(seal.previous.hash == 6 && seal.hash == 9);
         assert_int_equal(cms_decrypt(private_key, &object, &why), 0);
-        assert_int_equal(backup_head_read(rcbuf_slice(object), &head, &content), 0);
+        assert_int_equal(backup_header_read(rcbuf_slice(object), &head, &content), 0);
         assert_int_equal(head.raw_bytes, strlen("content"));
         rcbuf_unref(object);
     }

@@ -21,14 +21,14 @@ static void make_healthy(void)
 {
     static const char *const names[MEMBERS] = {"m1", "m2", "m3"};
     for (size_t i = 0; i < MEMBERS; i++) {
-        reports[i] = (struct backup_report){.word = {.member_id = i + 1, .store_id = 7},
+        reports[i] = (struct backup_report){.state = {.member_id = i + 1, .repo_id = 7},
                                             .name = slice_cstr(names[i]),
                                             .url = SLICE_LIT("file:///r"),
                                             .interval_ms = 4000};
     }
-    reports[1].word.is_shipping = reports[1].word.has_point = true;
-    reports[1].word.point_s = reports[1].base_s = NOW_S;
-    reports[1].word.check = (struct backup_result){5, NOW_S, BACKUP_EQUAL};
+    reports[1].state.is_uploading = reports[1].state.has_point = true;
+    reports[1].state.point_s = reports[1].base_s = NOW_S;
+    reports[1].state.verification = (struct backup_verify_record){5, NOW_S, BACKUP_EQUAL};
 }
 
 static void describe(const struct backup_status *s, struct buf *out)
@@ -36,7 +36,7 @@ static void describe(const struct backup_status *s, struct buf *out)
     for (size_t i = 0; i < s->count; i++) {
         const struct backup_finding *f = &s->findings[i];
         buf_printf(out, "%s %d\n", backup_problems[f->id].name,
-                   f->member == NULL ? 0 : (int)f->member->word.member_id);
+                   f->member == NULL ? 0 : (int)f->member->state.member_id);
     }
 }
 
@@ -64,10 +64,10 @@ static void expect(const char *want, enum backup_severity severity)
     make_healthy();
 }
 
-static void test_uploader(void **state)
+static void uploader_problems_become_findings(void **state)
 {
     (void)state;
-    struct backup_word *w = &reports[1].word;
+    struct backup_member_state *w = &reports[1].state;
     make_healthy();
     expect("", BACKUP_OK);
     w->lag_ms = 60001;
@@ -80,40 +80,41 @@ static void test_uploader(void **state)
     w->has_point = false;
     expect("no-recovery-point 2\n", BACKUP_WARNING);
     reports[1].base_s -= 3 * DAY_S;
-    w->check.found = BACKUP_DIFFERS;
+    w->verification.outcome = BACKUP_DIFFERS;
     expect("verification-failed 2\nbase-old 2\n", BACKUP_CRITICAL);
-    w->check.time_s -= 4 * DAY_S;
+    w->verification.time_s -= 4 * DAY_S;
     expect("verification-old 2\n", BACKUP_WARNING);
-    w->is_shipping = false;
+    w->is_uploading = false;
     expect("no-uploader 0\n", BACKUP_CRITICAL);
 }
 
-static void test_members(void **state)
+static void member_problems_become_findings(void **state)
 {
     (void)state;
     struct backup_status s;
     make_healthy();
-    reports[0].word.store_id = 3;
-    reports[0].word.is_shipping = true; /* into its own repository */
+    reports[0].state.repo_id = 3;
+    reports[0].state.is_uploading = true; /* into its own repository */
     expect("other-repository 1\n", BACKUP_CRITICAL);
     backup_report_add(&reports[0], BACKUP_PROBLEM_NO_RESPONSE, SLICE_NULL);
     backup_report_add(&reports[2], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("denied"));
     expect("no-access 3\nno-response 1\n", BACKUP_WARNING);
-    reports[1] = (struct backup_report){.word.member_id = 2};
+    reports[1] = (struct backup_report){.state.member_id = 2};
     backup_report_add(&reports[1], BACKUP_PROBLEM_STATUS_DENIED, SLICE_NULL);
     backup_status_evaluate(reports, MEMBERS, true, &s);
     assert_int_equal(s.findings[0].id, BACKUP_PROBLEM_NO_UPLOADER);
     expect("status-denied 2\n", BACKUP_NOTE);
 }
 
-static void test_other_versions(void **state)
+static void reports_of_other_versions_are_decoded(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT, text = BUF_INIT;
     struct backup_report r;
-    backup_word_encode(&(struct backup_word){.member_id = 9, .is_failing = true}, &b);
+    backup_member_state_encode(&(struct backup_member_state){.member_id = 9, .is_failing = true},
+                               &b);
     assert_int_equal(backup_report_decode(buf_slice(&b), &r), 0);
-    assert_true(r.word.member_id == 9 && backup_report_has(&r, BACKUP_PROBLEM_NO_ACCESS));
+    assert_true(r.state.member_id == 9 && backup_report_has(&r, BACKUP_PROBLEM_NO_ACCESS));
     make_healthy();
     backup_report_add(&reports[0], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("a\033[2Jb"));
     backup_finding_text(&(struct backup_finding){BACKUP_PROBLEM_NO_ACCESS, &reports[0]}, &text);
@@ -131,9 +132,9 @@ static void test_other_versions(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_uploader),
-        cmocka_unit_test(test_members),
-        cmocka_unit_test(test_other_versions),
+        cmocka_unit_test(uploader_problems_become_findings),
+        cmocka_unit_test(member_problems_become_findings),
+        cmocka_unit_test(reports_of_other_versions_are_decoded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,7 +10,7 @@
 #include "base/hash.h"
 
 /* What static programs take says what ISA-L says, at every length and place in memory. */
-static void test_crc32c_three_ways(void **state)
+static void test_crc32c_implementations_agree(void **state)
 {
     (void)state;
     enum { BYTES = 1100 };
@@ -30,7 +30,7 @@ static void test_crc32c_three_ways(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_crc32c_three_ways),
+        cmocka_unit_test(test_crc32c_implementations_agree),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

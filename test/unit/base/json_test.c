@@ -17,7 +17,7 @@ static int skip_all(const char *text)
     return json_end(&r);
 }
 
-static void valid_and_not(void **state)
+static void accepts_only_valid_json(void **state)
 {
     (void)state;
     static const char *const good[] = {
@@ -67,7 +67,7 @@ static int read_i64(const char *text, int64_t *out)
     return json_end(&r);
 }
 
-static void signed_numbers(void **state)
+static void parses_signed_integers(void **state)
 {
     (void)state;
     int64_t v = 7;
@@ -121,7 +121,7 @@ static void expect_text(const char *json, const char *want)
     buf_deinit(&b);
 }
 
-static void strings_in(void **state)
+static void unescapes_strings(void **state)
 {
     (void)state;
     expect_text("\"a\\n\\t\\\"\\\\\\/\\b\\f\\r\"", "a\n\t\"\\/\b\f\r");
@@ -134,7 +134,7 @@ static void strings_in(void **state)
     expect_text("\"\xed\xa0\x80\"", "\xef\xbf\xbd\xef\xbf\xbd\xef\xbf\xbd");
 }
 
-static void strings_out(void **state)
+static void escapes_strings_in_each_mode(void **state)
 {
     (void)state;
     static const char *const want[] = {
@@ -154,7 +154,7 @@ static void strings_out(void **state)
     }
 }
 
-static void objects(void **state)
+static void iterates_over_object_members(void **state)
 {
     (void)state;
     struct json_reader r;
@@ -190,13 +190,13 @@ static void objects(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(valid_and_not),
+        cmocka_unit_test(accepts_only_valid_json),
         cmocka_unit_test(depth_is_bounded),
         cmocka_unit_test(numbers_keep_64_bits),
-        cmocka_unit_test(signed_numbers),
-        cmocka_unit_test(strings_in),
-        cmocka_unit_test(strings_out),
-        cmocka_unit_test(objects),
+        cmocka_unit_test(parses_signed_integers),
+        cmocka_unit_test(unescapes_strings),
+        cmocka_unit_test(escapes_strings_in_each_mode),
+        cmocka_unit_test(iterates_over_object_members),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,7 +14,7 @@
 #include "base/prng.h"
 #include "base/pool.h"
 
-static void fills_and_keeps_contents(void **state)
+static void blocks_keep_their_contents(void **state)
 {
     (void)state;
     enum { SLOTS = 64, STEPS = 20000 };
@@ -70,21 +70,21 @@ static void reuses_the_same_block(void **state)
 }
 
 /* More than the slabs hold, with others' memory in between; then twice what is kept comes back. */
-static void small_blocks_lie_side_by_side(void **state)
+static void small_blocks_are_contiguous(void **state)
 {
     (void)state;
     enum { SIZE = 1000, COUNT = 2 * POOL_KEEP_BYTES / SIZE, NEAR = 1100 };
     static uint8_t *blocks[COUNT], *others[COUNT];
     struct pool *p = pool_create();
     for (unsigned round = 0; round < 2; round++) {
-        int beside = 0;
+        int adjacent = 0;
         for (size_t i = 0; i < COUNT; i++) {
             blocks[i] = pool_alloc(p, SIZE);
             others[i] = mem_alloc(SIZE);
             memset(blocks[i], (int)i, SIZE);
-            beside += i > 0 && (uintptr_t)blocks[i] - (uintptr_t)blocks[i - 1] < NEAR;
+            adjacent += i > 0 && (uintptr_t)blocks[i] - (uintptr_t)blocks[i - 1] < NEAR;
         }
-        assert_true(round > 0 || beside >= POOL_NEAR_BYTES / NEAR);
+        assert_true(round > 0 || adjacent >= POOL_SLAB_TOTAL_BYTES / NEAR);
         for (size_t i = COUNT; i-- > 0;) {
             assert_int_equal(blocks[i][0], (uint8_t)i);
             assert_int_equal(blocks[i][SIZE - 1], (uint8_t)i);
@@ -95,7 +95,7 @@ static void small_blocks_lie_side_by_side(void **state)
     pool_destroy(p);
 }
 
-static void refuses_impossible_sizes(void **state)
+static void rejects_impossible_sizes(void **state)
 {
     (void)state;
     struct pool *p = pool_create();
@@ -106,10 +106,10 @@ static void refuses_impossible_sizes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(fills_and_keeps_contents),
+        cmocka_unit_test(blocks_keep_their_contents),
         cmocka_unit_test(reuses_the_same_block),
-        cmocka_unit_test(small_blocks_lie_side_by_side),
-        cmocka_unit_test(refuses_impossible_sizes),
+        cmocka_unit_test(small_blocks_are_contiguous),
+        cmocka_unit_test(rejects_impossible_sizes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

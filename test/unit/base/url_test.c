@@ -9,7 +9,7 @@
 #include "base/err.h"
 #include "base/url.h"
 
-static void good_urls(void **state)
+static void normalizes_valid_urls(void **state)
 {
     (void)state;
     static const char *const rows[][2] = {
@@ -31,7 +31,7 @@ static void good_urls(void **state)
     }
 }
 
-static void bad_urls(void **state)
+static void rejects_invalid_urls(void **state)
 {
     (void)state;
     static const char *const rows[][2] = {
@@ -66,25 +66,25 @@ static void bad_urls(void **state)
     }
 }
 
-static void lists(void **state)
+static void lists_are_sorted_and_deduplicated(void **state)
 {
     (void)state;
-    struct strs s;
+    struct strv s;
     struct buf error = BUF_INIT;
     assert_int_equal(urls_parse_list("http://b:1, http://a:1,http://b:1", &s, &error), 0);
     assert_int_equal(s.count, 2);
     assert_string_equal(s.items[0], "http://a:1");
-    strs_deinit(&s);
+    strv_deinit(&s);
     assert_int_equal(urls_parse_list("http://b:1,", &s, &error), ERR_INVALID);
     assert_string_equal(buf_cstr(&error), "URL scheme must be http, https, unix, or unixs: ");
     buf_clear(&error);
-    struct strs none = {NULL, 0};
+    struct strv none = {NULL, 0};
     assert_int_equal(urls_check(&none, &s, &error), ERR_INVALID);
     assert_string_equal(buf_cstr(&error), "no valid URLs given");
     buf_deinit(&error);
 }
 
-static void parts(void **state)
+static void extracts_scheme_and_address(void **state)
 {
     (void)state;
     assert_int_equal(url_scheme_of("https://a:1"), URL_HTTPS);
@@ -105,36 +105,39 @@ static int resolve(void *arg, const char *host_port, struct buf *out)
     return 0;
 }
 
-static void equality(void **state)
+static void compares_after_resolving_hosts(void **state)
 {
     (void)state;
     const struct url_resolver r = {resolve, NULL};
-    struct strs a = {NULL, 0};
-    struct strs b = {NULL, 0};
+    struct strv a = {NULL, 0};
+    struct strv b = {NULL, 0};
     struct buf error = BUF_INIT;
-    strs_add(&a, SLICE_LIT("http://host:1"));
+    strv_add(&a, SLICE_LIT("http://host:1"));
     assert_int_equal(urls_equal(&a, &b, &r, &error), ERR_MISMATCH);
     assert_string_equal(buf_cstr(&error), "len([\"http://host:1\"]) != len([])");
     buf_clear(&error);
-    strs_add(&b, SLICE_LIT("http://10.0.0.1:1"));
+    strv_add(&b, SLICE_LIT("http://10.0.0.1:1"));
     assert_int_equal(urls_equal(&a, &b, &r, &error), 0);
     assert_int_equal(urls_equal(&a, &b, NULL, &error), ERR_MISMATCH);
     assert_string_equal(buf_cstr(&error),
                         "resolved urls: \"http://host:1\" != \"http://10.0.0.1:1\"");
     buf_clear(&error);
-    strs_add(&a, SLICE_LIT("http://bad:1"));
-    strs_add(&b, SLICE_LIT("http://x:1"));
+    strv_add(&a, SLICE_LIT("http://bad:1"));
+    strv_add(&b, SLICE_LIT("http://x:1"));
     assert_int_equal(urls_equal(&a, &b, &r, &error), ERR_NOT_FOUND);
-    strs_deinit(&a);
-    strs_deinit(&b);
+    strv_deinit(&a);
+    strv_deinit(&b);
     buf_deinit(&error);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(good_urls), cmocka_unit_test(bad_urls), cmocka_unit_test(lists),
-        cmocka_unit_test(parts),     cmocka_unit_test(equality),
+        cmocka_unit_test(normalizes_valid_urls),
+        cmocka_unit_test(rejects_invalid_urls),
+        cmocka_unit_test(lists_are_sorted_and_deduplicated),
+        cmocka_unit_test(extracts_scheme_and_address),
+        cmocka_unit_test(compares_after_resolving_hosts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -23,23 +23,23 @@ static struct bolt_frame *insert_for(struct cache *c, uint64_t id, enum cache_us
 
 static struct bolt_frame *insert(struct cache *c, uint64_t id)
 {
-    return insert_for(c, id, CACHE_KEEP);
+    return insert_for(c, id, CACHE_CHEAP_READ);
 }
 
-static void test_more_is_pinned_than_there_is_room_for(void **state)
+static void test_pinned_pages_may_exceed_the_bound(void **state)
 {
     (void)state;
     static struct bolt_frame *pinned[PINNED];
     struct cache c;
-    size_t most;
-    cache_init(&c, CACHE_BOUND_FIRST_BYTES);
-    most = c.steps;
+    size_t limit;
+    cache_init(&c, CACHE_INITIAL_LIMIT_BYTES);
+    limit = c.steps;
     for (uint64_t i = 0; i < PINNED; i++) {
         pinned[i] = insert(&c, i + 1);
     }
     cache_check(&c);
-    assert_true(c.bytes > c.bound); /* all of them stay */
-    assert_true(c.steps < most / 8);
+    assert_true(c.bytes > c.limit); /* all of them stay */
+    assert_true(c.steps < limit / 8);
     for (size_t i = 0; i < PINNED; i++) {
         frame_unpin(pinned[i]);
     }
@@ -47,12 +47,12 @@ static void test_more_is_pinned_than_there_is_room_for(void **state)
         frame_unpin(insert(&c, PINNED + i + 1));
     }
     cache_check(&c);
-    assert_true(c.bytes <= c.bound);
+    assert_true(c.bytes <= c.limit);
     cache_deinit(&c);
 }
 
 /* A compaction reads all pages once: as much memory afterwards as before. */
-static void test_what_was_lent_comes_back(void **state)
+static void test_temporary_growth_is_released(void **state)
 {
     (void)state;
     struct cache c;
@@ -60,73 +60,74 @@ static void test_what_was_lent_comes_back(void **state)
     for (uint64_t i = 0; i < BATCH; i++) {
         frame_unpin(insert(&c, i + 1));
     }
-    size_t before = c.bound;
+    size_t before = c.limit;
     for (uint64_t i = 0; i < BATCH; i++) {
-        frame_unpin(insert_for(&c, PINNED + i, CACHE_LENT));
+        frame_unpin(insert_for(&c, PINNED + i, CACHE_TEMPORARY));
     }
-    assert_non_null(cache_look(&c, PINNED)); /* asked for again soon */
-    assert_true(c.bound > before && c.lent == c.bound - before);
-    cache_settle(&c);
+    assert_non_null(cache_lookup_locked(&c, PINNED)); /* asked for again soon */
+    assert_true(c.limit > before && c.temporary_bytes == c.limit - before);
+    cache_release_temporary(&c);
     cache_check(&c);
-    assert_true(c.bound == before && c.bytes <= before && c.lent == 0);
-    cache_settle(&c); /* nothing was lent */
-    assert_true(c.bound == before);
+    assert_true(c.limit == before && c.bytes <= before && c.temporary_bytes == 0);
+    cache_release_temporary(&c); /* nothing was lent */
+    assert_true(c.limit == before);
     cache_deinit(&c);
 }
 
-static bool has(struct cache *c, uint64_t id)
+static bool is_cached(struct cache *c, uint64_t id)
 {
     struct bolt_frame *f = cache_pin(c, id);
     frame_unpin(f);
     return f != NULL;
 }
 
-static void crowd(struct cache *c, uint64_t from)
+static void flood_cache(struct cache *c, uint64_t from)
 {
     for (uint64_t i = 0; i < MORE; i++) {
         frame_unpin(insert(c, from + i));
     }
     cache_check(c);
-    assert_true(c->bytes + c->held_bytes <= c->budget);
+    assert_true(c->bytes + c->resident_bytes <= c->budget);
 }
 
-static void test_what_is_held_stays_until_it_is_let_go(void **state)
+static void test_held_pages_stay_until_released(void **state)
 {
     (void)state;
     struct cache c;
-    cache_init(&c, CACHE_BOUND_FIRST_BYTES);
+    cache_init(&c, CACHE_INITIAL_LIMIT_BYTES);
     for (uint64_t id = 1; id <= BATCH; id++) { /* at first there is room for a scan's, then not */
         struct bolt_frame *f = insert_for(&c, id, CACHE_SCAN);
-        cache_hold(&c, f);
+        cache_set_resident(&c, f);
         frame_unpin(f);
         if (id == 10) {
-            crowd(&c, BATCH + 1);
+            flood_cache(&c, BATCH + 1);
         }
     }
-    size_t most = CACHE_BOUND_FIRST_BYTES / CACHE_HELD_PART;
-    assert_in_range(c.held_bytes, most - 2 * (size_t)PAGE_BYTES, most);
-    cache_let_go(&c, 2);
-    crowd(&c, BATCH + MORE + 1);
+    size_t limit = CACHE_INITIAL_LIMIT_BYTES / CACHE_RESIDENT_DIVISOR;
+    assert_in_range(c.resident_bytes, limit - 2 * (size_t)PAGE_BYTES, limit);
+    cache_clear_resident(&c, 2);
+    flood_cache(&c, BATCH + MORE + 1);
     cache_shrink(&c);
-    assert_true(has(&c, 1) && !has(&c, 2) && has(&c, 11) && !has(&c, BATCH));
+    assert_true(is_cached(&c, 1) && !is_cached(&c, 2) && is_cached(&c, 11) &&
+                !is_cached(&c, BATCH));
     cache_deinit(&c);
 }
 
-static void test_a_scan_drives_nothing_out(void **state)
+static void test_scan_evicts_nothing(void **state)
 {
     (void)state;
     struct cache c;
-    cache_init(&c, CACHE_BOUND_FIRST_BYTES);
+    cache_init(&c, CACHE_INITIAL_LIMIT_BYTES);
     for (uint64_t id = 1; id <= 10; id++) {
         struct bolt_frame *f = insert(&c, id);
-        cache_hold(&c, f);
+        cache_set_resident(&c, f);
         frame_unpin(f);
     }
-    crowd(&c, BATCH);
+    flood_cache(&c, BATCH);
     size_t frames = c.frames.len;
     for (uint64_t i = 0; i < MORE; i++) {
         frame_unpin(insert_for(&c, BATCH + MORE + i, CACHE_SCAN));
-        assert_null(cache_look(&c, BATCH + MORE + i));
+        assert_null(cache_lookup_locked(&c, BATCH + MORE + i));
     }
     assert_int_equal(c.frames.len, frames);
     cache_deinit(&c);
@@ -135,10 +136,10 @@ static void test_a_scan_drives_nothing_out(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_more_is_pinned_than_there_is_room_for),
-        cmocka_unit_test(test_what_was_lent_comes_back),
-        cmocka_unit_test(test_what_is_held_stays_until_it_is_let_go),
-        cmocka_unit_test(test_a_scan_drives_nothing_out),
+        cmocka_unit_test(test_pinned_pages_may_exceed_the_bound),
+        cmocka_unit_test(test_temporary_growth_is_released),
+        cmocka_unit_test(test_held_pages_stay_until_released),
+        cmocka_unit_test(test_scan_evicts_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,7 +14,7 @@
 enum { PAGE = 4096, PAGES = 9 };
 enum { FREELIST = 2, ROOT = 3, BRANCH = 4, LEFT = 5, RIGHT = 6, FREE_1 = 7, FREE_2 = 8 };
 
-struct image {
+struct db_file {
     uint8_t bytes[PAGES][PAGE];
 };
 
@@ -29,7 +29,7 @@ static struct slice rev(uint8_t main, uint8_t out[17])
     return slice_make(out, 17);
 }
 
-static void put_leaf(struct image *m, unsigned id, uint8_t first, uint8_t second)
+static void put_leaf(struct db_file *m, unsigned id, uint8_t first, uint8_t second)
 {
     struct page_builder b;
     uint8_t key[17];
@@ -39,7 +39,7 @@ static void put_leaf(struct image *m, unsigned id, uint8_t first, uint8_t second
     page_build_leaf(&b, 0, rev(second, key), SLICE_LIT("\n\1b"));
 }
 
-static void put_branch(struct image *m, uint8_t first, uint64_t left, uint8_t second,
+static void put_branch(struct db_file *m, uint8_t first, uint64_t left, uint8_t second,
                        uint64_t right)
 {
     struct page_builder b;
@@ -50,7 +50,7 @@ static void put_branch(struct image *m, uint8_t first, uint64_t left, uint8_t se
     page_build_branch(&b, rev(second, key), (struct page_ref){.id = right});
 }
 
-static void put_freelist(struct image *m, unsigned count, const uint64_t *ids)
+static void put_freelist(struct db_file *m, unsigned count, const uint64_t *ids)
 {
     memset(m->bytes[FREELIST], 0, PAGE);
     page_header_put(m->bytes[FREELIST], FREELIST, PAGE_FREELIST, count, 0);
@@ -60,7 +60,7 @@ static void put_freelist(struct image *m, unsigned count, const uint64_t *ids)
 }
 
 /* Root leaf: key (branch 4 over the leaves 5 and 6), meta (inline, empty). */
-static void put_root(struct image *m)
+static void put_root(struct db_file *m)
 {
     struct page_builder b;
     uint8_t key_bucket[PAGE_BUCKET_HEADER_BYTES] = {BRANCH};
@@ -73,7 +73,7 @@ static void put_root(struct image *m)
                     slice_make(meta_bucket, sizeof(meta_bucket)));
 }
 
-static void build(struct image *m)
+static void build(struct db_file *m)
 {
     memset(m, 0, sizeof(*m));
     for (uint64_t id = 0; id < 2; id++) {
@@ -90,101 +90,101 @@ static void build(struct image *m)
 
 /* ---- damage ---- */
 
-static void sound(struct image *m)
+static void intact(struct db_file *m)
 {
     (void)m;
 }
 
-static void leak(struct image *m)
+static void leak(struct db_file *m)
 {
     put_freelist(m, 1, (const uint64_t[]){FREE_1});
 }
 
-static void freed_twice(struct image *m)
+static void freed_twice(struct db_file *m)
 {
     put_freelist(m, 3, (const uint64_t[]){FREE_1, FREE_1, FREE_2});
 }
 
-static void reachable_freed(struct image *m)
+static void reachable_freed(struct db_file *m)
 {
     put_freelist(m, 3, (const uint64_t[]){LEFT, FREE_1, FREE_2});
 }
 
-static void leaf_twice(struct image *m)
+static void leaf_twice(struct db_file *m)
 {
     put_branch(m, 2, LEFT, 4, LEFT);
     put_freelist(m, 3, (const uint64_t[]){RIGHT, FREE_1, FREE_2});
 }
 
-static void out_of_order(struct image *m)
+static void out_of_order(struct db_file *m)
 {
     put_leaf(m, LEFT, 3, 2);
 }
 
-static void equal_keys(struct image *m)
+static void equal_keys(struct db_file *m)
 {
     put_leaf(m, LEFT, 2, 2);
 }
 
-static void below_parent(struct image *m)
+static void below_parent(struct db_file *m)
 {
     put_leaf(m, RIGHT, 3, 5);
 }
 
-static void above_next(struct image *m)
+static void above_next(struct db_file *m)
 {
     put_leaf(m, LEFT, 2, 7);
 }
 
-static void branch_order(struct image *m)
+static void branch_order(struct db_file *m)
 {
     put_branch(m, 4, LEFT, 2, RIGHT);
 }
 
-static void wrong_type(struct image *m)
+static void wrong_type(struct db_file *m)
 {
     memset(m->bytes[RIGHT], 0, PAGE);
     page_header_put(m->bytes[RIGHT], RIGHT, PAGE_FREELIST, 0, 0);
 }
 
-static void branch_loop(struct image *m)
+static void branch_loop(struct db_file *m)
 {
     put_branch(m, 2, LEFT, 4, BRANCH);
     put_freelist(m, 3, (const uint64_t[]){RIGHT, FREE_1, FREE_2});
 }
 
-static void wrong_id(struct image *m)
+static void wrong_id(struct db_file *m)
 {
     m->bytes[RIGHT][0] = 66;
 }
 
-static void outside(struct image *m)
+static void outside(struct db_file *m)
 {
     put_branch(m, 2, LEFT, 4, 99);
     put_freelist(m, 3, (const uint64_t[]){RIGHT, FREE_1, FREE_2});
 }
 
-static void unknown_flags(struct image *m)
+static void unknown_flags(struct db_file *m)
 {
     m->bytes[RIGHT][8] = 0x22;
 }
 
-static void key_of_no_bytes(struct image *m)
+static void empty_key(struct db_file *m)
 {
     store_le32(m->bytes[LEFT] + PAGE_HEADER_BYTES + 8, 0);
 }
 
-static void freelist_is_a_leaf(struct image *m)
+static void freelist_is_a_leaf(struct db_file *m)
 {
     m->bytes[FREELIST][8] = PAGE_LEAF;
 }
 
-static void freelist_too_long(struct image *m)
+static void freelist_too_long(struct db_file *m)
 {
     store_le16(m->bytes[FREELIST] + 10, 600);
 }
 
-static void freed_outside(struct image *m)
+static void freed_outside(struct db_file *m)
 {
     put_freelist(m, 3, (const uint64_t[]){FREE_1, FREE_2, 77});
 }
@@ -194,10 +194,10 @@ static void freed_outside(struct image *m)
 #define K(n) "000000000000000" #n "5f0000000000000000"
 
 static const struct {
-    void (*damage)(struct image *m);
+    void (*corrupt)(struct db_file *m);
     const char *report;
 } rows[] = {
-    {sound, ""},
+    {intact, ""},
     {leak, "page 8: unreachable unfreed\n"},
     {freed_twice, "page 7: already freed\n"},
     {reachable_freed, "page 5: reachable freed\n"},
@@ -243,7 +243,7 @@ static const struct {
     {wrong_id, "page 6: says it is page 66 (stack: [4 6])\n"},
     {outside, "page 99: out of bounds: 9 (stack: [4 99])\n"},
     {unknown_flags, "page 6: unknown type, flags 0x22 (stack: [4 6])\n"},
-    {key_of_no_bytes, "page 5: element 0 has a key of 0 bytes (stack: [4 5])\n"},
+    {empty_key, "page 5: element 0 has a key of 0 bytes (stack: [4 5])\n"},
     {freelist_is_a_leaf, "page 2: no freelist page, flags 0x2\n"},
     {freelist_too_long, "page 2: 600 free pages do not fit\n"
                         "page 7: unreachable unfreed\n"
@@ -251,7 +251,7 @@ static const struct {
     {freed_outside, "page 77: out of bounds: 9 (freelist)\n"},
 };
 
-static struct sim_disk *disk_of(const struct image *m)
+static struct sim_disk *disk_of(const struct db_file *m)
 {
     struct sim_disk *d = sim_disk_create();
     struct env_disk *e = sim_disk_env(d);
@@ -259,13 +259,13 @@ static struct sim_disk *disk_of(const struct image *m)
     return d;
 }
 
-static void reports(void **state)
+static void reports_match_bbolt(void **state)
 {
     (void)state;
-    static struct image m;
+    static struct db_file m;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         build(&m);
-        rows[i].damage(&m);
+        rows[i].corrupt(&m);
         struct sim_disk *d = disk_of(&m);
         struct bolt_db *db;
         struct buf text = BUF_INIT;
@@ -279,10 +279,10 @@ static void reports(void **state)
 }
 
 /* Nested buckets come after the tree that they are in; every stack begins anew. */
-static void inner_buckets_last(void **state)
+static void nested_buckets_are_checked_last(void **state)
 {
     (void)state;
-    static struct image m;
+    static struct db_file m;
     build(&m);
     uint8_t header[PAGE_BUCKET_HEADER_BYTES] = {RIGHT};
     uint8_t key[17];
@@ -312,7 +312,7 @@ static void inner_buckets_last(void **state)
     sim_disk_destroy(d);
 }
 
-static void put_branch_at(struct image *m, unsigned id, const uint8_t mains[2],
+static void put_branch_at(struct db_file *m, unsigned id, const uint8_t mains[2],
                           const uint64_t children[2])
 {
     struct page_builder b;
@@ -326,10 +326,10 @@ static void put_branch_at(struct image *m, unsigned id, const uint8_t mains[2],
 
 /* An empty leaf beside a branch: bbolt makes neither, but reads it, and a commit that joins the two
  * ended the process. */
-static void uneven_tree_is_written(void **state)
+static void unbalanced_tree_is_writable(void **state)
 {
     (void)state;
-    static struct image m;
+    static struct db_file m;
     uint8_t key[17];
     build(&m);
     memset(m.bytes[LEFT], 0, PAGE);
@@ -360,9 +360,9 @@ static void uneven_tree_is_written(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(uneven_tree_is_written),
-        cmocka_unit_test(reports),
-        cmocka_unit_test(inner_buckets_last),
+        cmocka_unit_test(unbalanced_tree_is_writable),
+        cmocka_unit_test(reports_match_bbolt),
+        cmocka_unit_test(nested_buckets_are_checked_last),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,61 +14,62 @@ enum { PAGE = 4096 };
 
 /* ---- a file made by hand ---- */
 
-struct image {
+struct db_file {
     uint8_t *bytes;
     size_t pages;
 };
 
-static struct image image_create(size_t pages)
+static struct db_file db_file_create(size_t pages)
 {
-    return (struct image){calloc(pages, PAGE), pages};
+    return (struct db_file){calloc(pages, PAGE), pages};
 }
 
-static uint8_t *image_page(struct image *m, uint64_t id)
+static uint8_t *db_file_page(struct db_file *m, uint64_t id)
 {
     return m->bytes + id * PAGE;
 }
 
-static void image_meta(struct image *m, uint64_t txid, uint64_t root, uint64_t freelist)
+static void db_file_meta(struct db_file *m, uint64_t txid, uint64_t root, uint64_t freelist)
 {
     struct meta meta = {
         .page_size = PAGE, .root = root, .freelist = freelist, .hwm = m->pages, .txid = txid};
-    meta_encode(&meta, txid % 2, image_page(m, txid % 2));
+    meta_encode(&meta, txid % 2, db_file_page(m, txid % 2));
 }
 
 /* keys: one letter each. */
-static void image_leaf(struct image *m, uint64_t id, const char *keys)
+static void db_file_leaf(struct db_file *m, uint64_t id, const char *keys)
 {
     struct page_builder b;
-    page_build_start(&b, image_page(m, id), PAGE, id, true, (uint32_t)strlen(keys), 0);
+    page_build_start(&b, db_file_page(m, id), PAGE, id, true, (uint32_t)strlen(keys), 0);
     for (; *keys != 0; keys++) {
         page_build_leaf(&b, 0, slice_make(keys, 1), SLICE_LIT("value"));
     }
 }
 
-static void image_branch(struct image *m, uint64_t id, const char *keys, const uint64_t *children)
+static void db_file_branch(struct db_file *m, uint64_t id, const char *keys,
+                           const uint64_t *children)
 {
     struct page_builder b;
-    page_build_start(&b, image_page(m, id), PAGE, id, false, (uint32_t)strlen(keys), 0);
+    page_build_start(&b, db_file_page(m, id), PAGE, id, false, (uint32_t)strlen(keys), 0);
     for (; *keys != 0; keys++) {
         page_build_branch(&b, slice_make(keys, 1), (struct page_ref){.id = *children++});
     }
 }
 
 /* The root leaf with one bucket "b" whose tree begins at `tree`. */
-static void image_root(struct image *m, uint64_t id, uint64_t tree)
+static void db_file_root(struct db_file *m, uint64_t id, uint64_t tree)
 {
     uint8_t header[16] = {0};
     struct page_builder b;
     store_le64(header, tree);
-    memset(image_page(m, id), 0, PAGE);
-    page_build_start(&b, image_page(m, id), PAGE, id, true, 1, 0);
+    memset(db_file_page(m, id), 0, PAGE);
+    page_build_start(&b, db_file_page(m, id), PAGE, id, true, 1, 0);
     page_build_leaf(&b, PAGE_ELEMENT_BUCKET, SLICE_LIT("b"), slice_make(header, sizeof(header)));
 }
 
-static void image_freelist(struct image *m, uint64_t id, const uint64_t *ids, size_t count)
+static void db_file_freelist(struct db_file *m, uint64_t id, const uint64_t *ids, size_t count)
 {
-    uint8_t *p = image_page(m, id);
+    uint8_t *p = db_file_page(m, id);
     bool is_long = count >= 0xffff;
     size_t bytes = 16 + 8 * (count + is_long);
     page_header_put(p, id, PAGE_FREELIST, is_long ? 0xffff : (uint32_t)count,
@@ -83,7 +84,7 @@ static void image_freelist(struct image *m, uint64_t id, const uint64_t *ids, si
     }
 }
 
-static struct sim_disk *image_disk(struct image *m)
+static struct sim_disk *db_file_disk(struct db_file *m)
 {
     struct sim_disk *d = sim_disk_create();
     assert_int_equal(
@@ -132,20 +133,20 @@ static void expect_keys(struct bolt_db *db, const char *want)
 }
 
 /* Empty leaves under a branch, leaves at different depths, a branch with one child. */
-static void odd_shapes(void **state)
+static void irregular_trees_are_supported(void **state)
 {
     (void)state;
-    struct image m = image_create(9);
-    image_meta(&m, 6, 2, META_NO_FREELIST);
-    image_meta(&m, 7, 2, META_NO_FREELIST);
-    image_root(&m, 2, 3);
-    image_branch(&m, 3, "adgk", (const uint64_t[]){4, 5, 6, 7});
-    image_leaf(&m, 4, "");
-    image_leaf(&m, 5, "def");
-    image_branch(&m, 6, "g", (const uint64_t[]){8});
-    image_leaf(&m, 8, "gh");
-    image_leaf(&m, 7, "");
-    struct sim_disk *d = image_disk(&m);
+    struct db_file m = db_file_create(9);
+    db_file_meta(&m, 6, 2, META_NO_FREELIST);
+    db_file_meta(&m, 7, 2, META_NO_FREELIST);
+    db_file_root(&m, 2, 3);
+    db_file_branch(&m, 3, "adgk", (const uint64_t[]){4, 5, 6, 7});
+    db_file_leaf(&m, 4, "");
+    db_file_leaf(&m, 5, "def");
+    db_file_branch(&m, 6, "g", (const uint64_t[]){8});
+    db_file_leaf(&m, 8, "gh");
+    db_file_leaf(&m, 7, "");
+    struct sim_disk *d = db_file_disk(&m);
     struct bolt_db *db = fixture_db(d, 0);
     expect_keys(db, "defgh");
     /* The leftmost leaf becomes a node without getting an element. */
@@ -173,31 +174,31 @@ static void stored_freelist(size_t extra)
 {
     /* 0,1 metas; 2 root; 3 tree; 4.. the list; then `extra` free pages. */
     uint64_t list_pages = (16 + 8 * (extra + (extra >= 0xffff)) + PAGE - 1) / PAGE;
-    struct image m = image_create(4 + (size_t)list_pages + extra);
+    struct db_file m = db_file_create(4 + (size_t)list_pages + extra);
     uint64_t *ids = calloc(extra, sizeof(*ids));
     for (size_t i = 0; i < extra; i++) {
         ids[i] = 4 + list_pages + i;
     }
-    image_meta(&m, 6, 2, 4);
-    image_meta(&m, 7, 2, 4);
-    image_root(&m, 2, 3);
-    image_leaf(&m, 3, "ab");
-    image_freelist(&m, 4, ids, extra);
+    db_file_meta(&m, 6, 2, 4);
+    db_file_meta(&m, 7, 2, 4);
+    db_file_root(&m, 2, 3);
+    db_file_leaf(&m, 3, "ab");
+    db_file_freelist(&m, 4, ids, extra);
     free(ids);
-    struct sim_disk *d = image_disk(&m);
+    struct sim_disk *d = db_file_disk(&m);
     struct bolt_db *db;
     assert_int_equal(fixture_open(d, true, 0, NULL, &db), 0);
     fixture_check_clean(db);
     expect_keys(db, "ab");
     bolt_db_close(db);
     db = fixture_db(d, 0);
-    struct bolt_numbers n;
-    bolt_db_numbers(db, &n);
+    struct bolt_stats n;
+    bolt_db_stats(db, &n);
     assert_int_equal(n.free_pages, extra);
     fixture_check_clean(db);
     put_one(db, "c");
     fixture_check_clean(db);
-    bolt_db_numbers(db, &n);
+    bolt_db_stats(db, &n);
     /* The list's pages go once, with the commit that drops it; the bucket became inline; and what
      * is free at the end is not there any more. */
     assert_true(n.hwm < m.pages);
@@ -211,7 +212,7 @@ static void stored_freelist(size_t extra)
     sim_disk_destroy(d);
 }
 
-static void stored_freelists(void **state)
+static void stored_freelists_are_loaded(void **state)
 {
     (void)state;
     stored_freelist(3);
@@ -223,22 +224,22 @@ static void stored_freelists(void **state)
 /* ---- the checker's words ---- */
 
 /* 2 root, 3 branch, 4 and 5 leaves, 6 freelist, 7 and 8 free. */
-static struct image sound_image(void)
+static struct db_file valid_db_file(void)
 {
-    struct image m = image_create(9);
-    image_meta(&m, 6, 2, 6);
-    image_meta(&m, 7, 2, 6);
-    image_root(&m, 2, 3);
-    image_branch(&m, 3, "ad", (const uint64_t[]){4, 5});
-    image_leaf(&m, 4, "abc");
-    image_leaf(&m, 5, "def");
-    image_freelist(&m, 6, (const uint64_t[]){7, 8}, 2);
+    struct db_file m = db_file_create(9);
+    db_file_meta(&m, 6, 2, 6);
+    db_file_meta(&m, 7, 2, 6);
+    db_file_root(&m, 2, 3);
+    db_file_branch(&m, 3, "ad", (const uint64_t[]){4, 5});
+    db_file_leaf(&m, 4, "abc");
+    db_file_leaf(&m, 5, "def");
+    db_file_freelist(&m, 6, (const uint64_t[]){7, 8}, 2);
     return m;
 }
 
-static void expect_problem(struct image m, const char *want)
+static void expect_problem(struct db_file m, const char *want)
 {
-    struct sim_disk *d = image_disk(&m);
+    struct sim_disk *d = db_file_disk(&m);
     struct bolt_db *db;
     struct buf text = BUF_INIT;
     assert_int_equal(fixture_open(d, true, 0, NULL, &db), 0);
@@ -252,71 +253,71 @@ static void expect_problem(struct image m, const char *want)
     sim_disk_destroy(d);
 }
 
-static void check_words(void **state)
+static void checker_reports_problems(void **state)
 {
     (void)state;
-    struct image m = sound_image();
+    struct db_file m = valid_db_file();
     expect_problem(m, "");
-    m = sound_image();
-    image_freelist(&m, 6, (const uint64_t[]){7}, 1);
+    m = valid_db_file();
+    db_file_freelist(&m, 6, (const uint64_t[]){7}, 1);
     expect_problem(m, "page 8: unreachable unfreed\n");
-    m = sound_image();
-    image_freelist(&m, 6, (const uint64_t[]){7, 7, 8}, 3);
+    m = valid_db_file();
+    db_file_freelist(&m, 6, (const uint64_t[]){7, 7, 8}, 3);
     expect_problem(m, "page 7: already freed\n");
-    m = sound_image();
-    image_freelist(&m, 6, (const uint64_t[]){5, 7, 8}, 3);
+    m = valid_db_file();
+    db_file_freelist(&m, 6, (const uint64_t[]){5, 7, 8}, 3);
     expect_problem(m, "page 5: reachable freed\n");
-    m = sound_image();
-    image_branch(&m, 3, "ad", (const uint64_t[]){4, 4});
+    m = valid_db_file();
+    db_file_branch(&m, 3, "ad", (const uint64_t[]){4, 4});
     expect_problem(m, "page 4: multiple references");
-    m = sound_image();
-    image_branch(&m, 3, "ad", (const uint64_t[]){4, 6});
+    m = valid_db_file();
+    db_file_branch(&m, 3, "ad", (const uint64_t[]){4, 6});
     expect_problem(m, "page 6: invalid type: freelist");
-    m = sound_image();
-    image_branch(&m, 3, "ad", (const uint64_t[]){4, 99});
+    m = valid_db_file();
+    db_file_branch(&m, 3, "ad", (const uint64_t[]){4, 99});
     expect_problem(m, "page 99: out of bounds: 9");
-    m = sound_image();
-    image_branch(&m, 3, "bd", (const uint64_t[]){4, 5});
+    m = valid_db_file();
+    db_file_branch(&m, 3, "bd", (const uint64_t[]){4, 5});
     expect_problem(m, "the first key[0]=(hex)61 on leaf page(4) needs to be >= the key in the "
                       "ancestor (62).");
-    m = sound_image();
-    memset(image_page(&m, 4), 0, PAGE);
-    image_leaf(&m, 4, "acb");
+    m = valid_db_file();
+    memset(db_file_page(&m, 4), 0, PAGE);
+    db_file_leaf(&m, 4, "acb");
     expect_problem(m,
                    "key[2]=(hex)62 on leaf page(4) needs to be > (found <) than previous element "
                    "(hex)63.");
-    m = sound_image();
-    image_leaf(&m, 4, "abb");
+    m = valid_db_file();
+    db_file_leaf(&m, 4, "abb");
     expect_problem(m,
                    "key[2]=(hex)62 on leaf page(4) needs to be > (found =) than previous element "
                    "(hex)62.");
-    m = sound_image();
-    image_leaf(&m, 4, "abd");
+    m = valid_db_file();
+    db_file_leaf(&m, 4, "abd");
     expect_problem(m,
                    "key[2]=(hex)64 on leaf page(4) needs to be < than key of the next element in "
                    "ancestor (hex)62."); /* bbolt names the key before it there */
-    m = sound_image();
-    image_branch(&m, 3, "ad", (const uint64_t[]){3, 5});
+    m = valid_db_file();
+    db_file_branch(&m, 3, "ad", (const uint64_t[]){3, 5});
     expect_problem(m, "page 3: multiple references");
-    m = sound_image();
-    store_le64(image_page(&m, 5), 55);
+    m = valid_db_file();
+    store_le64(db_file_page(&m, 5), 55);
     expect_problem(m, "page 5: says it is page 55");
 }
 
 /* What the checker finds, opening for writing refuses (but for the list, which it does not use). */
-static void damaged_trees_are_refused(void **state)
+static void corrupt_trees_are_rejected(void **state)
 {
     (void)state;
     for (int i = 0; i < 5; i++) {
-        struct image m = sound_image();
+        struct db_file m = valid_db_file();
         switch (i) {
-        case 0: image_branch(&m, 3, "ad", (const uint64_t[]){4, 4}); break;
-        case 1: image_branch(&m, 3, "ad", (const uint64_t[]){4, 6}); break;
-        case 2: image_branch(&m, 3, "bd", (const uint64_t[]){4, 5}); break;
-        case 3: image_leaf(&m, 4, "abd"); break;
-        default: image_root(&m, 2, 2); break;
+        case 0: db_file_branch(&m, 3, "ad", (const uint64_t[]){4, 4}); break;
+        case 1: db_file_branch(&m, 3, "ad", (const uint64_t[]){4, 6}); break;
+        case 2: db_file_branch(&m, 3, "bd", (const uint64_t[]){4, 5}); break;
+        case 3: db_file_leaf(&m, 4, "abd"); break;
+        default: db_file_root(&m, 2, 2); break;
         }
-        struct sim_disk *d = image_disk(&m);
+        struct sim_disk *d = db_file_disk(&m);
         struct bolt_db *db;
         char text[BOLT_ERROR_TEXT_BYTES] = "";
         assert_int_equal(fixture_open(d, false, 0, text, &db), ERR_CORRUPT);
@@ -327,7 +328,7 @@ static void damaged_trees_are_refused(void **state)
 
 /* ---- compaction and copies ---- */
 
-static void holds(struct bolt_db *db, struct buf *want)
+static void expect_contents(struct bolt_db *db, struct buf *want)
 {
     struct buf got = BUF_INIT;
     struct bolt_tx *tx = fixture_begin(db, false);
@@ -337,7 +338,7 @@ static void holds(struct bolt_db *db, struct buf *want)
     buf_deinit(&got);
 }
 
-static void compact_keeps_all(void **state)
+static void compact_preserves_contents(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create(), *d2 = sim_disk_create();
@@ -361,13 +362,13 @@ static void compact_keeps_all(void **state)
     fixture_dump(tx, NULL, &want);
     bolt_tx_rollback(tx);
     fixture_check_clean(to);
-    holds(to, &want);
+    expect_contents(to, &want);
     bolt_db_close(to);
     for (uint64_t bad = 0; bad < 2; bad++) { /* also with one meta page alone */
         uint64_t bit = (bad * PAGE + 40) * 8;
         assert_int_equal(sim_disk_flip_bit(d2, "db", bit), 0);
         to = fixture_db(d2, 4096);
-        holds(to, &want);
+        expect_contents(to, &want);
         bolt_db_close(to);
         assert_int_equal(sim_disk_flip_bit(d2, "db", bit), 0);
     }
@@ -378,14 +379,14 @@ static void compact_keeps_all(void **state)
 }
 
 /* The root holds a pair that is no bucket: an error, not a crash. */
-static void compact_refuses_plain_root(void **state)
+static void compact_rejects_value_in_root(void **state)
 {
     (void)state;
-    struct image m = image_create(3);
-    image_meta(&m, 6, 2, META_NO_FREELIST);
-    image_meta(&m, 7, 2, META_NO_FREELIST);
-    image_leaf(&m, 2, "a");
-    struct sim_disk *d = image_disk(&m), *d2 = sim_disk_create();
+    struct db_file m = db_file_create(3);
+    db_file_meta(&m, 6, 2, META_NO_FREELIST);
+    db_file_meta(&m, 7, 2, META_NO_FREELIST);
+    db_file_leaf(&m, 2, "a");
+    struct sim_disk *d = db_file_disk(&m), *d2 = sim_disk_create();
     struct bolt_db *db = fixture_db(d, 0), *to = fixture_db(d2, 0);
     struct bolt_tx *tx = fixture_begin(db, false);
     assert_int_equal(bolt_compact_to(tx, to, 100), ERR_CORRUPT);
@@ -405,7 +406,7 @@ static int append(void *arg, struct slice chunk)
     return 0;
 }
 
-static int refuse(void *arg, struct slice chunk)
+static int fail_write(void *arg, struct slice chunk)
 {
     (void)arg;
     (void)chunk;
@@ -413,7 +414,7 @@ static int refuse(void *arg, struct slice chunk)
 }
 
 /* Even and odd T, while the original goes on; the copy is a whole db, with one meta too. */
-static void copies_open(void **state)
+static void copies_are_valid_databases(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -425,7 +426,7 @@ static void copies_open(void **state)
         put_one(db, "zz");
         struct buf copy = BUF_INIT;
         assert_int_equal(bolt_tx_write_to(tx, append, &copy), 0);
-        assert_int_equal(bolt_tx_write_to(tx, refuse, NULL), ERR_CLOSED);
+        assert_int_equal(bolt_tx_write_to(tx, fail_write, NULL), ERR_CLOSED);
         assert_int_equal(copy.len, bolt_tx_size_bytes(tx));
         struct meta m0, m1;
         assert_int_equal(meta_decode(copy.data, &m0), 0);
@@ -535,7 +536,7 @@ static void waits_for_the_lock(void **state)
 }
 
 /* A new file, byte by byte: storage-formats 1.2. */
-static void new_file_bytes(void **state)
+static void new_file_layout(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -559,7 +560,7 @@ static void new_file_bytes(void **state)
 }
 
 /* What cannot become a database leaves nothing behind. */
-static void new_file_fails(void **state)
+static void failed_create_leaves_no_file(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -657,7 +658,7 @@ static void real_file(const char *db_name, const char *text_name)
     sim_disk_destroy(d);
 }
 
-static void real_files(void **state)
+static void etcd_files_are_read_correctly(void **state)
 {
     (void)state;
     if (getenv("BOLT_TEST_DATA") == NULL) {
@@ -670,19 +671,19 @@ static void real_files(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(odd_shapes),
-        cmocka_unit_test(stored_freelists),
-        cmocka_unit_test(check_words),
-        cmocka_unit_test(damaged_trees_are_refused),
-        cmocka_unit_test(compact_keeps_all),
-        cmocka_unit_test(compact_refuses_plain_root),
-        cmocka_unit_test(copies_open),
+        cmocka_unit_test(irregular_trees_are_supported),
+        cmocka_unit_test(stored_freelists_are_loaded),
+        cmocka_unit_test(checker_reports_problems),
+        cmocka_unit_test(corrupt_trees_are_rejected),
+        cmocka_unit_test(compact_preserves_contents),
+        cmocka_unit_test(compact_rejects_value_in_root),
+        cmocka_unit_test(copies_are_valid_databases),
         cmocka_unit_test(copy_of_txid_zero),
         cmocka_unit_test(read_only_writes_nothing),
         cmocka_unit_test(waits_for_the_lock),
-        cmocka_unit_test(new_file_bytes),
-        cmocka_unit_test(new_file_fails),
-        cmocka_unit_test(real_files),
+        cmocka_unit_test(new_file_layout),
+        cmocka_unit_test(failed_create_leaves_no_file),
+        cmocka_unit_test(etcd_files_are_read_correctly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,7 +16,7 @@
 
 #include "base/prng.h"
 #include "bolt/bolt.h"
-#include "bolt/db.h"
+#include "bolt/internal.h"
 #include "sim/disk.h"
 
 static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page_size, char *text,
@@ -28,7 +28,7 @@ static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page
                              .read_only = read_only,
                              .page_size = page_size,
                              .page_cache_bytes = 64 * 1024,
-                             .counted = "key",
+                             .record_bucket = "key",
                              .error_text = text,
                              .error_text_size = text == NULL ? 0 : BOLT_ERROR_TEXT_BYTES};
     return bolt_db_open(&o, out);

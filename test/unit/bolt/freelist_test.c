@@ -7,17 +7,17 @@
 
 #include "bolt/freelist.h"
 
-enum { PAGES_MAX = 3000, RUNS_MAX = 600, READERS_MAX = 6, STEPS = 4000 };
+enum { PAGES_MAX = 3000, EXTENTS_MAX = 600, READERS_MAX = 6, STEPS = 4000 };
 
 /* runs[i] of the state; a page belongs to at most one. */
 struct snapshot {
     uint64_t txid;
     uint64_t hwm;
     size_t count;
-    struct page_run runs[RUNS_MAX];
+    struct page_extent extents[EXTENTS_MAX];
 };
 
-struct world {
+struct fixture {
     struct freelist fl;
     struct readers open;
     struct snapshot now;
@@ -31,20 +31,20 @@ struct world {
 static void begin(struct freelist *fl, const struct readers *open, uint64_t txid)
 {
     freelist_readers_set(fl, open);
-    freelist_release(fl, txid);
+    freelist_release_pending(fl, txid);
 }
 
 static bool has_page(const struct snapshot *s, uint64_t id, uint64_t count)
 {
     for (size_t i = 0; i < s->count; i++) {
-        if (id < s->runs[i].id + s->runs[i].count && s->runs[i].id < id + count) {
+        if (id < s->extents[i].id + s->extents[i].count && s->extents[i].id < id + count) {
             return true;
         }
     }
     return false;
 }
 
-static void check_unreachable(struct world *w, uint64_t id, uint64_t count)
+static void check_unreachable(struct fixture *w, uint64_t id, uint64_t count)
 {
     assert_false(has_page(&w->now, id, count));
     for (int i = 0; i < READERS_MAX; i++) {
@@ -52,7 +52,7 @@ static void check_unreachable(struct world *w, uint64_t id, uint64_t count)
     }
 }
 
-static void allocate(struct world *w, struct snapshot *next)
+static void allocate(struct fixture *w, struct snapshot *next)
 {
     uint64_t count = prng_chance(&w->rng, 1, 5) ? 1 + prng_below(&w->rng, 9) : 1;
     uint64_t id = freelist_allocate(&w->fl, count);
@@ -69,35 +69,36 @@ static void allocate(struct world *w, struct snapshot *next)
     }
     check_unreachable(w, id, count);
     assert_false(has_page(next, id, count));
-    assert_true(next->count < RUNS_MAX);
-    next->runs[next->count++] = (struct page_run){.id = id, .count = count};
+    assert_true(next->count < EXTENTS_MAX);
+    next->extents[next->count++] = (struct page_extent){.id = id, .count = count};
 }
 
-static void release(struct world *w, struct snapshot *next)
+static void release(struct fixture *w, struct snapshot *next)
 {
     size_t old = w->now.count < next->count ? w->now.count : next->count;
     if (old == 0) {
         return;
     }
     size_t at = (size_t)prng_below(&w->rng, old);
-    struct page_run run = next->runs[at];
+    struct page_extent run = next->extents[at];
     if (!has_page(&w->now, run.id, run.count)) {
         return; /* of this tx: nobody frees that */
     }
     assert_int_equal(freelist_free(&w->fl, next->txid, run.id, run.count), 0);
     assert_int_equal(freelist_free(&w->fl, next->txid, run.id, run.count), ERR_CORRUPT);
-    next->runs[at] = next->runs[--next->count];
+    next->extents[at] = next->extents[--next->count];
 }
 
-static void run_tx(struct world *w)
+static void run_tx(struct fixture *w)
 {
     struct snapshot *next = malloc(sizeof(*next));
     *next = w->now;
     next->txid++;
     begin(&w->fl, &w->open, w->now.txid);
-    w->mapped += w->fl.waited_len > 0 && w->fl.waited[0].hidden_limit != 0;
+    w->mapped += w->fl.readers_len > 0 && w->fl.readers[0].unreachable_from != 0;
     for (uint64_t n = prng_below(&w->rng, 40); n > 0; n--) {
-        if (next->count < RUNS_MAX / 2 ? !prng_chance(&w->rng, 1, 3) : prng_chance(&w->rng, 1, 3)) {
+        if (next->count < EXTENTS_MAX / 2 ? !prng_chance(&w->rng, 1, 3)
+                                          : prng_chance(&w->rng, 1, 3)) {
             allocate(w, next);
         } else {
             release(w, next);
@@ -113,7 +114,7 @@ static void run_tx(struct world *w)
     freelist_check(&w->fl);
 }
 
-static void reader_step(struct world *w)
+static void reader_step(struct fixture *w)
 {
     struct snapshot **r = &w->readers[prng_below(&w->rng, READERS_MAX)];
     if (*r != NULL) {
@@ -128,7 +129,7 @@ static void reader_step(struct world *w)
 }
 
 /* With no reader everything that the state does not have is free two transactions later. */
-static void check_all_comes_back(struct world *w)
+static void check_all_reclaimed(struct fixture *w)
 {
     for (int i = 0; i < READERS_MAX; i++) {
         if (w->readers[i] != NULL) {
@@ -144,11 +145,11 @@ static void check_all_comes_back(struct world *w)
     }
 }
 
-static void random_world(void **state)
+static void random_txs_match_model(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
-        struct world *w = calloc(1, sizeof(*w));
+        struct fixture *w = calloc(1, sizeof(*w));
         prng_init(&w->rng, seed);
         freelist_init(&w->fl);
         freelist_limit_set(&w->fl, 4);
@@ -161,7 +162,7 @@ static void random_world(void **state)
                 run_tx(w);
             }
         }
-        check_all_comes_back(w);
+        check_all_reclaimed(w);
         assert_true(w->reused > 100);
         assert_true(w->mapped > 100);
         freelist_deinit(&w->fl);
@@ -171,7 +172,7 @@ static void random_world(void **state)
 }
 
 /* One old reader does not keep what was written and freed after it began. */
-static void gap_is_reused(void **state)
+static void pages_unseen_by_readers_are_reused(void **state)
 {
     (void)state;
     struct freelist fl;
@@ -219,7 +220,7 @@ static uint64_t rewrite(struct freelist *fl, const struct readers *open, uint64_
 
 /* An old reader does not keep what was written and freed while it was there, nor what was free when
  * it came; and it costs no memory for that. */
-static void old_reader_keeps_its_own_only(void **state)
+static void old_reader_pins_only_its_pages(void **state)
 {
     (void)state;
     enum { COUNT = 3, TXS = 5000 };
@@ -238,21 +239,21 @@ static void old_reader_keeps_its_own_only(void **state)
     /* The reader's own, the newest state, the one before, and a spare. */
     assert_in_range(fl.free.limit, 2, 2 + 4 * COUNT);
     assert_true(freelist_is_freed(&fl, 2));
-    assert_false(free_runs_has(&fl.free, 2));
+    assert_false(free_extents_has(&fl.free, 2));
     freelist_check(&fl);
-    assert_int_equal(fl.waited_len, 1);
-    assert_int_equal(fl.waited[0].runs.len, 1);
+    assert_int_equal(fl.readers_len, 1);
+    assert_int_equal(fl.readers[0].extents.len, 1);
     readers_remove(&open, 10);
     begin(&fl, &open, 10 + TXS);
     assert_int_equal(fl.pending_count, 0);
-    assert_true(free_runs_has(&fl.free, 2));
+    assert_true(free_extents_has(&fl.free, 2));
     freelist_check(&fl);
     freelist_deinit(&fl);
     readers_deinit(&open);
 }
 
 /* What waited for a reader comes back in pieces, and is not lost for another one that needs it. */
-static void release_is_sliced(void **state)
+static void release_is_incremental(void **state)
 {
     (void)state;
     enum { PAGES = 3 * FREELIST_RELEASE_PAGES };
@@ -279,7 +280,7 @@ static void release_is_sliced(void **state)
     readers_deinit(&open);
 }
 
-static void bad_frees(void **state)
+static void invalid_frees_are_rejected(void **state)
 {
     (void)state;
     struct freelist fl;
@@ -301,11 +302,11 @@ static void bad_frees(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(random_world),
-        cmocka_unit_test(gap_is_reused),
-        cmocka_unit_test(old_reader_keeps_its_own_only),
-        cmocka_unit_test(release_is_sliced),
-        cmocka_unit_test(bad_frees),
+        cmocka_unit_test(random_txs_match_model),
+        cmocka_unit_test(pages_unseen_by_readers_are_reused),
+        cmocka_unit_test(old_reader_pins_only_its_pages),
+        cmocka_unit_test(release_is_incremental),
+        cmocka_unit_test(invalid_frees_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,7 +30,7 @@ struct reader {
     struct model *state;
 };
 
-struct world {
+struct fixture {
     struct sim_disk *disk;
     struct bolt_db *db;
     struct model committed;
@@ -42,20 +42,20 @@ struct world {
     struct bolt_scrub search;
 };
 
-static uint64_t warm_count;
+static uint64_t multi_get_hits;
 
 static const char *const names[BUCKETS] = {"alpha", "key", "tiny"};
 
-static bool are_wanted(void *arg, const struct bolt_index *named)
+static bool are_wanted(void *arg, const struct bolt_index_ref *index)
 {
     (void)arg;
-    (void)named;
+    (void)index;
     return false;
 }
 
-static void open_db(struct world *w)
+static void open_db(struct fixture *w)
 {
-    static const struct bolt_items items = {.bucket = "key", .are_wanted = are_wanted};
+    static const struct bolt_item_visitor items = {.bucket = "key", .wants_items = are_wanted};
     char text[BOLT_ERROR_TEXT_BYTES] = "";
     struct bolt_options o = {
         .disk = sim_disk_env(w->disk),
@@ -63,7 +63,7 @@ static void open_db(struct world *w)
         .create = true,
         .page_cache_bytes = 64 * 1024,
         .page_size = w->page_size,
-        .counted = "key",
+        .record_bucket = "key",
         .items = prng_chance(&w->rng, 1, 2) ? &items : NULL,
         .error_text = text,
         .error_text_size = sizeof(text),
@@ -73,9 +73,9 @@ static void open_db(struct world *w)
         fail_msg("open: %s", text);
     }
     bolt_scrub_init(&w->search);
-    struct bolt_numbers n;
-    bolt_db_numbers(w->db, &n);
-    assert_false(n.has_lost_records); /* what the commits counted is what the walk found */
+    struct bolt_stats n;
+    bolt_db_stats(w->db, &n);
+    assert_false(n.has_record_mismatch); /* what the commits counted is what the walk found */
 }
 
 static size_t key_of(unsigned bucket, unsigned i, char out[64])
@@ -92,7 +92,7 @@ static void value_of(uint32_t seed, uint8_t *out, size_t len)
     }
 }
 
-static uint32_t random_len(struct world *w, unsigned bucket)
+static uint32_t random_len(struct fixture *w, unsigned bucket)
 {
     if (bucket == 2) {
         return (uint32_t)prng_below(&w->rng, 12);
@@ -110,7 +110,7 @@ static struct bolt_bucket *bucket_of(struct bolt_tx *tx, unsigned b)
     return out;
 }
 
-static void begin(struct world *w)
+static void begin(struct fixture *w)
 {
     if (w->tx != NULL) {
         return;
@@ -126,7 +126,7 @@ static void begin(struct world *w)
     }
 }
 
-static void put(struct world *w, unsigned b, unsigned i)
+static void put(struct fixture *w, unsigned b, unsigned i)
 {
     char key[64];
     size_t key_len = key_of(b, i, key);
@@ -140,7 +140,7 @@ static void put(struct world *w, unsigned b, unsigned i)
     w->now.value_seed[b][i] = seed;
 }
 
-static void del(struct world *w, unsigned b, unsigned i)
+static void del(struct fixture *w, unsigned b, unsigned i)
 {
     char key[64];
     size_t key_len = key_of(b, i, key);
@@ -149,24 +149,24 @@ static void del(struct world *w, unsigned b, unsigned i)
 }
 
 /* Several keys at once: each value or nothing, and after the gets before it mostly the value. */
-static void compare_warm(struct bolt_bucket *bucket, unsigned b, const struct model *state)
+static void compare_multi_get(struct bolt_bucket *bucket, unsigned b, const struct model *state)
 {
-    char text[BOLT_WARM_MAX][64];
-    struct slice keys[BOLT_WARM_MAX];
-    struct bolt_value got[BOLT_WARM_MAX];
-    for (unsigned first = 0; first < KEYS; first += BOLT_WARM_MAX) {
-        size_t count = KEYS - first < BOLT_WARM_MAX ? KEYS - first : BOLT_WARM_MAX;
+    char text[BOLT_MULTI_GET_MAX][64];
+    struct slice keys[BOLT_MULTI_GET_MAX];
+    struct bolt_value got[BOLT_MULTI_GET_MAX];
+    for (unsigned first = 0; first < KEYS; first += BOLT_MULTI_GET_MAX) {
+        size_t count = KEYS - first < BOLT_MULTI_GET_MAX ? KEYS - first : BOLT_MULTI_GET_MAX;
         for (unsigned i = 0; i < count; i++) {
             keys[i] = slice_make(text[i], key_of(b, first + i, text[i]));
         }
-        bolt_bucket_warm(bucket, keys, count, got);
+        bolt_bucket_multi_get(bucket, keys, count, got);
         for (unsigned i = 0; i < count; i++) {
             struct bolt_value v = {.frame = NULL};
             int err = bolt_bucket_get(bucket, 0, keys[i], &v);
             assert_int_equal(err, state->value_len[b][first + i] < 0 ? ERR_NOT_FOUND : 0);
             assert_true(got[i].value.data == NULL ||
                         (err == 0 && slice_equal(got[i].value, v.value)));
-            warm_count += got[i].value.data != NULL;
+            multi_get_hits += got[i].value.data != NULL;
             bolt_value_release(&v);
             bolt_value_release(&got[i]);
         }
@@ -202,7 +202,7 @@ static void compare(struct bolt_tx *tx, const struct model *state)
             bolt_value_release(&v);
             live++;
         }
-        compare_warm(bucket, b, state);
+        compare_multi_get(bucket, b, state);
         struct bolt_cursor c;
         struct bolt_item item;
         size_t count = 0;
@@ -232,7 +232,7 @@ static void on_problem(void *arg, const char *text)
     print_error("%s\n", text);
 }
 
-static void check_db(struct world *w)
+static void check_db(struct fixture *w)
 {
     struct bolt_tx *tx;
     assert_int_equal(bolt_tx_begin(w->db, false, &tx), 0);
@@ -242,30 +242,30 @@ static void check_db(struct world *w)
 }
 
 /* Moves pages about, which nobody must see. */
-static void sweep_maybe(struct world *w)
+static void relocate_maybe(struct fixture *w)
 {
-    struct bolt_sweep s;
-    struct bolt_numbers n;
+    struct bolt_relocation s;
+    struct bolt_stats n;
     if (!prng_chance(&w->rng, 1, 2)) {
         return;
     }
-    bolt_db_numbers(w->db, &n);
-    bolt_sweep_init(&s, 2 + prng_below(&w->rng, n.hwm));
+    bolt_db_stats(w->db, &n);
+    bolt_relocation_init(&s, 2 + prng_below(&w->rng, n.hwm));
     int err = 0;
     for (uint64_t i = prng_below(&w->rng, 5); err == 0 && i > 0; i--) {
-        err = bolt_sweep_step(w->tx, &s, 1 + prng_below(&w->rng, 50));
+        err = bolt_relocation_step(w->tx, &s, 1 + prng_below(&w->rng, 50));
         assert_true(err == 0 || err == ERR_END);
     }
-    bolt_sweep_deinit(&s);
-    bolt_tx_may_cut(w->tx, prng_below(&w->rng, n.file_bytes));
+    bolt_relocation_deinit(&s);
+    bolt_tx_allow_truncate(w->tx, prng_below(&w->rng, n.file_bytes));
 }
 
-static void end_tx(struct world *w, bool is_commit)
+static void end_tx(struct fixture *w, bool is_commit)
 {
     if (w->tx == NULL) {
         return;
     }
-    sweep_maybe(w);
+    relocate_maybe(w);
     if (is_commit) {
         assert_int_equal(bolt_tx_commit(w->tx), 0);
         w->committed = w->now;
@@ -276,7 +276,7 @@ static void end_tx(struct world *w, bool is_commit)
     w->tx = NULL;
 }
 
-static void reader_step(struct world *w)
+static void reader_step(struct fixture *w)
 {
     struct reader *r = &w->readers[prng_below(&w->rng, READERS_MAX)];
     if (r->tx == NULL) {
@@ -291,7 +291,7 @@ static void reader_step(struct world *w)
     *r = (struct reader){0};
 }
 
-static void readers_end(struct world *w)
+static void readers_end(struct fixture *w)
 {
     for (int i = 0; i < READERS_MAX; i++) {
         if (w->readers[i].tx != NULL) {
@@ -304,7 +304,7 @@ static void readers_end(struct world *w)
 }
 
 /* Looks for free pages, a step in the newest state. */
-static void search_step(struct world *w, uint64_t bytes_max)
+static void rebuild_step(struct fixture *w, uint64_t bytes_max)
 {
     struct bolt_tx *tx;
     assert_int_equal(bolt_tx_begin(w->db, false, &tx), 0);
@@ -317,41 +317,41 @@ static void search_step(struct world *w, uint64_t bytes_max)
     }
 }
 
-static void close_db(struct world *w)
+static void close_db(struct fixture *w)
 {
     bolt_scrub_deinit(&w->search);
     bolt_db_close(w->db);
 }
 
-static void search_all(struct world *w)
+static void rebuild_all(struct fixture *w)
 {
-    while (bolt_db_free(w->db) == BOLT_FREE_WANTED) {
-        search_step(w, 1 + prng_below(&w->rng, 30000));
+    while (bolt_db_freelist_state(w->db) == BOLT_FREELIST_SCAN_NEEDED) {
+        rebuild_step(w, 1 + prng_below(&w->rng, 30000));
     }
     begin(w);
     end_tx(w, true);
-    assert_int_equal(bolt_db_free(w->db), BOLT_FREE_KNOWN);
+    assert_int_equal(bolt_db_freelist_state(w->db), BOLT_FREELIST_KNOWN);
 }
 
-static void step(struct world *w)
+static void step(struct fixture *w)
 {
     unsigned b = (unsigned)prng_below(&w->rng, BUCKETS);
     unsigned i = (unsigned)prng_below(&w->rng, b == 2 ? 12 : KEYS);
-    uint64_t what = prng_below(&w->rng, 100);
+    uint64_t roll = prng_below(&w->rng, 100);
     if (prng_chance(&w->rng, 1, 30)) {
-        search_step(w, 1 + prng_below(&w->rng, 30000));
+        rebuild_step(w, 1 + prng_below(&w->rng, 30000));
     }
-    if (what < 55) {
+    if (roll < 55) {
         begin(w);
         put(w, b, i);
-    } else if (what < 88) {
+    } else if (roll < 88) {
         begin(w);
         del(w, b, i);
-    } else if (what < 94) {
+    } else if (roll < 94) {
         end_tx(w, true);
-    } else if (what < 95) {
+    } else if (roll < 95) {
         end_tx(w, false);
-    } else if (what < 99) {
+    } else if (roll < 99) {
         reader_step(w);
     } else if (prng_chance(&w->rng, 1, 4)) {
         end_tx(w, true);
@@ -364,7 +364,7 @@ static void step(struct world *w)
 }
 
 /* BOLT_SAVE_DIR=dir keeps the files, to be looked at with bbolt's tools. */
-static void save_maybe(struct world *w, uint64_t seed)
+static void save_maybe(struct fixture *w, uint64_t seed)
 {
     const char *dir = getenv("BOLT_SAVE_DIR");
     if (dir == NULL) {
@@ -381,9 +381,9 @@ static void save_maybe(struct world *w, uint64_t seed)
     buf_deinit(&bytes);
 }
 
-static void run_world(uint64_t seed, uint32_t page_size)
+static void run_random(uint64_t seed, uint32_t page_size)
 {
-    struct world *w = calloc(1, sizeof(*w));
+    struct fixture *w = calloc(1, sizeof(*w));
     memset(w->now.value_len, 0xff, sizeof(w->now.value_len));
     w->committed = w->now;
     w->disk = sim_disk_create();
@@ -396,43 +396,43 @@ static void run_world(uint64_t seed, uint32_t page_size)
     }
     end_tx(w, true);
     readers_end(w);
-    search_all(w);
+    rebuild_all(w);
     check_db(w);
-    struct bolt_numbers n;
-    bolt_db_numbers(w->db, &n);
+    struct bolt_stats n;
+    bolt_db_stats(w->db, &n);
     assert_int_equal(n.open_readers, 0);
     close_db(w);
-    assert_true(warm_count > 0);
+    assert_true(multi_get_hits > 0);
     save_maybe(w, seed);
     sim_disk_destroy(w->disk);
     free(w);
 }
 
-static void random_4096(void **state)
+static void matches_model_with_4k_pages(void **state)
 {
     (void)state;
-    run_world(1, 4096);
-    run_world(2, 4096);
+    run_random(1, 4096);
+    run_random(2, 4096);
 }
 
-static void random_1024(void **state)
+static void matches_model_with_1k_pages(void **state)
 {
     (void)state;
-    run_world(3, 1024);
+    run_random(3, 1024);
 }
 
-static void random_65536(void **state)
+static void matches_model_with_64k_pages(void **state)
 {
     (void)state;
-    run_world(4, 65536);
+    run_random(4, 65536);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(random_4096),
-        cmocka_unit_test(random_1024),
-        cmocka_unit_test(random_65536),
+        cmocka_unit_test(matches_model_with_4k_pages),
+        cmocka_unit_test(matches_model_with_1k_pages),
+        cmocka_unit_test(matches_model_with_64k_pages),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,7 +5,7 @@
  */
 #include "fixture.h"
 
-enum { COMMITS = 150, PER_COMMIT = 40, KEPT_ONE_IN = 4, BEHIND = 40 };
+enum { COMMITS = 150, PER_COMMIT = 40, KEPT_ONE_IN = 4, COMPACTION_LAG = 40 };
 
 struct churn {
     struct bolt_db *db;
@@ -46,8 +46,8 @@ static void commit(struct churn *c, unsigned number)
         c->bytes += cost(c->lens[i]);
         assert_int_equal(bolt_bucket_put(b, key_of(i, key), slice_make(zeros, c->lens[i])), 0);
     }
-    for (unsigned k = 0; number >= BEHIND && k < PER_COMMIT; k++) {
-        unsigned i = (number - BEHIND) * PER_COMMIT + k;
+    for (unsigned k = 0; number >= COMPACTION_LAG && k < PER_COMMIT; k++) {
+        unsigned i = (number - COMPACTION_LAG) * PER_COMMIT + k;
         if (!prng_chance(&c->rng, 1, KEPT_ONE_IN)) {
             c->bytes -= cost(c->lens[i]);
             assert_int_equal(bolt_bucket_delete_key(b, key_of(i, key)), 0);
@@ -61,7 +61,7 @@ static unsigned churn(uint32_t len_min, uint32_t len_max)
 {
     struct sim_disk *d = sim_disk_create();
     struct churn *c = calloc(1, sizeof(*c));
-    struct bolt_numbers n;
+    struct bolt_stats n;
     prng_init(&c->rng, 7);
     c->len_min = len_min;
     c->len_max = len_max;
@@ -72,7 +72,7 @@ static unsigned churn(uint32_t len_min, uint32_t len_max)
     fixture_check_clean(c->db);
     struct bolt_tx *tx = fixture_begin(c->db, true); /* what the last one freed is free now */
     assert_int_equal(bolt_tx_commit(tx), 0);
-    bolt_db_numbers(c->db, &n);
+    bolt_db_stats(c->db, &n);
     unsigned percent = (unsigned)(n.in_use_bytes * 100 / c->bytes);
     bolt_db_close(c->db);
     free(c);
@@ -85,14 +85,14 @@ static void pages_are_full(void **state)
     (void)state;
     static const struct {
         uint32_t min, max;
-        unsigned most;
+        unsigned percent_max;
     } rows[] = {
         {300, 300, 115}, {700, 700, 115}, {200, 8000, 115}, {5000, 5000, 120}, {200, 60000, 115}};
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         unsigned percent = churn(rows[i].min, rows[i].max);
         print_message("%u to %u bytes: pages take %u %% of the records\n", rows[i].min, rows[i].max,
                       percent);
-        assert_in_range(percent, 100, rows[i].most);
+        assert_in_range(percent, 100, rows[i].percent_max);
     }
 }
 

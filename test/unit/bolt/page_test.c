@@ -30,7 +30,7 @@ static const uint8_t golden_leaf[] = {
     'i',  's',  'i', 'o',  'n',  0,    0,   0,   0,    0,   0,    0,   1,
 };
 
-static void meta_golden(void **state)
+static void meta_matches_golden(void **state)
 {
     (void)state;
     struct meta m;
@@ -45,7 +45,7 @@ static void meta_golden(void **state)
     assert_memory_equal(page, golden_meta, sizeof(page));
 }
 
-static void meta_refused(void **state)
+static void corrupt_meta_is_rejected(void **state)
 {
     (void)state;
     for (size_t i = META_OFFSET; i < META_PAGE_BYTES; i++) {
@@ -61,7 +61,7 @@ static void meta_refused(void **state)
     }
 }
 
-static void meta_choice(void **state)
+static void newest_valid_meta_is_chosen(void **state)
 {
     (void)state;
     struct meta m = {.page_size = 4096, .root = 2, .freelist = META_NO_FREELIST, .hwm = 5}, got;
@@ -79,12 +79,12 @@ static void meta_choice(void **state)
     assert_int_equal(meta_choose(a, b, &got), ERR_VERSION);
 }
 
-static void meta_bounds(void **state)
+static void meta_bounds_are_checked(void **state)
 {
     (void)state;
     const struct meta good = {
         .page_size = 4096, .root = 2, .freelist = META_NO_FREELIST, .hwm = 5, .txid = 9};
-    struct why why;
+    struct bolt_error why;
     assert_int_equal(meta_validate(&good, 5 * 4096, &why), 0);
     struct meta bad[] = {good, good, good, good, good, good, good, good};
     bad[0].page_size = 512;
@@ -100,10 +100,10 @@ static void meta_bounds(void **state)
     }
 }
 
-static void leaf_golden(void **state)
+static void leaf_matches_golden(void **state)
 {
     (void)state;
-    struct why why;
+    struct bolt_error why;
     uint8_t page[4096] = {0}, again[4096] = {0};
     memcpy(page, golden_leaf, sizeof(golden_leaf));
     assert_int_equal(page_validate(page, sizeof(page), 2, 5, &why), 0);
@@ -121,7 +121,7 @@ static void leaf_golden(void **state)
     assert_memory_equal(page, again, sizeof(page));
 }
 
-static void branch_bytes(void **state)
+static void branch_encoding(void **state)
 {
     (void)state;
     static const uint8_t want[] = {
@@ -130,7 +130,7 @@ static void branch_bytes(void **state)
         0,  0, 2, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 'a', 'b', 'c'};
     uint8_t page[1024] = {0};
     struct page_builder b;
-    struct why why;
+    struct bolt_error why;
     page_build_start(&b, page, sizeof(page), 7, false, 2, 0);
     page_build_branch(&b, SLICE_LIT("a"), (struct page_ref){.id = 3});
     page_build_branch(&b, SLICE_LIT("bc"), (struct page_ref){.id = 4});
@@ -142,11 +142,11 @@ static void branch_bytes(void **state)
     assert_int_equal(page_branch_child(page, 1).id, 4);
 }
 
-static void expect_refused(size_t off, uint64_t value, size_t width, const char *what)
+static void expect_rejected(size_t off, uint64_t value, size_t width, const char *what)
 {
     uint8_t page[1024] = {0};
     struct page_builder b;
-    struct why why;
+    struct bolt_error why;
     page_build_start(&b, page, sizeof(page), 3, true, 3, 0);
     page_build_leaf(&b, 0, SLICE_LIT("a"), SLICE_LIT("1"));
     page_build_leaf(&b, 0, SLICE_LIT("b"), SLICE_LIT("2"));
@@ -159,37 +159,37 @@ static void expect_refused(size_t off, uint64_t value, size_t width, const char 
     }
 }
 
-static void gate_refuses(void **state)
+static void invalid_pages_are_rejected(void **state)
 {
     (void)state;
     enum { E0 = PAGE_HEADER_BYTES, E1 = E0 + 16, E2 = E1 + 16 };
-    expect_refused(0, 4, 8, "says it is page 4");
-    expect_refused(8, 3, 2, "unknown type");
-    expect_refused(8, PAGE_META, 2, "a meta page where");
-    expect_refused(8, PAGE_FREELIST, 2, "a freelist page where");
-    expect_refused(10, 64, 2, "64 elements do not fit");
-    expect_refused(10, 0xffff, 2, "do not fit");
-    expect_refused(12, 1, 4, "beyond the high-water mark");
-    expect_refused(12, UINT32_MAX, 4, "beyond the high-water mark");
-    expect_refused(E0, 2, 4, "flags 0x2");
-    expect_refused(E0 + 4, 15, 4, "outside");
-    expect_refused(E0 + 4, 1007, 4, "outside");
-    expect_refused(E0 + 4, UINT32_MAX, 4, "outside");
-    expect_refused(E0 + 8, 0, 4, "key of 0 bytes");
-    expect_refused(E0 + 8, 40000, 4, "key of 40000");
-    expect_refused(E0 + 12, UINT32_MAX, 4, "outside");
-    expect_refused(E0 + 12, 950, 4, "overlap");
-    expect_refused(E1 + 4, 32, 4, "not above");
-    expect_refused(E2 + 12, 15, 4, "bucket header of 15");
-    expect_refused(E0, 1, 4, "bucket header of 1 ");
+    expect_rejected(0, 4, 8, "says it is page 4");
+    expect_rejected(8, 3, 2, "unknown type");
+    expect_rejected(8, PAGE_META, 2, "a meta page where");
+    expect_rejected(8, PAGE_FREELIST, 2, "a freelist page where");
+    expect_rejected(10, 64, 2, "64 elements do not fit");
+    expect_rejected(10, 0xffff, 2, "do not fit");
+    expect_rejected(12, 1, 4, "beyond the high-water mark");
+    expect_rejected(12, UINT32_MAX, 4, "beyond the high-water mark");
+    expect_rejected(E0, 2, 4, "flags 0x2");
+    expect_rejected(E0 + 4, 15, 4, "outside");
+    expect_rejected(E0 + 4, 1007, 4, "outside");
+    expect_rejected(E0 + 4, UINT32_MAX, 4, "outside");
+    expect_rejected(E0 + 8, 0, 4, "key of 0 bytes");
+    expect_rejected(E0 + 8, 40000, 4, "key of 40000");
+    expect_rejected(E0 + 12, UINT32_MAX, 4, "outside");
+    expect_rejected(E0 + 12, 950, 4, "overlap");
+    expect_rejected(E1 + 4, 32, 4, "not above");
+    expect_rejected(E2 + 12, 15, 4, "bucket header of 15");
+    expect_rejected(E0, 1, 4, "bucket header of 1 ");
     /* root 0: an inline page should follow */
-    expect_refused(E2 + 16 + 4 + 1, 0, 8, "inline bucket of 0");
+    expect_rejected(E2 + 16 + 4 + 1, 0, 8, "inline bucket of 0");
 }
 
-static void inline_refused(void **state)
+static void invalid_inline_is_rejected(void **state)
 {
     (void)state;
-    struct why why;
+    struct bolt_error why;
     uint8_t page[512];
     size_t at = sizeof(golden_leaf) - 36; /* the inner element of auth */
     for (int i = 0; i < 4; i++) {
@@ -241,10 +241,10 @@ static void search_equals_scan(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(meta_golden),        cmocka_unit_test(meta_refused),
-        cmocka_unit_test(meta_choice),        cmocka_unit_test(meta_bounds),
-        cmocka_unit_test(leaf_golden),        cmocka_unit_test(branch_bytes),
-        cmocka_unit_test(gate_refuses),       cmocka_unit_test(inline_refused),
+        cmocka_unit_test(meta_matches_golden),         cmocka_unit_test(corrupt_meta_is_rejected),
+        cmocka_unit_test(newest_valid_meta_is_chosen), cmocka_unit_test(meta_bounds_are_checked),
+        cmocka_unit_test(leaf_matches_golden),         cmocka_unit_test(branch_encoding),
+        cmocka_unit_test(invalid_pages_are_rejected),  cmocka_unit_test(invalid_inline_is_rejected),
         cmocka_unit_test(search_equals_scan),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

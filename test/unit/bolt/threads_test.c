@@ -26,17 +26,17 @@ static struct slice key_of(unsigned i, char out[16])
 }
 
 /* All values of a state begin with the number of the round that wrote it. */
-static uint32_t walk(struct bolt_tx *tx, unsigned flags, unsigned *out_cold)
+static uint32_t walk(struct bolt_tx *tx, unsigned flags, unsigned *out_uncached)
 {
     struct bolt_bucket *b;
     struct bolt_cursor c;
     struct bolt_item item;
     uint32_t round = 0;
     unsigned count = 0;
-    *out_cold = 0;
+    *out_uncached = 0;
     int err = bolt_bucket_open(tx, NULL, flags, SLICE_LIT("key"), &b);
     if (err == ERR_COLD) {
-        *out_cold = 1;
+        *out_uncached = 1;
         return 0;
     }
     assert_true(err == 0);
@@ -50,28 +50,28 @@ static uint32_t walk(struct bolt_tx *tx, unsigned flags, unsigned *out_cold)
     }
     bolt_cursor_release(&c);
     if (err == ERR_COLD) {
-        *out_cold = 1;
+        *out_uncached = 1;
         return 0;
     }
     assert_true(err == ERR_END && count == KEYS);
     return round;
 }
 
-static void *read_own(void *arg)
+static void *reader_main(void *arg)
 {
     struct shared *s = arg;
     uint32_t last = 0;
     while (!atomic_load(&s->is_done)) {
         struct bolt_tx *tx;
-        struct bolt_numbers n;
-        unsigned cold;
+        struct bolt_stats n;
+        unsigned uncached;
         assert_true(bolt_tx_begin(s->db, false, &tx) == 0);
-        (void)walk(tx, BOLT_READ_CACHED, &cold);
-        uint32_t round = walk(tx, 0, &cold);
+        (void)walk(tx, BOLT_READ_CACHED, &uncached);
+        uint32_t round = walk(tx, 0, &uncached);
         assert_true(round >= last);
         last = round;
-        assert_true(walk(s->tx, 0, &cold) == s->tx_round);
-        bolt_db_numbers(s->db, &n);
+        assert_true(walk(s->tx, 0, &uncached) == s->tx_round);
+        bolt_db_stats(s->db, &n);
         bolt_tx_rollback(tx);
         atomic_fetch_add(&s->walks, 1);
     }
@@ -92,11 +92,11 @@ static void write_round(struct bolt_db *db, uint32_t round)
     assert_int_equal(bolt_tx_commit(tx), 0);
 }
 
-static void readers_and_a_writer(void **state)
+static void readers_see_consistent_snapshots(void **state)
 {
     (void)state;
     struct env *env;
-    struct os_options os = {.no_lanes = true, .no_sync = true};
+    struct os_options os = {.no_workers = true, .no_sync = true};
     char dir[] = "/tmp/cairn-bolt-threads-XXXXXX", path[64];
     assert_non_null(mkdtemp(dir));
     (void)snprintf(path, sizeof(path), "%s/db", dir);
@@ -110,7 +110,7 @@ static void readers_and_a_writer(void **state)
     s.tx_round = 1;
     pthread_t threads[READERS];
     for (int i = 0; i < READERS; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, read_own, &s), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, reader_main, &s), 0);
     }
     for (uint32_t round = 2; round < COMMITS; round++) {
         write_round(s.db, round);
@@ -124,8 +124,8 @@ static void readers_and_a_writer(void **state)
     }
     bolt_tx_rollback(s.tx);
     fixture_check_clean(s.db);
-    struct bolt_numbers n;
-    bolt_db_numbers(s.db, &n);
+    struct bolt_stats n;
+    bolt_db_stats(s.db, &n);
     /* The pinned state did not keep all that was written and freed since. */
     assert_true(n.hwm < 400);
     bolt_db_close(s.db);
@@ -136,6 +136,6 @@ static void readers_and_a_writer(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(readers_and_a_writer)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(readers_see_consistent_snapshots)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -95,7 +95,7 @@ static void model_dump(const struct model *m, struct buf *out)
     }
 }
 
-struct world {
+struct fixture {
     struct sim_disk *disk;
     struct bolt_db *db;
     struct bolt_tx *tx;
@@ -104,14 +104,14 @@ struct world {
     struct prng rng;
 };
 
-static void name_random(struct world *w, char *out, bool is_bucket)
+static void name_random(struct fixture *w, char *out, bool is_bucket)
 {
     (void)snprintf(out, 8, "%c%03u", is_bucket ? 'b' : 'k',
                    (unsigned)prng_below(&w->rng, is_bucket ? 4 : 120));
 }
 
 /* Goes down some existing buckets; the path of the last in `path`. */
-static struct bolt_bucket *bucket_random(struct world *w, char *path)
+static struct bolt_bucket *bucket_random(struct fixture *w, char *path)
 {
     struct bolt_bucket *b = NULL;
     path[0] = 0;
@@ -128,7 +128,7 @@ static struct bolt_bucket *bucket_random(struct world *w, char *path)
     return b;
 }
 
-static void put(struct world *w, struct bolt_bucket *b, const char *path, const char *name)
+static void put(struct fixture *w, struct bolt_bucket *b, const char *path, const char *name)
 {
     char full[PATH_BYTES + 8];
     (void)snprintf(full, sizeof(full), "%s%s", path, name);
@@ -140,7 +140,7 @@ static void put(struct world *w, struct bolt_bucket *b, const char *path, const 
     assert_int_equal(bolt_bucket_put(b, slice_cstr(name), slice_make(value, (size_t)len)), 0);
 }
 
-static void create(struct world *w, struct bolt_bucket *b, const char *path)
+static void create(struct fixture *w, struct bolt_bucket *b, const char *path)
 {
     char name[8], full[PATH_BYTES + 8];
     struct bolt_bucket *child;
@@ -153,30 +153,30 @@ static void create(struct world *w, struct bolt_bucket *b, const char *path)
     }
 }
 
-static void step(struct world *w)
+static void step(struct fixture *w)
 {
     char path[PATH_BYTES], name[8], full[PATH_BYTES + 8];
     struct bolt_bucket *b = bucket_random(w, path);
-    uint64_t what = prng_below(&w->rng, 100);
-    if (what < 12 || b == NULL) {
+    uint64_t roll = prng_below(&w->rng, 100);
+    if (roll < 12 || b == NULL) {
         if (strlen(path) < PATH_BYTES / 2) {
             create(w, b, path);
         }
         return;
     }
-    if (what < 60) {
+    if (roll < 60) {
         for (uint64_t n = prng_chance(&w->rng, 1, 5) ? 60 : 1; n > 0; n--) {
             name_random(w, name, false);
             put(w, b, path, name);
         }
-    } else if (what < 92) {
+    } else if (roll < 92) {
         for (uint64_t n = prng_chance(&w->rng, 1, 5) ? 100 : 1; n > 0; n--) {
             name_random(w, name, false);
             (void)snprintf(full, sizeof(full), "%s%s", path, name);
             assert_int_equal(bolt_bucket_delete_key(b, slice_cstr(name)), 0);
             model_delete(w->now, full);
         }
-    } else if (what < 95) {
+    } else if (roll < 95) {
         uint64_t sequence = prng_below(&w->rng, 1000);
         assert_int_equal(bolt_bucket_sequence_set(b, sequence), 0);
         model_put(w->now, path)->sequence = sequence;
@@ -201,7 +201,7 @@ static void compare(struct bolt_tx *tx, const struct model *m)
     buf_deinit(&want);
 }
 
-static void run_tx(struct world *w)
+static void run_tx(struct fixture *w)
 {
     w->tx = fixture_begin(w->db, true);
     for (uint64_t n = prng_below(&w->rng, 60); n > 0; n--) {
@@ -221,11 +221,11 @@ static void run_tx(struct world *w)
     bolt_tx_rollback(tx);
 }
 
-static void run_world(uint64_t seed, uint32_t page_size)
+static void run_random(uint64_t seed, uint32_t page_size)
 {
-    struct world w = {.disk = sim_disk_create(),
-                      .now = calloc(1, sizeof(struct model)),
-                      .committed = calloc(1, sizeof(struct model))};
+    struct fixture w = {.disk = sim_disk_create(),
+                        .now = calloc(1, sizeof(struct model)),
+                        .committed = calloc(1, sizeof(struct model))};
     prng_init(&w.rng, seed);
     w.db = fixture_db(w.disk, page_size);
     for (int i = 0; i < 100; i++) {
@@ -241,12 +241,12 @@ static void run_world(uint64_t seed, uint32_t page_size)
     free(w.committed);
 }
 
-static void nested_buckets(void **state)
+static void nested_buckets_match_model(void **state)
 {
     (void)state;
-    run_world(1, 1024);
-    run_world(2, 4096);
-    run_world(3, 65536);
+    run_random(1, 1024);
+    run_random(2, 4096);
+    run_random(3, 65536);
 }
 
 /* An inner bucket goes first, then the outer one, in one tx. */
@@ -276,7 +276,7 @@ static void delete_inner_then_outer(void **state)
 }
 
 /* A read that fails while a bucket is deleted changes nothing, also when the tx is committed. */
-static void delete_fails_whole(void **state)
+static void failed_delete_is_atomic(void **state)
 {
     (void)state;
     for (uint64_t nth = 1; nth < 12; nth++) {
@@ -326,20 +326,20 @@ static void expect_item(int err, const struct bolt_item *item, long want)
     assert_true(slice_equal(item->key, key_of((unsigned)want, key)));
 }
 
-static long next_there(const bool *is_there, long from, int step)
+static long next_existing(const bool *exists, long from, int step)
 {
-    for (from += step; from >= 0 && from < NUMBERS && !is_there[from]; from += step) {
+    for (from += step; from >= 0 && from < NUMBERS && !exists[from]; from += step) {
     }
     return from;
 }
 
-static void cursor_among_changes(void **state)
+static void cursor_survives_changes(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
     struct bolt_db *db = fixture_db(d, 1024);
     struct prng rng;
-    bool is_there[NUMBERS] = {false};
+    bool exists[NUMBERS] = {false};
     prng_init(&rng, 11);
     for (int round = 0; round < 30; round++) {
         struct bolt_tx *tx = fixture_begin(db, true);
@@ -354,37 +354,37 @@ static void cursor_among_changes(void **state)
             switch (prng_below(&rng, 8)) {
             case 0:
             case 1:
-                is_there[k] = true;
+                exists[k] = true;
                 assert_int_equal(bolt_bucket_put(b, key_of((unsigned)k, key), SLICE_LIT("val")), 0);
                 continue;
             case 2:
-                is_there[k] = false;
+                exists[k] = false;
                 assert_int_equal(bolt_bucket_delete_key(b, key_of((unsigned)k, key)), 0);
                 continue;
             case 3:
-                want = is_there[k] ? k : next_there(is_there, k, 1);
+                want = exists[k] ? k : next_existing(exists, k, 1);
                 expect_item(bolt_cursor_seek(&c, key_of((unsigned)k, key), &item), &item, want);
                 break;
             case 4:
-                want = next_there(is_there, -1, 1);
+                want = next_existing(exists, -1, 1);
                 expect_item(bolt_cursor_first(&c, &item), &item, want);
                 break;
             case 5:
-                want = next_there(is_there, NUMBERS, -1);
+                want = next_existing(exists, NUMBERS, -1);
                 expect_item(bolt_cursor_last(&c, &item), &item, want);
                 break;
             case 6:
                 if (at < 0) {
                     continue;
                 }
-                want = next_there(is_there, at, 1);
+                want = next_existing(exists, at, 1);
                 expect_item(bolt_cursor_next(&c, &item), &item, want);
                 break;
             default:
                 if (at < 0) {
                     continue;
                 }
-                want = next_there(is_there, at, -1);
+                want = next_existing(exists, at, -1);
                 expect_item(bolt_cursor_prev(&c, &item), &item, want);
                 break;
             }
@@ -402,13 +402,13 @@ static void cursor_among_changes(void **state)
 
 static uint64_t pages_of(struct bolt_db *db)
 {
-    struct bolt_numbers n;
-    bolt_db_numbers(db, &n);
+    struct bolt_stats n;
+    bolt_db_stats(db, &n);
     return n.hwm - n.free_pages - n.pending_pages;
 }
 
 /* 16 + 16 + 1 + vsize: 1024 is inline on 4 KiB pages, 1025 is not (storage-formats 1.4). */
-static void inline_limit(void **state)
+static void inline_bucket_size_limit(void **state)
 {
     (void)state;
     static const size_t sizes[] = {991, 992, 991, 4096 * 3, 10};
@@ -428,7 +428,7 @@ static void inline_limit(void **state)
     sim_disk_destroy(d);
 }
 
-static void refused_arguments(void **state)
+static void invalid_arguments_are_rejected(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -469,9 +469,12 @@ static void refused_arguments(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nested_buckets),     cmocka_unit_test(delete_inner_then_outer),
-        cmocka_unit_test(delete_fails_whole), cmocka_unit_test(cursor_among_changes),
-        cmocka_unit_test(inline_limit),       cmocka_unit_test(refused_arguments),
+        cmocka_unit_test(nested_buckets_match_model),
+        cmocka_unit_test(delete_inner_then_outer),
+        cmocka_unit_test(failed_delete_is_atomic),
+        cmocka_unit_test(cursor_survives_changes),
+        cmocka_unit_test(inline_bucket_size_limit),
+        cmocka_unit_test(invalid_arguments_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -61,13 +61,13 @@ static const struct cli_cmd root = {
     .use = "@", .brief = "A tool.", .persistent = root_flags, .subs = cmds};
 static const struct cli_app app = {.name = "tool",
                                    .root = &root,
-                                   .help_tail = "Tail of @.",
+                                   .help_footer = "Tail of @.",
                                    .env_prefix = "TOOL",
                                    .is_root_flags_hidden = true,
                                    .is_etcd = true};
 
 /* Cuts text at blanks; '' is an empty word. */
-static size_t words(char *text, struct slice *out)
+static size_t split_args(char *text, struct slice *out)
 {
     size_t n = 0;
     for (char *w = strtok(text, " "); w != NULL; w = strtok(NULL, " ")) {
@@ -89,7 +89,7 @@ static void line_init_of(struct line *l, const char *text, const struct cli_app 
     l->text = strdup(text);
     cli_init(&l->ctx, of);
     l->rc = -1;
-    l->is_run = cli_parse(&l->ctx, args, words(l->text, args), &l->rc);
+    l->is_run = cli_parse(&l->ctx, args, split_args(l->text, args), &l->rc);
 }
 
 static void line_init(struct line *l, const char *text)
@@ -142,7 +142,7 @@ static void check_error(const char *text, int rc, const char *first_line)
     line_deinit(&l);
 }
 
-static void names_mistakes(void **state)
+static void reports_usage_errors(void **state)
 {
     (void)state;
     check_error("bogus", 1, "Error: unknown command \"bogus\" for \"tool\"");
@@ -283,7 +283,7 @@ static void applies_environment(void **state)
     line_deinit(&l);
 }
 
-static void makes_scripts(void **state)
+static void generates_completions_and_man_page(void **state)
 {
     (void)state;
     static const char *const shells[] = {"bash", "zsh", "fish", "powershell"};
@@ -303,7 +303,7 @@ static void makes_scripts(void **state)
 
 /* Under Cairn's names a flag counts more than its variable, and a word that is no command is said to
  * be none. */
-static void own_names_are_for_people(void **state)
+static void native_mode_prefers_flags_and_rejects_unknown_commands(void **state)
 {
     (void)state;
     static const char *const none[] = {NULL};
@@ -330,10 +330,14 @@ static void own_names_are_for_people(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(finds_commands), cmocka_unit_test(names_mistakes),
-        cmocka_unit_test(suggests_names), cmocka_unit_test(reads_values),
-        cmocka_unit_test(shows_help),     cmocka_unit_test(applies_environment),
-        cmocka_unit_test(makes_scripts),  cmocka_unit_test(own_names_are_for_people),
+        cmocka_unit_test(finds_commands),
+        cmocka_unit_test(reports_usage_errors),
+        cmocka_unit_test(suggests_names),
+        cmocka_unit_test(reads_values),
+        cmocka_unit_test(shows_help),
+        cmocka_unit_test(applies_environment),
+        cmocka_unit_test(generates_completions_and_man_page),
+        cmocka_unit_test(native_mode_prefers_flags_and_rejects_unknown_commands),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

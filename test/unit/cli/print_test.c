@@ -162,7 +162,7 @@ static void from_hex(struct buf *out, const char *text)
     }
 }
 
-static void take_line(struct captured *c, char *line)
+static void parse_line(struct captured *c, char *line)
 {
     enum print_format format;
     line[strcspn(line, "\n")] = '\0';
@@ -189,7 +189,7 @@ static void take_line(struct captured *c, char *line)
     }
 }
 
-static void prints_what_the_reference_prints(void **state)
+static void output_matches_etcdctl(void **state)
 {
     (void)state;
     static struct captured c;
@@ -198,7 +198,7 @@ static void prints_what_the_reference_prints(void **state)
     size_t cap = 0;
     assert_non_null(f);
     while (getline(&line, &cap, f) >= 0) {
-        take_line(&c, line);
+        parse_line(&c, line);
     }
     check_captured(&c);
     assert_true(c.checked > 40);
@@ -286,7 +286,7 @@ static void prints_status(void **state)
                         "127.0.0.1:2379, 1d99cc495b4af2c4, 3.7.1, 3.7.0, 25 kB, 16 kB, 34%, 2.1 "
                         "GB, true, false, 2, 113, 113, , , false\n");
     f.p.format = PRINT_TABLE;
-    f.p.is_for_people = true;
+    f.p.is_interactive = true;
     buf_clear(&f.out);
     assert_int_equal(print_endpoint_status(&f.p, &row, 1), 0);
     assert_non_null(strstr(buf_cstr(&f.out), "│ 1d99cc495b4af2c4 │ leader │   3.7.1 │ 25 kB │"));
@@ -395,12 +395,9 @@ static void prints_databases(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(prints_what_the_reference_prints),
-        cmocka_unit_test(prints_health),
-        cmocka_unit_test(prints_status),
-        cmocka_unit_test(prints_leases),
-        cmocka_unit_test(prints_alarms),
-        cmocka_unit_test(prints_databases),
+        cmocka_unit_test(output_matches_etcdctl), cmocka_unit_test(prints_health),
+        cmocka_unit_test(prints_status),          cmocka_unit_test(prints_leases),
+        cmocka_unit_test(prints_alarms),          cmocka_unit_test(prints_databases),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -43,7 +43,7 @@ static void writes_hex(void **state)
     buf_deinit(&out);
 }
 
-static void gives_reasons(void **state)
+static void parse_errors_match_go(void **state)
 {
     (void)state;
     struct buf why = BUF_INIT;
@@ -67,7 +67,7 @@ int main(void)
         cmocka_unit_test(quotes_one_character),
         cmocka_unit_test(counts_characters),
         cmocka_unit_test(writes_hex),
-        cmocka_unit_test(gives_reasons),
+        cmocka_unit_test(parse_errors_match_go),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

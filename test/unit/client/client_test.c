@@ -2,7 +2,7 @@
  *
  * test/unit/client/client_test: failover, retry and deadlines over fake channels and a fake clock.
  */
-#include "bed.h"
+#include "fixture.h"
 
 static void on_writable(void *arg)
 {
@@ -17,7 +17,7 @@ static struct client_call *start_open(struct client *c, struct result *r)
     struct client_call *call =
         client_call_start(c, &(struct client_call_options){.method = "/s/m",
                                                            .is_read = true,
-                                                           .is_open = true,
+                                                           .is_client_stream = true,
                                                            .metadata = own,
                                                            .metadata_count = ARRAY_LEN(own),
                                                            .on_message = on_message,
@@ -31,14 +31,14 @@ static struct client_call *start_open(struct client *c, struct result *r)
 /* ---- tests
  * ------------------------------------------------------------------------------------------ */
 
-static void what_may_have_been_sent_is_not_tried_again(void **state)
+static void stream_is_not_retried_after_a_second_message(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(2);
+    struct client *c = fixture_client(2);
     struct client_call *call = start_open(c, &r);
-    up(0);
-    up(1);
+    channel_up(0);
+    channel_up(1);
     assert_int_equal(calls[0].metadata_count, 3); /* the caller's, not ours */
     end_call(&calls[0], GRPC_UNAVAILABLE, "gone", true);
     assert_int_equal(call_count, 2); /* only the first message was lost: it is sent again */
@@ -53,20 +53,20 @@ static void what_may_have_been_sent_is_not_tried_again(void **state)
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_UNAVAILABLE);
     assert_int_equal(call_count, 2);
-    finish(c);
+    fixture_finish(c);
 }
 
 static void waits_for_a_connection(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(2);
+    struct client *c = fixture_client(2);
     client_token_set(c, "secret");
-    start(c, &r, false, 5000);
+    call_start(c, &r, false, 5000);
     assert_int_equal(channel_count, 2);
     assert_int_equal(call_count, 0);
-    down(0);
-    up(1);
+    channel_down(0);
+    channel_up(1);
     assert_int_equal(call_count, 1);
     assert_string_equal(calls[0].channel->addr, "b:1");
     assert_true(calls[0].has_token);
@@ -75,159 +75,159 @@ static void waits_for_a_connection(void **state)
     assert_int_equal(r.done, 1);
     assert_int_equal(r.messages, 1);
     assert_int_equal(r.code, GRPC_OK);
-    finish(c);
+    fixture_finish(c);
 }
 
-static void takes_endpoints_in_turn(void **state)
+static void endpoints_are_used_round_robin(void **state)
 {
     (void)state;
     struct result r[4];
-    struct client *c = make(2);
-    start(c, &r[0], true, 0);
-    up(0);
-    up(1);
+    struct client *c = fixture_client(2);
+    call_start(c, &r[0], true, 0);
+    channel_up(0);
+    channel_up(1);
     for (size_t i = 1; i < 4; i++) {
-        start(c, &r[i], true, 0);
+        call_start(c, &r[i], true, 0);
     }
     assert_int_equal(call_count, 4);
     assert_string_equal(calls[1].channel->addr, "b:1");
     assert_string_equal(calls[2].channel->addr, "a:1");
     assert_string_equal(calls[3].channel->addr, "b:1");
-    finish(c);
+    fixture_finish(c);
     assert_int_equal(r[3].done, 0); /* destroying ends calls without a word */
 }
 
-static void reads_are_tried_again(void **state)
+static void reads_are_retried(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(3);
-    start(c, &r, true, 5000);
-    up(0);
-    up(1);
-    up(2);
+    struct client *c = fixture_client(3);
+    call_start(c, &r, true, 5000);
+    channel_up(0);
+    channel_up(1);
+    channel_up(2);
     /* A round is a majority of the endpoints, then there is a pause. */
     end_call(&calls[0], GRPC_UNAVAILABLE, "etcdserver: leader changed", true);
     assert_int_equal(call_count, 2);
     end_call(&calls[1], GRPC_UNAVAILABLE, "etcdserver: leader changed", true);
     assert_int_equal(call_count, 2);
-    pass(20);
+    advance_ms(20);
     assert_int_equal(call_count, 2);
-    pass(10);
+    advance_ms(10);
     assert_int_equal(call_count, 3);
     assert_true(calls[2].timeout_ms < 5000);
     end_call(&calls[2], GRPC_OK, "", true);
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_OK);
-    finish(c);
+    fixture_finish(c);
 }
 
 static void writes_are_never_sent_twice(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(1);
-    start(c, &r, false, 5000);
-    up(0);
+    struct client *c = fixture_client(1);
+    call_start(c, &r, false, 5000);
+    channel_up(0);
     end_call(&calls[0], GRPC_UNAVAILABLE, "etcdserver: leader changed", true);
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_UNAVAILABLE);
     assert_string_equal(r.text, "etcdserver: leader changed");
     /* Unless nothing was sent. */
-    start(c, &r, false, 5000);
+    call_start(c, &r, false, 5000);
     end_call(&calls[1], GRPC_UNAVAILABLE, "refused", false);
-    pass(30);
+    advance_ms(30);
     assert_int_equal(call_count, 3);
     end_call(&calls[2], GRPC_OK, "", true);
     assert_int_equal(r.code, GRPC_OK);
-    finish(c);
+    fixture_finish(c);
 }
 
 static void other_codes_are_final(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(1);
-    start(c, &r, true, 0);
-    up(0);
+    struct client *c = fixture_client(1);
+    call_start(c, &r, true, 0);
+    channel_up(0);
     end_call(&calls[0], GRPC_OUT_OF_RANGE,
              "etcdserver: mvcc: required revision is a future revision", true);
     assert_int_equal(r.done, 1);
     assert_string_equal(r.text, "etcdserver: mvcc: required revision is a future revision");
-    start(c, &r, true, 0);
+    call_start(c, &r, true, 0);
     end_call(&calls[1], GRPC_UNIMPLEMENTED, "unknown method X for service Y", true);
     assert_string_equal(r.text,
                         "rpc error: code = Unimplemented desc = unknown method X for service Y");
-    finish(c);
+    fixture_finish(c);
 }
 
 /* A write, too: nothing was done. */
-static void what_was_refused_for_now_is_tried_again(void **state)
+static void transient_rejections_are_retried(void **state)
 {
     (void)state;
     static const char learner[] = "etcdserver: rpc not supported for learner";
     static const char old[] = "etcdserver: revision of auth store is old";
     struct result r;
-    struct client *c = make(2);
-    start(c, &r, false, 0);
-    up(0);
-    up(1);
+    struct client *c = fixture_client(2);
+    call_start(c, &r, false, 0);
+    channel_up(0);
+    channel_up(1);
     end_call(&calls[0], GRPC_FAILED_PRECONDITION, learner, true);
-    pass(30);
+    advance_ms(30);
     assert_int_equal(call_count, 2);
     assert_ptr_not_equal(calls[0].channel, calls[1].channel);
     end_call(&calls[1], GRPC_INVALID_ARGUMENT, old, true); /* our certificate is the user */
-    pass(30);
+    advance_ms(30);
     assert_int_equal(call_count, 3);
     end_call(&calls[2], GRPC_OK, "", true);
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_OK);
     /* A token that somebody gave us does not get younger. */
     client_token_set(c, "given");
-    start(c, &r, false, 0);
+    call_start(c, &r, false, 0);
     end_call(&calls[3], GRPC_INVALID_ARGUMENT, old, true);
     assert_int_equal(r.done, 1);
     assert_string_equal(r.text, old);
-    finish(c);
+    fixture_finish(c);
     /* There is nobody else to ask. */
-    c = make(1);
-    start(c, &r, true, 0);
-    up(0);
+    c = fixture_client(1);
+    call_start(c, &r, true, 0);
+    channel_up(0);
     end_call(&calls[0], GRPC_FAILED_PRECONDITION, learner, true);
     assert_int_equal(r.done, 1);
     assert_string_equal(r.text, learner);
-    finish(c);
+    fixture_finish(c);
 }
 
 static void a_stream_with_messages_is_final(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(1);
-    start(c, &r, true, 0);
-    up(0);
+    struct client *c = fixture_client(1);
+    call_start(c, &r, true, 0);
+    channel_up(0);
     calls[0].ops->on_message(calls[0].arg, &calls[0], SLICE_LIT("x"));
     end_call(&calls[0], GRPC_UNAVAILABLE, "closed", true);
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_UNAVAILABLE);
-    finish(c);
+    fixture_finish(c);
 }
 
-static void attempts_have_a_bound(void **state)
+static void attempts_are_limited(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(1);
-    start(c, &r, true, 0);
-    up(0);
+    struct client *c = fixture_client(1);
+    call_start(c, &r, true, 0);
+    channel_up(0);
     for (size_t i = 0; i < CLIENT_ATTEMPTS_MAX; i++) {
         assert_int_equal(r.done, 0);
         end_call(&calls[i], GRPC_UNAVAILABLE, "no", true);
-        pass(30);
+        advance_ms(30);
     }
     assert_int_equal(r.done, 1);
     assert_int_equal(call_count, CLIENT_ATTEMPTS_MAX);
-    finish(c);
+    fixture_finish(c);
 }
 
 static void deadlines_end_calls_in_any_state(void **state)
@@ -235,101 +235,101 @@ static void deadlines_end_calls_in_any_state(void **state)
     (void)state;
     struct result waiting;
     struct result running;
-    struct client *c = make(1);
-    start(c, &waiting, false, 1000);
-    pass(999);
+    struct client *c = fixture_client(1);
+    call_start(c, &waiting, false, 1000);
+    advance_ms(999);
     assert_int_equal(waiting.done, 0);
-    pass(1);
+    advance_ms(1);
     assert_int_equal(waiting.done, 1);
     assert_true(waiting.is_deadline);
     assert_string_equal(waiting.text, "context deadline exceeded");
-    up(0);
-    start(c, &running, true, 500);
+    channel_up(0);
+    call_start(c, &running, true, 500);
     assert_int_equal(call_count, 1);
-    pass(500);
+    advance_ms(500);
     assert_int_equal(running.done, 1);
-    assert_true(calls[0].is_over);
+    assert_true(calls[0].is_done);
     /* The server's clock was a little faster: its reset is our deadline, an early one is not. */
-    start(c, &running, false, 500);
-    pass(495);
+    call_start(c, &running, false, 500);
+    advance_ms(495);
     end_call(&calls[1], GRPC_CANCELLED, "stream terminated by RST_STREAM", true);
     assert_true(running.is_deadline);
-    start(c, &running, false, 500);
-    pass(100);
+    call_start(c, &running, false, 500);
+    advance_ms(100);
     end_call(&calls[2], GRPC_CANCELLED, "stream terminated by RST_STREAM", true);
     assert_false(running.is_deadline);
     assert_int_equal(running.code, GRPC_CANCELLED);
-    start(c, &running, true, CLIENT_TIMEOUT_OVER);
-    pass(0);
+    call_start(c, &running, true, CLIENT_TIMEOUT_EXPIRED);
+    advance_ms(0);
     assert_true(running.is_deadline);
     assert_int_equal(call_count, 3);
-    finish(c);
+    fixture_finish(c);
 }
 
-static void reconnects_with_growing_pauses(void **state)
+static void reconnects_with_backoff(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(1);
-    start(c, &r, true, 0);
-    down(0);
+    struct client *c = fixture_client(1);
+    call_start(c, &r, true, 0);
+    channel_down(0);
     assert_string_equal(client_last_failure(c), "connection refused");
     assert_int_equal(channel_count, 1);
-    pass(CLIENT_RECONNECT_MS);
+    advance_ms(CLIENT_RECONNECT_MS);
     assert_int_equal(channel_count, 2);
-    down(1);
-    pass(CLIENT_RECONNECT_MS);
+    channel_down(1);
+    advance_ms(CLIENT_RECONNECT_MS);
     assert_int_equal(channel_count, 2);
-    pass(CLIENT_RECONNECT_MS);
+    advance_ms(CLIENT_RECONNECT_MS);
     assert_int_equal(channel_count, 3);
-    up(2);
+    channel_up(2);
     assert_int_equal(call_count, 1);
     /* A connection that was up is made again at once when it is needed. */
     end_call(&calls[0], GRPC_UNAVAILABLE, "closed", true);
-    down(2);
-    pass(30);
+    channel_down(2);
+    advance_ms(30);
     assert_int_equal(channel_count, 4);
-    finish(c);
+    fixture_finish(c);
 }
 
 /* Nobody was ever there: a call ends at the first failure behind the patience, not before. */
-static void patience_has_an_end(void **state)
+static void call_fails_after_the_connect_timeout(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make_patient(2, 600);
-    start(c, &r, false, 5000);
-    down(0);
-    pass(700);
-    down(2); /* the first endpoint again; the second still connects */
+    struct client *c = fixture_client_with_timeout(2, 600);
+    call_start(c, &r, false, 5000);
+    channel_down(0);
+    advance_ms(700);
+    channel_down(2); /* the first endpoint again; the second still connects */
     assert_int_equal(r.done, 0);
     assert_string_equal(client_endpoint_at(c, 0).failure, "connection refused");
     assert_string_equal(client_endpoint_at(c, 1).failure, "");
-    down(1);
+    channel_down(1);
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_UNAVAILABLE);
     assert_false(r.is_deadline);
-    finish(c);
+    fixture_finish(c);
 }
 
 /* Who was there once is waited for as long as the call may. */
-static void patience_is_for_strangers(void **state)
+static void connect_timeout_does_not_apply_to_reconnects(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make_patient(1, 600);
-    start(c, &r, true, 5000);
-    up(0);
+    struct client *c = fixture_client_with_timeout(1, 600);
+    call_start(c, &r, true, 5000);
+    channel_up(0);
     assert_true(client_endpoint_at(c, 0).is_up);
-    assert_int_equal(client_endpoint_at(c, 0).certificate_end_s, 7);
+    assert_int_equal(client_endpoint_at(c, 0).cert_expiry_s, 7);
     end_call(&calls[0], GRPC_UNAVAILABLE, "closed", true);
-    down(0);
-    pass(800);
-    down(1);
+    channel_down(0);
+    advance_ms(800);
+    channel_down(1);
     assert_int_equal(r.done, 0);
-    pass(5000);
+    advance_ms(5000);
     assert_true(r.is_deadline);
-    finish(c);
+    fixture_finish(c);
 }
 
 static void drains_after_goaway(void **state)
@@ -337,59 +337,59 @@ static void drains_after_goaway(void **state)
     (void)state;
     struct result r;
     struct result r2;
-    struct client *c = make(2);
-    start(c, &r, true, 0);
-    up(0);
-    up(1);
+    struct client *c = fixture_client(2);
+    call_start(c, &r, true, 0);
+    channel_up(0);
+    channel_up(1);
     channels[0].opts.events->on_goaway(channels[0].opts.arg);
     for (size_t i = 0; i < 3; i++) {
-        start(c, &r2, true, 0);
+        call_start(c, &r2, true, 0);
         assert_string_equal(calls[call_count - 1].channel->addr, "b:1");
     }
-    finish(c);
+    fixture_finish(c);
 }
 
 static void cancel_reports_once(void **state)
 {
     (void)state;
     struct result r;
-    struct client *c = make(1);
-    struct client_call *call = start(c, &r, true, 0);
+    struct client *c = fixture_client(1);
+    struct client_call *call = call_start(c, &r, true, 0);
     client_call_cancel(call);
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_CANCELLED);
-    call = start(c, &r, true, 0);
-    up(0);
+    call = call_start(c, &r, true, 0);
+    channel_up(0);
     client_call_cancel(call);
     assert_int_equal(r.done, 1);
-    assert_true(calls[0].is_over);
-    finish(c);
+    assert_true(calls[0].is_done);
+    fixture_finish(c);
 }
 
-static void refuses_what_is_too_large(void **state)
+static void rejects_oversized_requests(void **state)
 {
     (void)state;
     struct result r = {0};
-    struct client *c = make(1);
+    struct client *c = fixture_client(1);
     static const char body[CLIENT_SEND_BYTES_DEFAULT + 1];
     client_call_start(c, &(struct client_call_options){.method = "/s/m",
                                                        .body = slice_make(body, sizeof(body)),
                                                        .on_done = on_done,
                                                        .arg = &r});
     assert_int_equal(r.done, 0);
-    pass(1);
+    advance_ms(1);
     assert_string_equal(r.text, "rpc error: code = ResourceExhausted desc = trying to send message "
                                 "larger than max (2097153 vs. 2097152)");
-    finish(c);
+    fixture_finish(c);
 }
 
-static void refuses_bad_settings(void **state)
+static void rejects_invalid_configuration(void **state)
 {
     (void)state;
     struct client *c;
     struct slice list[] = {slice_cstr("https://a:1")};
     struct client_conf conf = {.env = &fake_env, .endpoints = list, .endpoint_count = 0};
-    finish(make(1)); /* a new world */
+    fixture_finish(fixture_client(1)); /* a new world */
     assert_int_equal(client_create(&conf, &c), ERR_INVALID);
     conf.endpoint_count = 1;
     assert_int_equal(client_create(&conf, &c), ERR_UNSUPPORTED);
@@ -397,17 +397,17 @@ static void refuses_bad_settings(void **state)
     assert_int_equal(client_create(&conf, &c), ERR_INVALID);
 }
 
-static void a_lost_token_is_replaced(void **state)
+static void invalid_token_triggers_a_login(void **state)
 {
     (void)state;
     static const uint8_t token[] = {0x12, 3, 'a', '.', '1'};
     struct result r = {0};
-    struct client *c = make(1);
+    struct client *c = fixture_client(1);
     client_token_set(c, "old");
     client_credentials_set(c, "u", "p");
-    start(c, &r, false, 0);
+    call_start(c, &r, false, 0);
     run_deferred();
-    up(0);
+    channel_up(0);
     for (size_t i = 0; i < CLIENT_LOGINS_MAX; i++) {
         struct grpc_client_call *login = &calls[2 * i + 1];
         end_call(&calls[2 * i], GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token", true);
@@ -428,24 +428,24 @@ static void a_lost_token_is_replaced(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_lost_token_is_replaced),
+        cmocka_unit_test(invalid_token_triggers_a_login),
         cmocka_unit_test(waits_for_a_connection),
-        cmocka_unit_test(what_may_have_been_sent_is_not_tried_again),
-        cmocka_unit_test(takes_endpoints_in_turn),
-        cmocka_unit_test(reads_are_tried_again),
+        cmocka_unit_test(stream_is_not_retried_after_a_second_message),
+        cmocka_unit_test(endpoints_are_used_round_robin),
+        cmocka_unit_test(reads_are_retried),
         cmocka_unit_test(writes_are_never_sent_twice),
         cmocka_unit_test(other_codes_are_final),
-        cmocka_unit_test(what_was_refused_for_now_is_tried_again),
+        cmocka_unit_test(transient_rejections_are_retried),
         cmocka_unit_test(a_stream_with_messages_is_final),
-        cmocka_unit_test(attempts_have_a_bound),
+        cmocka_unit_test(attempts_are_limited),
         cmocka_unit_test(deadlines_end_calls_in_any_state),
-        cmocka_unit_test(reconnects_with_growing_pauses),
-        cmocka_unit_test(patience_has_an_end),
-        cmocka_unit_test(patience_is_for_strangers),
+        cmocka_unit_test(reconnects_with_backoff),
+        cmocka_unit_test(call_fails_after_the_connect_timeout),
+        cmocka_unit_test(connect_timeout_does_not_apply_to_reconnects),
         cmocka_unit_test(drains_after_goaway),
         cmocka_unit_test(cancel_reports_once),
-        cmocka_unit_test(refuses_what_is_too_large),
-        cmocka_unit_test(refuses_bad_settings),
+        cmocka_unit_test(rejects_oversized_requests),
+        cmocka_unit_test(rejects_invalid_configuration),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

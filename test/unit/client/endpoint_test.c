@@ -13,25 +13,25 @@ struct row {
     const char *text;
     const char *addr;
     const char *authority;
-    enum client_tls_wish tls;
+    enum client_tls_mode tls;
 };
 
-static void reads_endpoints(void **state)
+static void parses_endpoints(void **state)
 {
     (void)state;
     static const struct row rows[] = {
         {"127.0.0.1:2379", "127.0.0.1:2379", "127.0.0.1:2379", CLIENT_TLS_OPTIONAL},
-        {"http://h:1", "h:1", "h:1", CLIENT_TLS_DROP},
-        {"http://h:1/path?x", "h:1", "h:1", CLIENT_TLS_DROP},
-        {"https://[::1]:2", "[::1]:2", "[::1]:2", CLIENT_TLS_NEED},
-        {"HTTP://h:1", "h:1", "h:1", CLIENT_TLS_DROP},
-        {"Https://h:1/", "h:1", "h:1", CLIENT_TLS_NEED},
-        {"http://user:p%40ss@h:1", "h:1", "h:1", CLIENT_TLS_DROP},
+        {"http://h:1", "h:1", "h:1", CLIENT_TLS_DISABLED},
+        {"http://h:1/path?x", "h:1", "h:1", CLIENT_TLS_DISABLED},
+        {"https://[::1]:2", "[::1]:2", "[::1]:2", CLIENT_TLS_REQUIRED},
+        {"HTTP://h:1", "h:1", "h:1", CLIENT_TLS_DISABLED},
+        {"Https://h:1/", "h:1", "h:1", CLIENT_TLS_REQUIRED},
+        {"http://user:p%40ss@h:1", "h:1", "h:1", CLIENT_TLS_DISABLED},
         {"https:h:1", "https:h:1", "https:h:1", CLIENT_TLS_OPTIONAL},
         {"unix:/run/a.sock", "unix:/run/a.sock", "a.sock", CLIENT_TLS_OPTIONAL},
         {"unix:///run/a.sock", "unix:/run/a.sock", "a.sock", CLIENT_TLS_OPTIONAL},
         {"unix://localhost:2379", "unix:localhost:2379", "localhost:2379", CLIENT_TLS_OPTIONAL},
-        {"unixs:localhost:2379", "unix:localhost:2379", "localhost:2379", CLIENT_TLS_NEED},
+        {"unixs:localhost:2379", "unix:localhost:2379", "localhost:2379", CLIENT_TLS_REQUIRED},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct client_endpoint e;
@@ -43,7 +43,7 @@ static void reads_endpoints(void **state)
     }
 }
 
-static void refuses_nothing(void **state)
+static void rejects_empty_or_invalid_endpoints(void **state)
 {
     (void)state;
     struct client_endpoint e;
@@ -56,8 +56,8 @@ static void refuses_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(reads_endpoints),
-        cmocka_unit_test(refuses_nothing),
+        cmocka_unit_test(parses_endpoints),
+        cmocka_unit_test(rejects_empty_or_invalid_endpoints),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

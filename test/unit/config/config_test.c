@@ -13,15 +13,15 @@
 #include "base/err.h"
 #include "config/config.h"
 
-enum { WORDS_MAX = 6 };
+enum { ARGS_MAX = 6 };
 
-static void parse(struct flags *f, const char *const *words)
+static void parse(struct flags *f, const char *const *args)
 {
-    char *argv[WORDS_MAX];
+    char *argv[ARGS_MAX];
     size_t count = 0;
     struct buf error = BUF_INIT;
-    while (count < WORDS_MAX && words[count] != NULL) {
-        argv[count] = (char *)(uintptr_t)words[count];
+    while (count < ARGS_MAX && args[count] != NULL) {
+        argv[count] = (char *)(uintptr_t)args[count];
         count++;
     }
     flags_init(f);
@@ -32,7 +32,7 @@ static void parse(struct flags *f, const char *const *words)
 #define NO_FILE "--log-outputs requires a single file path when --log-rotate-config-json is defined"
 
 static const struct {
-    const char *words[WORDS_MAX];
+    const char *args[ARGS_MAX];
     const char *error;
 } check_cases[] = {
     {{NULL}, ""},
@@ -109,13 +109,13 @@ static const struct {
      "--heartbeat-interval must be >0 (set to 0ms)"},
 };
 
-static void test_checks(void **state)
+static void validation_errors_match_etcd(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(check_cases); i++) {
         struct flags f;
         struct buf error = BUF_INIT;
-        parse(&f, check_cases[i].words);
+        parse(&f, check_cases[i].args);
         enum log_level level;
         int err = config_check_log(&f, &level, &error);
         if (err == 0) {
@@ -172,7 +172,7 @@ static const struct {
     {"{\"filename\":5}", BAD_TYPE "number" FIELD "filename of type string", {0}},
 };
 
-static void test_rotation(void **state)
+static void log_rotation_config_is_parsed(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rotation_cases); i++) {
@@ -180,9 +180,9 @@ static void test_rotation(void **state)
         struct os_log_rotation r = {0};
         struct flags f;
         struct buf error = BUF_INIT;
-        const char *const words[WORDS_MAX] = {"--enable-log-rotation", "--log-outputs=a.log",
-                                              "--log-rotation-config-json", rotation_cases[i].json};
-        parse(&f, words);
+        const char *const args[ARGS_MAX] = {"--enable-log-rotation", "--log-outputs=a.log",
+                                            "--log-rotation-config-json", rotation_cases[i].json};
+        parse(&f, args);
         assert_int_equal(config_log_rotation(&f, &r, &error) == 0, want->bytes_max > 0);
         assert_string_equal(buf_cstr(&error), rotation_cases[i].error);
         assert_int_equal(r.bytes_max, want->bytes_max);
@@ -198,7 +198,7 @@ static void test_rotation(void **state)
 /* ---- derived values ---- */
 
 static const struct {
-    const char *words[WORDS_MAX];
+    const char *args[ARGS_MAX];
     const char *host;
     const char *dir, *cluster, *peers, *clients;
 } derived_cases[] = {
@@ -263,20 +263,20 @@ static const struct {
      "http://localhost:2379"},
 };
 
-static void test_derived(void **state)
+static void defaults_are_derived(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(derived_cases); i++) {
         struct flags f;
         struct config c;
         struct buf error = BUF_INIT;
-        parse(&f, derived_cases[i].words);
-        assert_int_equal(config_make(&f, derived_cases[i].host, &c, &error), 0);
+        parse(&f, derived_cases[i].args);
+        assert_int_equal(config_build(&f, derived_cases[i].host, &c, &error), 0);
         assert_string_equal(c.server.member.driver.data_dir, derived_cases[i].dir);
         assert_string_equal(c.server.member.driver.initial_cluster, derived_cases[i].cluster);
         assert_string_equal(c.server.member.driver.advertise_peer_urls, derived_cases[i].peers);
         assert_string_equal(c.server.member.driver.advertise_client_urls, derived_cases[i].clients);
-        assert_int_equal(config_uses_host(&c), derived_cases[i].host[0] != 0);
+        assert_int_equal(config_uses_default_host(&c), derived_cases[i].host[0] != 0);
         config_deinit(&c);
         flags_deinit(&f);
         buf_deinit(&error);
@@ -284,11 +284,11 @@ static void test_derived(void **state)
 }
 
 /* Flags that only the member's inside shows. */
-static void test_reaches_the_member(void **state)
+static void internal_settings_reach_the_member(void **state)
 {
     (void)state;
     static const struct {
-        const char *words[WORDS_MAX];
+        const char *args[ARGS_MAX];
         bool advances;
         uint64_t read_ms, write_ms;
     } cases[] = {
@@ -303,8 +303,8 @@ static void test_reaches_the_member(void **state)
         struct flags f;
         struct config c;
         struct buf error = BUF_INIT;
-        parse(&f, cases[i].words);
-        assert_int_equal(config_make(&f, "", &c, &error), 0);
+        parse(&f, cases[i].args);
+        assert_int_equal(config_build(&f, "", &c, &error), 0);
         assert_int_equal(!c.server.member.driver.no_initial_tick_advance, cases[i].advances);
         assert_int_equal(c.server.member.peer_read_ms, cases[i].read_ms);
         assert_int_equal(c.server.member.peer_write_ms, cases[i].write_ms);
@@ -314,29 +314,29 @@ static void test_reaches_the_member(void **state)
     }
 }
 
-static void test_console(void **state)
+static void console_mode_depends_on_the_listeners(void **state)
 {
     (void)state;
     static const struct {
-        const char *words[WORDS_MAX];
+        const char *args[ARGS_MAX];
         bool is_etcd_name;
-        enum web_console_mode mode;
+        enum httpapi_console_mode mode;
     } cases[] = {
-        {{NULL}, false, WEB_CONSOLE_READ},
-        {{NULL}, true, WEB_CONSOLE_OFF},
-        {{"--listen-client-urls=http://127.0.0.1:1,http://[::1]:1"}, false, WEB_CONSOLE_READ},
-        {{"--listen-client-urls=http://127.0.0.1:1,http://10.0.0.1:1"}, false, WEB_CONSOLE_OFF},
-        {{"--listen-client-http-urls=http://0.0.0.0:1"}, false, WEB_CONSOLE_OFF},
-        {{"--listen-client-urls=http://0.0.0.0:1", "--console=read"}, true, WEB_CONSOLE_READ},
-        {{"--console=write"}, false, WEB_CONSOLE_WRITE},
-        {{"--console=off"}, false, WEB_CONSOLE_OFF},
+        {{NULL}, false, HTTPAPI_CONSOLE_READ},
+        {{NULL}, true, HTTPAPI_CONSOLE_OFF},
+        {{"--listen-client-urls=http://127.0.0.1:1,http://[::1]:1"}, false, HTTPAPI_CONSOLE_READ},
+        {{"--listen-client-urls=http://127.0.0.1:1,http://10.0.0.1:1"}, false, HTTPAPI_CONSOLE_OFF},
+        {{"--listen-client-http-urls=http://0.0.0.0:1"}, false, HTTPAPI_CONSOLE_OFF},
+        {{"--listen-client-urls=http://0.0.0.0:1", "--console=read"}, true, HTTPAPI_CONSOLE_READ},
+        {{"--console=write"}, false, HTTPAPI_CONSOLE_WRITE},
+        {{"--console=off"}, false, HTTPAPI_CONSOLE_OFF},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct flags f;
         struct config c;
         struct buf error = BUF_INIT;
-        parse(&f, cases[i].words);
-        assert_int_equal(config_make(&f, "", &c, &error), 0);
+        parse(&f, cases[i].args);
+        assert_int_equal(config_build(&f, "", &c, &error), 0);
         assert_int_equal(config_console(&c, cases[i].is_etcd_name), cases[i].mode);
         config_deinit(&c);
         flags_deinit(&f);
@@ -347,9 +347,9 @@ static void test_console(void **state)
 /* ---- step 2 ---- */
 
 static const struct {
-    const char *words[WORDS_MAX];
+    const char *args[ARGS_MAX];
     const char *listeners, *cluster;
-} step2_cases[] = {
+} late_check_cases[] = {
     {{NULL}, "", ""},
     {{"--listen-client-urls=http://127.0.0.1:1", "--listen-client-http-urls=http://127.0.0.1:1"},
      "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url "
@@ -382,21 +382,21 @@ static const struct {
     {{"--auto-compaction-mode=revision", "--auto-compaction-retention=1h"}, "", ""},
 };
 
-static void test_step2(void **state)
+static void listener_and_cluster_errors_match_etcd(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < ARRAY_LEN(step2_cases); i++) {
+    for (size_t i = 0; i < ARRAY_LEN(late_check_cases); i++) {
         struct flags f;
         struct config c;
         struct buf error = BUF_INIT;
-        parse(&f, step2_cases[i].words);
-        assert_int_equal(config_make(&f, "", &c, &error), 0);
+        parse(&f, late_check_cases[i].args);
+        assert_int_equal(config_build(&f, "", &c, &error), 0);
         int err = config_check_listeners(&c, &error);
-        assert_string_equal(buf_cstr(&error), step2_cases[i].listeners);
+        assert_string_equal(buf_cstr(&error), late_check_cases[i].listeners);
         assert_int_equal(err == 0, error.len == 0);
         buf_clear(&error);
         err = config_check_cluster(&c, false, &error);
-        assert_string_equal(buf_cstr(&error), step2_cases[i].cluster);
+        assert_string_equal(buf_cstr(&error), late_check_cases[i].cluster);
         assert_int_equal(err == 0, error.len == 0);
         config_deinit(&c);
         flags_deinit(&f);
@@ -405,19 +405,19 @@ static void test_step2(void **state)
 }
 
 /* More URLs than a server holds are refused, not dropped. */
-static void test_too_many_urls(void **state)
+static void too_many_urls_are_rejected(void **state)
 {
     (void)state;
     struct flags f;
     struct config c;
     struct buf list = BUF_INIT, error = BUF_INIT;
-    for (int i = 0; i <= ASSEMBLY_URLS_MAX; i++) {
+    for (int i = 0; i <= NODE_URLS_MAX; i++) {
         buf_printf(&list, "%shttp://127.0.0.1:%d", i == 0 ? "" : ",", i + 1);
     }
     flags_init(&f);
     assert_int_equal(
         flag_set(&f, FLAG_ID_LISTEN_METRICS_URLS, buf_cstr(&list), FLAG_BY_COMMAND, &error), 0);
-    assert_int_equal(config_make(&f, "", &c, &error), ERR_LIMIT);
+    assert_int_equal(config_build(&f, "", &c, &error), ERR_LIMIT);
     assert_string_equal(buf_cstr(&error), "--listen-metrics-urls: more than 16 URLs");
     flags_deinit(&f);
     buf_deinit(&list);
@@ -427,10 +427,13 @@ static void test_too_many_urls(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_checks),        cmocka_unit_test(test_rotation),
-        cmocka_unit_test(test_derived),       cmocka_unit_test(test_reaches_the_member),
-        cmocka_unit_test(test_console),       cmocka_unit_test(test_step2),
-        cmocka_unit_test(test_too_many_urls),
+        cmocka_unit_test(validation_errors_match_etcd),
+        cmocka_unit_test(log_rotation_config_is_parsed),
+        cmocka_unit_test(defaults_are_derived),
+        cmocka_unit_test(internal_settings_reach_the_member),
+        cmocka_unit_test(console_mode_depends_on_the_listeners),
+        cmocka_unit_test(listener_and_cluster_errors_match_etcd),
+        cmocka_unit_test(too_many_urls_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

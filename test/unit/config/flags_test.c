@@ -16,7 +16,7 @@
 /* ---- command line ---- */
 
 struct command_case {
-    const char *words[4];
+    const char *args[4];
     int err;
     const char *error;
 };
@@ -90,15 +90,15 @@ static const struct command_case command_cases[] = {
     {{"--listen-client-urls=", "--cors=*"}, 0, ""},
 };
 
-static void test_command(void **state)
+static void command_line_errors_match_etcd(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(command_cases); i++) {
         const struct command_case *c = &command_cases[i];
         char *argv[4];
         size_t count = 0;
-        while (count < 4 && c->words[count] != NULL) {
-            argv[count] = (char *)(uintptr_t)c->words[count];
+        while (count < 4 && c->args[count] != NULL) {
+            argv[count] = (char *)(uintptr_t)c->args[count];
             count++;
         }
         struct flags f;
@@ -111,7 +111,7 @@ static void test_command(void **state)
     }
 }
 
-static void test_values(void **state)
+static void values_are_parsed(void **state)
 {
     (void)state;
     char *argv[] = {"-name",
@@ -148,11 +148,11 @@ static void test_values(void **state)
 }
 
 /* "--peer-cert-allowed-cn=$CN" without a CN lets nobody in, not everybody. */
-static void test_lists(void **state)
+static void lists_keep_empty_items(void **state)
 {
     (void)state;
     static const struct {
-        const char *word;
+        const char *arg;
         enum flag_id id;
         const char *items;
     } cases[] = {
@@ -165,23 +165,23 @@ static void test_lists(void **state)
         {"--log-outputs=default,default", FLAG_ID_LOG_OUTPUTS, "[\"default\"]"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        char *argv[] = {(char *)(uintptr_t)cases[i].word};
-        struct strs items = {0};
+        char *argv[] = {(char *)(uintptr_t)cases[i].arg};
+        struct strv items = {0};
         struct flags f;
         struct buf text = BUF_INIT;
         flags_init(&f);
         assert_int_equal(flags_parse(&f, argv, 1, &text), 0);
         flag_list(&f, cases[i].id, &items);
-        strs_quote(&text, &items);
+        strv_quote(&text, &items);
         assert_string_equal(buf_cstr(&text), cases[i].items);
-        strs_deinit(&items);
+        strv_deinit(&items);
         flags_deinit(&f);
         buf_deinit(&text);
     }
 }
 
 /* A value that is refused leaves the old one. */
-static void test_failure_keeps(void **state)
+static void invalid_value_keeps_the_old_one(void **state)
 {
     (void)state;
     struct flags f;
@@ -194,7 +194,7 @@ static void test_failure_keeps(void **state)
     buf_deinit(&reason);
 }
 
-static void test_gates(void **state)
+static void feature_gates_are_expanded(void **state)
 {
     (void)state;
     static const struct {
@@ -226,7 +226,7 @@ static void test_gates(void **state)
 
 /* ---- environment ---- */
 
-static void test_environment(void **state)
+static void environment_variables_are_applied(void **state)
 {
     (void)state;
     static const struct {
@@ -256,7 +256,8 @@ static void test_environment(void **state)
     assert_int_equal(flags_parse(&f, argv, 1, &error), 0);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         buf_clear(&error);
-        assert_int_equal(flags_env(&f, cases[i].name, cases[i].value, &error), cases[i].err);
+        assert_int_equal(flags_apply_variable(&f, cases[i].name, cases[i].value, &error),
+                         cases[i].err);
         assert_string_equal(buf_cstr(&error), cases[i].error);
     }
     assert_int_equal(flag_uint(&f, FLAG_ID_HEARTBEAT_INTERVAL), 99);
@@ -355,14 +356,14 @@ static const struct {
      "peer-transport-security.allowed-cn: a value must not contain a comma"},
 };
 
-static void test_file(void **state)
+static void file_errors_match_etcd(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(file_cases); i++) {
         struct flags f;
         struct buf error = BUF_INIT;
         flags_init(&f);
-        int err = flags_file(&f, slice_cstr(file_cases[i].content), &error);
+        int err = flags_apply_file(&f, slice_cstr(file_cases[i].content), &error);
         assert_string_equal(buf_cstr(&error), file_cases[i].error);
         assert_int_equal(err, file_cases[i].err);
         flags_deinit(&f);
@@ -370,7 +371,7 @@ static void test_file(void **state)
     }
 }
 
-static void test_file_values(void **state)
+static void file_values_are_parsed(void **state)
 {
     (void)state;
     static const char content[] = "Name: first\n"
@@ -390,7 +391,7 @@ static void test_file_values(void **state)
     char *argv[] = {"--max-snapshots=1", "--config-file=x"};
     flags_init(&f);
     assert_int_equal(flags_parse(&f, argv, 2, &error), 0);
-    assert_int_equal(flags_file(&f, slice_cstr(content), &error), 0);
+    assert_int_equal(flags_apply_file(&f, slice_cstr(content), &error), 0);
     assert_string_equal(flag_text(&f, FLAG_ID_NAME), "a\xc3\xa9");
     assert_int_equal(flag_uint(&f, FLAG_ID_MAX_WALS), 16);
     assert_int_equal(flag_uint(&f, FLAG_ID_SNAPSHOT_COUNT), 10);
@@ -410,7 +411,7 @@ static void test_file_values(void **state)
 }
 
 /* Anchors and merges, as etcd 3.7.1 takes them: --client-cert-auth and --max-wals of each file. */
-static void test_file_merges(void **state)
+static void yaml_merges_match_etcd(void **state)
 {
     (void)state;
 #define TLS "x: &x {client-cert-auth: true}\n"
@@ -442,7 +443,7 @@ static void test_file_merges(void **state)
         struct flags f;
         struct buf error = BUF_INIT;
         flags_init(&f);
-        assert_int_equal(flags_file(&f, slice_cstr(cases[i].content), &error), 0);
+        assert_int_equal(flags_apply_file(&f, slice_cstr(cases[i].content), &error), 0);
         assert_int_equal(flag_bool(&f, FLAG_ID_CLIENT_CERT_AUTH), cases[i].is_auth);
         assert_int_equal(flag_uint(&f, FLAG_ID_MAX_WALS), cases[i].wals);
         flags_deinit(&f);
@@ -451,7 +452,7 @@ static void test_file_merges(void **state)
 }
 
 /* What only the file can say, and what nobody understands: neither is dropped without a word. */
-static void test_file_keys(void **state)
+static void file_only_and_unknown_keys_are_kept(void **state)
 {
     (void)state;
     static const char content[] = "client-transport-security:\n"
@@ -463,11 +464,11 @@ static void test_file_keys(void **state)
     struct flags f;
     struct buf text = BUF_INIT;
     flags_init(&f);
-    assert_int_equal(flags_file(&f, slice_cstr(content), &text), 0);
+    assert_int_equal(flags_apply_file(&f, slice_cstr(content), &text), 0);
     assert_string_equal(flag_text(&f, FLAG_ID_CLIENT_CERT_ALLOWED_CN), "a,b");
     assert_true(flag_bool(&f, FLAG_ID_CLIENT_SKIP_SAN_VERIFICATION));
     assert_string_equal(flag_text(&f, FLAG_ID_CLIENT_CRL_FILE), "crl.pem");
-    strs_join(&text, &f.unknown_keys, " ");
+    strv_join(&text, &f.unknown_keys, " ");
     assert_string_equal(buf_cstr(&text), "client-transport-security.client-cert-auht enable-v2");
     flags_deinit(&f);
     buf_deinit(&text);
@@ -482,7 +483,7 @@ static bool has(struct buf *b, const char *text)
 
 /* The names of 3.5: command line, environment, file; the values go where the present names put
  * them. */
-static void test_old_names(void **state)
+static void deprecated_names_are_mapped(void **state)
 {
     (void)state;
     struct flags f;
@@ -491,35 +492,38 @@ static void test_old_names(void **state)
                     "4h", "--experimental-compact-hash-check-enabled=false"};
     flags_init(&f);
     assert_int_equal(flags_parse(&f, argv, 4, &error), 0);
-    assert_int_equal(flags_env(&f, "ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT", "5", &error), 0);
-    assert_int_equal(flags_env(&f, "ETCD_EXPERIMENTAL_BOGUS", "5", &error), ERR_NOT_FOUND);
+    assert_int_equal(
+        flags_apply_variable(&f, "ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT", "5", &error), 0);
+    assert_int_equal(flags_apply_variable(&f, "ETCD_EXPERIMENTAL_BOGUS", "5", &error),
+                     ERR_NOT_FOUND);
     assert_int_equal(flag_ms(&f, FLAG_ID_CORRUPT_CHECK_TIME), 4 * 3600 * 1000);
     assert_int_equal(flag_int(&f, FLAG_ID_COMPACTION_BATCH_LIMIT), 5);
     assert_string_equal(flag_text(&f, FLAG_ID_FEATURE_GATES),
                         "InitialCorruptCheck=true,CompactHashCheck=false");
-    assert_int_equal(flags_old_check(&f, &error), 0);
+    assert_int_equal(flags_deprecated_check(&f, &error), 0);
     flags_deinit(&f);
     flags_init(&f);
     assert_int_equal(
-        flags_file(&f,
-                   slice_cstr("experimental-initial-corrupt-check: true\n"
-                              "experimental-watch-progress-notify-interval: 5000000000\n"),
-                   &error),
+        flags_apply_file(&f,
+                         slice_cstr("experimental-initial-corrupt-check: true\n"
+                                    "experimental-watch-progress-notify-interval: 5000000000\n"),
+                         &error),
         0);
     assert_string_equal(flag_text(&f, FLAG_ID_FEATURE_GATES), "InitialCorruptCheck=true");
     assert_int_equal(flag_ms(&f, FLAG_ID_WATCH_PROGRESS_NOTIFY_INTERVAL), 5000);
-    assert_int_equal(flags_file(&f, slice_cstr("experimental-initial-corrupt-check: 7\n"), &error),
-                     ERR_INVALID);
+    assert_int_equal(
+        flags_apply_file(&f, slice_cstr("experimental-initial-corrupt-check: 7\n"), &error),
+        ERR_INVALID);
     flags_deinit(&f);
     buf_deinit(&error);
 }
 
 /* Old and present name together: 3.6's texts. */
-static void test_old_conflicts(void **state)
+static void deprecated_and_current_names_conflict(void **state)
 {
     (void)state;
     static const struct {
-        const char *words[2];
+        const char *args[2];
         const char *error; /* "" = fine */
     } cases[] = {
         {{"--experimental-corrupt-check-time=5s", "--corrupt-check-time=6s"},
@@ -536,19 +540,20 @@ static void test_old_conflicts(void **state)
         {{"--feature-gates=CompactHashCheck=true", "--experimental-initial-corrupt-check"}, ""},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        char *argv[] = {(char *)(uintptr_t)cases[i].words[0], (char *)(uintptr_t)cases[i].words[1]};
+        char *argv[] = {(char *)(uintptr_t)cases[i].args[0], (char *)(uintptr_t)cases[i].args[1]};
         struct flags f;
         struct buf error = BUF_INIT;
         flags_init(&f);
         assert_int_equal(flags_parse(&f, argv, 2, &error), 0);
-        assert_int_equal(flags_old_check(&f, &error), cases[i].error[0] == 0 ? 0 : ERR_INVALID);
+        assert_int_equal(flags_deprecated_check(&f, &error),
+                         cases[i].error[0] == 0 ? 0 : ERR_INVALID);
         assert_string_equal(buf_cstr(&error), cases[i].error);
         flags_deinit(&f);
         buf_deinit(&error);
     }
 }
 
-static void test_help(void **state)
+static void help_lists_every_flag(void **state)
 {
     (void)state;
     struct buf help = BUF_INIT, man = BUF_INIT, line = BUF_INIT;
@@ -570,13 +575,19 @@ static void test_help(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_command),       cmocka_unit_test(test_values),
-        cmocka_unit_test(test_failure_keeps), cmocka_unit_test(test_gates),
-        cmocka_unit_test(test_environment),   cmocka_unit_test(test_file),
-        cmocka_unit_test(test_file_values),   cmocka_unit_test(test_help),
-        cmocka_unit_test(test_lists),         cmocka_unit_test(test_file_merges),
-        cmocka_unit_test(test_file_keys),     cmocka_unit_test(test_old_names),
-        cmocka_unit_test(test_old_conflicts),
+        cmocka_unit_test(command_line_errors_match_etcd),
+        cmocka_unit_test(values_are_parsed),
+        cmocka_unit_test(invalid_value_keeps_the_old_one),
+        cmocka_unit_test(feature_gates_are_expanded),
+        cmocka_unit_test(environment_variables_are_applied),
+        cmocka_unit_test(file_errors_match_etcd),
+        cmocka_unit_test(file_values_are_parsed),
+        cmocka_unit_test(help_lists_every_flag),
+        cmocka_unit_test(lists_keep_empty_items),
+        cmocka_unit_test(yaml_merges_match_etcd),
+        cmocka_unit_test(file_only_and_unknown_keys_are_kept),
+        cmocka_unit_test(deprecated_names_are_mapped),
+        cmocka_unit_test(deprecated_and_current_names_conflict),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

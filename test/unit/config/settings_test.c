@@ -14,9 +14,9 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "config/values.h"
+#include "config/sources.h"
 
-enum { OK = -1, REFUSED = 1 };
+enum { OK = -1, REJECTED = 1 };
 
 /* One start of the server. Lists are separated by spaces; NULL means none. */
 struct start {
@@ -25,20 +25,20 @@ struct start {
     const char *file;
 };
 
-static void split_words(const char *text, struct strs *out)
+static void split_args(const char *text, struct strv *out)
 {
     if (text != NULL) {
-        strs_split(out, text, ' ');
+        strv_split(out, text, ' ');
     }
 }
 
 /* Reads the settings in the order of server_main.c. */
 static int load(struct start s, struct flags *f)
 {
-    struct strs words = {0}, variables = {0};
+    struct strv args = {0}, variables = {0};
     struct buf error = BUF_INIT;
-    split_words(s.flags, &words);
-    split_words(s.variables, &variables);
+    split_args(s.flags, &args);
+    split_args(s.variables, &variables);
     assert_int_equal(clearenv(), 0);
     for (size_t i = 0; i < variables.count; i++) {
         char *equals = strchr(variables.items[i], '=');
@@ -46,18 +46,18 @@ static int load(struct start s, struct flags *f)
         assert_int_equal(setenv(variables.items[i], equals + 1, 1), 0);
     }
     flags_init(f);
-    assert_int_equal(flags_parse(f, words.items, words.count, &error), 0);
+    assert_int_equal(flags_parse(f, args.items, args.count, &error), 0);
     if (s.file != NULL) {
-        assert_int_equal(flags_file(f, slice_cstr(s.file), &error), 0);
+        assert_int_equal(flags_apply_file(f, slice_cstr(s.file), &error), 0);
         assert_int_equal(f->unknown_keys.count, 0);
     }
-    int rc = s.file != NULL ? server_take_extension_variables(f, &error)
-                            : server_take_environment(f, &error);
-    if (rc == OK && flags_old_check(f, &error) != 0) {
-        rc = REFUSED;
+    int rc = s.file != NULL ? config_load_extension_variables(f, &error)
+                            : config_load_environment(f, &error);
+    if (rc == OK && flags_deprecated_check(f, &error) != 0) {
+        rc = REJECTED;
     }
-    strs_deinit(&words);
-    strs_deinit(&variables);
+    strv_deinit(&args);
+    strv_deinit(&variables);
     buf_deinit(&error);
     return rc;
 }
@@ -78,10 +78,10 @@ static void expect(struct start s, enum flag_id id, const char *want)
     flags_deinit(&f);
 }
 
-static void expect_refused(struct start s)
+static void expect_rejected(struct start s)
 {
     struct flags f;
-    assert_int_equal(load(s, &f), REFUSED);
+    assert_int_equal(load(s, &f), REJECTED);
     flags_deinit(&f);
 }
 
@@ -109,8 +109,8 @@ static const char *sample(const struct flag_spec *s)
 static void make_file(const struct flag_spec *s, const char *key, const char *value,
                       struct buf *out)
 {
-    struct strs path = {0};
-    strs_split(&path, key, '.');
+    struct strv path = {0};
+    strv_split(&path, key, '.');
     for (size_t i = 0; i < path.count; i++) {
         buf_printf(out, "{\"%s\": ", path.items[i]);
     }
@@ -126,7 +126,7 @@ static void make_file(const struct flag_spec *s, const char *key, const char *va
     for (size_t i = 0; i < path.count; i++) {
         buf_append_byte(out, '}');
     }
-    strs_deinit(&path);
+    strv_deinit(&path);
 }
 
 static void make_variable(const char *prefix, const char *name, const char *value, struct buf *out)
@@ -150,9 +150,9 @@ static void check_name(enum flag_id id, const char *name, const char *value, con
     expect((struct start){.variables = buf_cstr(&cairn)}, id, if_extension);
     expect((struct start){.variables = buf_cstr(&etcd), .file = "{}"}, id, if_extension);
     expect((struct start){.variables = buf_cstr(&cairn), .file = "{}"}, id, if_extension);
-    expect_refused((struct start){.flags = buf_cstr(&flag), .variables = buf_cstr(&etcd)});
+    expect_rejected((struct start){.flags = buf_cstr(&flag), .variables = buf_cstr(&etcd)});
     if (flag_is_extension(id)) {
-        expect_refused((struct start){.flags = buf_cstr(&flag), .variables = buf_cstr(&cairn)});
+        expect_rejected((struct start){.flags = buf_cstr(&flag), .variables = buf_cstr(&cairn)});
     }
     buf_deinit(&flag);
     buf_deinit(&etcd);
@@ -167,7 +167,7 @@ static void check_key(enum flag_id id, const char *key, const char *value, const
     buf_deinit(&file);
 }
 
-static void test_every_setting(void **state)
+static void every_setting_works_from_every_source(void **state)
 {
     (void)state;
     for (size_t i = 0; i < FLAG_COUNT; i++) {
@@ -186,25 +186,25 @@ static void test_every_setting(void **state)
     }
 }
 
-static void test_every_old_name(void **state)
+static void every_deprecated_name_works_from_every_source(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < FLAG_OLD_COUNT; i++) {
-        enum flag_id id = flag_old_id(i);
+    for (size_t i = 0; i < FLAG_DEPRECATED_COUNT; i++) {
+        enum flag_id id = flag_deprecated_id(i);
         const char *value = id == FLAG_ID_FEATURE_GATES ? "true" : sample(flag_spec(id));
         struct flags f;
         struct buf reason = BUF_INIT;
         flags_init(&f);
-        assert_int_equal(flag_old_set(&f, i, value, FLAG_BY_COMMAND, &reason), 0);
+        assert_int_equal(flag_deprecated_set(&f, i, value, FLAG_BY_COMMAND, &reason), 0);
         assert_false(flag_is_default(&f, id));
-        check_name(id, flag_old_name(i), value, flag_text(&f, id));
-        check_key(id, flag_old_name(i), value, flag_text(&f, id));
+        check_name(id, flag_deprecated_name(i), value, flag_text(&f, id));
+        check_key(id, flag_deprecated_name(i), value, flag_text(&f, id));
         flags_deinit(&f);
         buf_deinit(&reason);
     }
 }
 
-static void test_gates_from_several_sources(void **state)
+static void feature_gates_merge_across_sources(void **state)
 {
     (void)state;
     static const struct start starts[] = {
@@ -225,13 +225,13 @@ static void test_gates_from_several_sources(void **state)
     expect((struct start){.flags = "--experimental-initial-corrupt-check=false "
                                    "--experimental-initial-corrupt-check"},
            FLAG_ID_FEATURE_GATES, "InitialCorruptCheck=false,InitialCorruptCheck=true");
-    expect_refused((struct start){.flags = "--feature-gates=InitialCorruptCheck=false",
-                                  .variables = "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true"});
-    expect_refused((struct start){.flags = "--corrupt-check-time=1s",
-                                  .variables = "ETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME=2s"});
+    expect_rejected((struct start){.flags = "--feature-gates=InitialCorruptCheck=false",
+                                   .variables = "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true"});
+    expect_rejected((struct start){.flags = "--corrupt-check-time=1s",
+                                   .variables = "ETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME=2s"});
 }
 
-static void test_precedence(void **state)
+static void sources_have_a_fixed_precedence(void **state)
 {
     (void)state;
     const enum flag_id id = FLAG_ID_BACKUP_TO;
@@ -240,18 +240,19 @@ static void test_precedence(void **state)
     expect((struct start){.variables = "CAIRN_BACKUP_TO=a ETCD_BACKUP_TO="}, id, "a");
     expect((struct start){.variables = "CAIRN_BACKUP_TO=a", .file = "backup-to: b"}, id, "a");
     expect((struct start){.variables = "ETCD_BACKUP_TO=a", .file = "backup-to: b"}, id, "b");
-    expect_refused((struct start){.variables = "CAIRN_BACKUP_TO=a ETCD_BACKUP_TO=b"});
-    expect_refused((struct start){.variables = "CAIRN_BACKUP_TO=a ETCD_BACKUP_TO=b", .file = "{}"});
-    expect_refused((struct start){.variables = "CAIRN_PAGE_CACHE=x", .file = "{}"});
+    expect_rejected((struct start){.variables = "CAIRN_BACKUP_TO=a ETCD_BACKUP_TO=b"});
+    expect_rejected(
+        (struct start){.variables = "CAIRN_BACKUP_TO=a ETCD_BACKUP_TO=b", .file = "{}"});
+    expect_rejected((struct start){.variables = "CAIRN_PAGE_CACHE=x", .file = "{}"});
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_setting),
-        cmocka_unit_test(test_every_old_name),
-        cmocka_unit_test(test_gates_from_several_sources),
-        cmocka_unit_test(test_precedence),
+        cmocka_unit_test(every_setting_works_from_every_source),
+        cmocka_unit_test(every_deprecated_name_works_from_every_source),
+        cmocka_unit_test(feature_gates_merge_across_sources),
+        cmocka_unit_test(sources_have_a_fixed_precedence),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -68,12 +68,13 @@ static int propose_as(unsigned i, const char *user, uint32_t which, struct buf *
     q.as.proposal.body = buf_slice(body);
     q.as.proposal.username = slice_cstr(user);
     q.as.proposal.auth_revision = user[0] == 0 ? 0 : auth_revision(core_auth(core_of(i)));
-    int err = cf_ask(&f, i, &q);
+    int err = cf_call(&f, i, &q);
     buf_deinit(body);
     return err;
 }
 
-static int texts(unsigned i, const char *user, uint32_t which, const char *one, const char *two)
+static int propose_strings(unsigned i, const char *user, uint32_t which, const char *one,
+                           const char *two)
 {
     struct buf body = BUF_INIT;
     wire_append_bytes(&body, 1, slice_cstr(one));
@@ -98,25 +99,25 @@ static int put_as(unsigned i, const char *user, const char *key, int64_t lease)
 }
 
 /* On; u may read and write "a" and nothing else. */
-static void turn_on(unsigned i)
+static void auth_setup(unsigned i)
 {
     struct buf body = BUF_INIT;
     assert_int_equal(add_user(i, "", "root"), 0);
-    assert_int_equal(texts(i, "", WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "root", "root"), 0);
+    assert_int_equal(propose_strings(i, "", WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "root", "root"), 0);
     assert_int_equal(add_user(i, "", "u"), 0);
-    assert_int_equal(texts(i, "", WIRE_INTERNAL_AUTH_ROLE_ADD, "r", ""), 0);
-    assert_int_equal(texts(i, "", WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "u", "r"), 0);
+    assert_int_equal(propose_strings(i, "", WIRE_INTERNAL_AUTH_ROLE_ADD, "r", ""), 0);
+    assert_int_equal(propose_strings(i, "", WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "u", "r"), 0);
     wire_append_bytes(&body, 1, SLICE_LIT("r"));
     wire_append_message(&body, 2,
                         SLICE_LIT("\x08\x02\x12\x01"
                                   "a"));
     assert_int_equal(propose_as(i, "", WIRE_INTERNAL_AUTH_ROLE_GRANT_PERMISSION, &body), 0);
-    assert_int_equal(texts(i, "", WIRE_INTERNAL_AUTH_ENABLE, "", ""), 0);
+    assert_int_equal(propose_strings(i, "", WIRE_INTERNAL_AUTH_ENABLE, "", ""), 0);
 }
 
 /* ---- reads ---- */
 
-static int get_as(unsigned i, const struct auth_caller *caller, const char *key, bool is_local)
+static int get_as(unsigned i, const struct auth_credentials *caller, const char *key, bool is_local)
 {
     struct cf_request q;
     struct mvcc_plan plan;
@@ -126,16 +127,16 @@ static int get_as(unsigned i, const struct auth_caller *caller, const char *key,
     q.as.read.plan = &plan;
     q.as.read.is_serializable = is_local;
     q.as.read.caller = caller;
-    int err = cf_ask(&f, i, &q);
+    int err = cf_call(&f, i, &q);
     if (err == 0) {
         mvcc_plan_end(&plan);
     }
     return err;
 }
 
-static const struct auth_caller nobody;
-static const struct auth_caller u = {.common_name = {(const uint8_t *)"u", 1}};
-static const struct auth_caller root = {.common_name = {(const uint8_t *)"root", 4}};
+static const struct auth_credentials anonymous;
+static const struct auth_credentials u = {.common_name = {(const uint8_t *)"u", 1}};
+static const struct auth_credentials root = {.common_name = {(const uint8_t *)"root", 4}};
 
 static void expect_reads(unsigned i)
 {
@@ -143,17 +144,17 @@ static void expect_reads(unsigned i)
         assert_int_equal(get_as(i, &u, "a", is_local), 0);
         assert_int_equal(get_as(i, &u, "b", is_local), ERR_RPC_PERMISSION_DENIED);
         assert_int_equal(get_as(i, &root, "b", is_local), 0);
-        assert_int_equal(get_as(i, &nobody, "a", is_local), ERR_RPC_USER_EMPTY);
+        assert_int_equal(get_as(i, &anonymous, "a", is_local), ERR_RPC_USER_EMPTY);
         assert_int_equal(get_as(i, NULL, "b", is_local), 0); /* the member itself */
     }
 }
 
-static void reads_are_permitted_at_their_point(void **state)
+static void every_member_enforces_permissions(void **state)
 {
     (void)state;
     start(3, false);
-    assert_int_equal(get_as(1, &nobody, "a", false), 0); /* off */
-    turn_on(0);
+    assert_int_equal(get_as(1, &anonymous, "a", false), 0); /* off */
+    auth_setup(0);
     for (unsigned i = 0; i < 3; i++) {
         cf_settle(&f);
         expect_reads(i);
@@ -164,7 +165,7 @@ static void reads_are_permitted_at_their_point(void **state)
     cf_check_equal(&f);
 }
 
-static int txn_as(unsigned i, const struct auth_caller *caller, const struct wire_txn_req *txn)
+static int txn_as(unsigned i, const struct auth_credentials *caller, const struct wire_txn_req *txn)
 {
     struct cf_request q;
     struct buf out = BUF_INIT;
@@ -172,18 +173,18 @@ static int txn_as(unsigned i, const struct auth_caller *caller, const struct wir
     q.as.read.txn = txn;
     q.as.read.response = &out;
     q.as.read.caller = caller;
-    int err = cf_ask(&f, i, &q);
+    int err = cf_call(&f, i, &q);
     buf_deinit(&out);
     return err;
 }
 
-static void a_txn_that_only_reads(void **state)
+static void read_only_txn_authorizes_both_branches(void **state)
 {
     (void)state;
     struct wire_op ops[] = {{.kind = WIRE_OP_RANGE, .range = {.key = SLICE_LIT("a")}}};
     struct wire_txn_req txn = {.failure = ops, .failure_count = 1};
     start(1, false);
-    turn_on(0);
+    auth_setup(0);
     assert_int_equal(txn_as(0, &u, &txn), 0);
     ops[0].range.key = SLICE_LIT("b"); /* in the branch that is not taken */
     assert_int_equal(txn_as(0, &u, &txn), ERR_RPC_PERMISSION_DENIED);
@@ -192,23 +193,23 @@ static void a_txn_that_only_reads(void **state)
 
 /* ---- tokens ---- */
 
-static void every_member_knows_a_token(void **state)
+static void token_is_valid_on_every_member(void **state)
 {
     (void)state;
     start(3, false);
-    turn_on(0);
+    auth_setup(0);
     struct buf body = BUF_INIT, text = BUF_INIT;
     wire_append_bytes(&body, 1, SLICE_LIT("u"));
     wire_append_bytes(&body, 3, SLICE_LIT(PREFIX));
     assert_int_equal(propose_as(1, "", WIRE_INTERNAL_AUTHENTICATE, &body), 0);
     cf_settle(&f);
     buf_printf(&text, "Bearer " PREFIX ".%llu", (unsigned long long)cf_status(&f, 0).applied - 1);
-    struct auth_caller caller = {.token = buf_slice(&text)};
+    struct auth_credentials caller = {.token = buf_slice(&text)};
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(get_as(i, &caller, "a", true), 0);
         assert_int_equal(get_as(i, &caller, "b", true), ERR_RPC_PERMISSION_DENIED);
     }
-    assert_int_equal(texts(2, "root", WIRE_INTERNAL_AUTH_USER_DELETE, "u", ""), 0);
+    assert_int_equal(propose_strings(2, "root", WIRE_INTERNAL_AUTH_USER_DELETE, "u", ""), 0);
     cf_settle(&f);
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(get_as(i, &caller, "a", true), ERR_RPC_INVALID_AUTH_TOKEN);
@@ -218,28 +219,28 @@ static void every_member_knows_a_token(void **state)
 
 /* ---- leases ---- */
 
-static int renew_as(unsigned i, const struct auth_caller *caller)
+static int renew_as(unsigned i, const struct auth_credentials *caller)
 {
     struct cf_request q;
     cf_request_init(&q, CORE_LEASE_RENEW);
     q.as.renewal.lease_id = LEASE;
     q.as.renewal.caller = caller;
-    return cf_ask(&f, i, &q);
+    return cf_call(&f, i, &q);
 }
 
-static void leases(void **state)
+static void lease_renewal_needs_permission_but_expiry_does_not(void **state)
 {
     (void)state;
     struct buf body = BUF_INIT;
     start(3, false);
-    turn_on(0);
+    auth_setup(0);
     unsigned leader = cf_wait_leader(&f);
     wire_append_u64(&body, 1, 5);
     wire_append_u64(&body, 2, LEASE);
     assert_int_equal(propose_as(0, "u", WIRE_INTERNAL_LEASE_GRANT, &body), 0);
     assert_int_equal(put_as(0, "root", "zz", LEASE), 0);
     assert_int_equal(renew_as(leader, &u), ERR_RPC_PERMISSION_DENIED);
-    assert_int_equal(renew_as(leader, &nobody), ERR_RPC_USER_EMPTY);
+    assert_int_equal(renew_as(leader, &anonymous), ERR_RPC_USER_EMPTY);
     assert_int_equal(renew_as(leader, &root), 0);
     cf_run(&f, 8000); /* it goes, whoever has its keys */
     cf_settle(&f);
@@ -255,7 +256,7 @@ static void users_survive_a_power_cut(void **state)
 {
     (void)state;
     start(1, false);
-    turn_on(0);
+    auth_setup(0);
     assert_int_equal(put_as(0, "u", "a", 0), 0);
     for (int round = 0; round < 2; round++) {
         if (round == 0) {
@@ -273,25 +274,26 @@ static void users_survive_a_power_cut(void **state)
 }
 
 /* Others go on without it, and change users meanwhile. */
-static void a_snapshot_brings_the_users(void **state)
+static void snapshot_restores_users(void **state)
 {
     (void)state;
     start(3, true);
-    turn_on(0);
+    auth_setup(0);
     unsigned late = (cf_wait_leader(&f) + 1) % 3;
     cf_isolate(&f, late, true);
     unsigned leader = cf_wait_leader(&f);
     assert_int_equal(add_user(leader, "root", "v"), 0);
-    assert_int_equal(texts(leader, "root", WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "v", "root"), 0);
+    assert_int_equal(
+        propose_strings(leader, "root", WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "v", "root"), 0);
     for (unsigned k = 0; k < 100; k++) {
         assert_int_equal(put_as(leader, "u", "a", 0), 0);
         cf_run(&f, k % 10 == 0 ? 200 : 0);
     }
     assert_int_equal(auth_user_count(core_auth(core_of(late))), 2);
-    unsigned before = f.members[late].epochs;
+    unsigned before = f.members[late].snapshots_installed;
     cf_isolate(&f, late, false);
     cf_check_equal(&f);
-    assert_int_equal(f.members[late].epochs, before + 1);
+    assert_int_equal(f.members[late].snapshots_installed, before + 1);
     assert_int_equal(auth_user_count(core_auth(core_of(late))), 3);
     expect_reads(late);
     assert_int_equal(put_as(late, "v", "zz", 0), 0);
@@ -303,9 +305,12 @@ static void a_snapshot_brings_the_users(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(reads_are_permitted_at_their_point), TEST(a_txn_that_only_reads),
-        TEST(every_member_knows_a_token),         TEST(leases),
-        TEST(users_survive_a_power_cut),          TEST(a_snapshot_brings_the_users),
+        TEST(every_member_enforces_permissions),
+        TEST(read_only_txn_authorizes_both_branches),
+        TEST(token_is_valid_on_every_member),
+        TEST(lease_renewal_needs_permission_but_expiry_does_not),
+        TEST(users_survive_a_power_cut),
+        TEST(snapshot_restores_users),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -86,7 +86,7 @@ static void five_members_serve(void **state)
     cf_check_equal(&f);
 }
 
-static void all_restart(void **state)
+static void data_survives_a_full_restart(void **state)
 {
     (void)state;
     start(3);
@@ -124,7 +124,7 @@ static void a_dead_leader_is_replaced(void **state)
     }
 }
 
-static void a_cut_off_leader_steps_down(void **state)
+static void partitioned_leader_steps_down(void **state)
 {
     (void)state;
     start(3);
@@ -184,7 +184,7 @@ static void read_begin(unsigned i, struct cf_request *q)
     cf_submit(&f, i, q);
 }
 
-static void reads_are_told_of_another_leader(void **state)
+static void pending_read_fails_on_leader_change(void **state)
 {
     (void)state;
     start(3);
@@ -205,7 +205,7 @@ static void reads_are_told_of_another_leader(void **state)
 }
 
 /* The clock went back before this start, so the number of its last life is the higher one. */
-static void answers_to_the_last_life_are_not_taken(void **state)
+static void read_index_response_from_before_a_restart_is_ignored(void **state)
 {
     (void)state;
     start(3);
@@ -234,7 +234,7 @@ static void answers_to_the_last_life_are_not_taken(void **state)
 
 /* ---- leadership handed over ---- */
 
-static void leadership_is_handed_over(void **state)
+static void leadership_is_transferred(void **state)
 {
     (void)state;
     start(3);
@@ -263,7 +263,7 @@ static void leadership_is_handed_over(void **state)
     cf_check_equal(&f);
 }
 
-static void a_stopping_leader_hands_over(void **state)
+static void stopping_leader_transfers_leadership(void **state)
 {
     (void)state;
     start(3);
@@ -281,28 +281,28 @@ static void a_stopping_leader_hands_over(void **state)
 
 /* The heir does not stand for election, and raft gives it up with the tick that sends heartbeats:
  * they leave before the next one is asked. */
-static void a_stopping_leader_asks_the_next_one(void **state)
+static void stopping_leader_tries_the_next_transferee(void **state)
 {
     (void)state;
     start(3);
     put_many(0, 3, "v");
-    unsigned leader = cf_wait_leader(&f), heir = 0;
+    unsigned leader = cf_wait_leader(&f), transferee = 0;
     driver_stop(f.members[leader].driver);
     uint64_t to = cf_status(&f, leader).raft.transferee;
-    while (f.members[heir].id != to) {
-        heir++;
+    while (f.members[transferee].id != to) {
+        transferee++;
     }
-    sim_lane_hold(sim_host_env(f.members[heir].host), ENV_LANE_LOG, true);
+    sim_worker_hold(sim_host_env(f.members[transferee].host), ENV_THREAD_WAL, true);
     cf_stop(&f, leader);
-    assert_int_equal(cf_leader(&f), 3 - leader - heir);
-    sim_lane_hold(sim_host_env(f.members[heir].host), ENV_LANE_LOG, false);
+    assert_int_equal(cf_leader(&f), 3 - leader - transferee);
+    sim_worker_hold(sim_host_env(f.members[transferee].host), ENV_THREAD_WAL, false);
     assert_int_equal(cf_start(&f, leader), 0);
     cf_check_equal(&f);
 }
 
 /* All members are stopped at once: whom it was to go to is away, and there is nothing to wait for.
  */
-static void a_stopping_leader_does_not_wait_for_who_is_gone(void **state)
+static void stopping_leader_skips_unreachable_transferees(void **state)
 {
     (void)state;
     start(3);
@@ -317,25 +317,25 @@ static void a_stopping_leader_does_not_wait_for_who_is_gone(void **state)
     cf_check_equal(&f);
 }
 
-static void a_leader_whose_disk_hangs_hands_over(void **state)
+static void disk_stall_transfers_leadership(void **state)
 {
     (void)state;
     start(3);
     put_many(0, 3, "v");
     unsigned leader = cf_wait_leader(&f);
-    sim_lane_hold(sim_host_env(f.members[leader].host), ENV_LANE_LOG, true);
+    sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, true);
     struct cf_request q;
     cf_put_begin(&f, leader, &q, "a", "1");
     cf_run(&f, 4000);
     assert_int_not_equal(cf_leader(&f), leader);
     assert_int_equal(cf_put(&f, cf_leader(&f), "b", "1"), 0);
-    sim_lane_hold(sim_host_env(f.members[leader].host), ENV_LANE_LOG, false);
+    sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, false);
     cf_check_equal(&f);
     assert_true(q.is_done && q.req.err == 0);
 }
 
 /* Nobody writes: the leader has to look by itself. */
-static void an_idle_leader_whose_disk_hangs_hands_over(void **state)
+static void disk_stall_of_an_idle_leader_transfers_leadership(void **state)
 {
     (void)state;
     start(3);
@@ -343,45 +343,45 @@ static void an_idle_leader_whose_disk_hangs_hands_over(void **state)
     cf_run(&f, 1000);
     unsigned leader = cf_wait_leader(&f);
     uint64_t before = cf_status(&f, leader).applied;
-    sim_lane_hold(sim_host_env(f.members[leader].host), ENV_LANE_LOG, true);
+    sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, true);
     cf_run(&f, LIMIT_DISK_IDLE_MS + 4000);
-    assert_true(core_disk_hangs_ms(driver_core(f.members[leader].driver)) > 0);
+    assert_true(core_disk_stall_ms(driver_core(f.members[leader].driver)) > 0);
     assert_int_not_equal(cf_leader(&f), leader);
     assert_int_equal(cf_put(&f, cf_leader(&f), "b", "1"), 0);
-    sim_lane_hold(sim_host_env(f.members[leader].host), ENV_LANE_LOG, false);
+    sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, false);
     cf_check_equal(&f);
     cf_run(&f, 200); /* a tick */
-    assert_int_equal(core_disk_hangs_ms(driver_core(f.members[leader].driver)), 0);
+    assert_int_equal(core_disk_stall_ms(driver_core(f.members[leader].driver)), 0);
     /* The empty entry of the new term, and the put: looking wrote nothing into the log. */
     assert_int_equal(cf_status(&f, leader).applied, before + 2);
 }
 
 /* A machine that was put to sleep, or moved: nobody knows what the disk did meanwhile. */
-static void a_member_that_stood_still_does_not_blame_its_disk(void **state)
+static void process_pause_is_not_a_disk_stall(void **state)
 {
     (void)state;
     start(1);
     put_many(0, 3, "v");
     struct cf_request q;
     struct core *c = driver_core(f.members[0].driver);
-    sim_lane_hold(sim_host_env(f.members[0].host), ENV_LANE_LOG, true);
+    sim_worker_hold(sim_host_env(f.members[0].host), ENV_THREAD_WAL, true);
     cf_put_begin(&f, 0, &q, "a", "1");
     cf_run(&f, 300);
     sim_host_pause(f.members[0].host, true);
     cf_run(&f, 6000);
     sim_host_pause(f.members[0].host, false);
     cf_run(&f, 500);
-    assert_int_equal(core_disk_hangs_ms(c), 0);
+    assert_int_equal(core_disk_stall_ms(c), 0);
     cf_run(&f, 3000); /* now it does hang */
-    assert_true(core_disk_hangs_ms(c) > 0);
-    sim_lane_hold(sim_host_env(f.members[0].host), ENV_LANE_LOG, false);
+    assert_true(core_disk_stall_ms(c) > 0);
+    sim_worker_hold(sim_host_env(f.members[0].host), ENV_THREAD_WAL, false);
     cf_run(&f, 200);
-    assert_int_equal(core_disk_hangs_ms(c), 0);
+    assert_int_equal(core_disk_stall_ms(c), 0);
 }
 
 /* ---- catching up ---- */
 
-static void a_late_member_catches_up_by_the_log(void **state)
+static void lagging_member_catches_up_from_the_log(void **state)
 {
     (void)state;
     start(3);
@@ -390,11 +390,11 @@ static void a_late_member_catches_up_by_the_log(void **state)
     put_many(cf_wait_leader(&f), 300, "a value that takes some room in the log");
     assert_int_equal(cf_start(&f, late), 0);
     cf_check_equal(&f);
-    assert_int_equal(f.members[late].epochs, 0);
+    assert_int_equal(f.members[late].snapshots_installed, 0);
     expect_get(late, "k299", true, "a value that takes some room in the log");
 }
 
-static void old_entries_come_back_from_the_wal(void **state)
+static void old_entries_are_read_from_the_wal(void **state)
 {
     (void)state;
     cf_init(&f, 3, 3);
@@ -408,7 +408,7 @@ static void old_entries_come_back_from_the_wal(void **state)
     put_many(cf_wait_leader(&f), 500, "a value that takes some room in the log");
     assert_int_equal(cf_start(&f, late), 0);
     cf_check_equal(&f);
-    assert_int_equal(f.members[late].epochs, 0);
+    assert_int_equal(f.members[late].snapshots_installed, 0);
     expect_get(late, "k499", true, "a value that takes some room in the log");
 }
 
@@ -421,7 +421,7 @@ static void small_logs(void)
     }
 }
 
-static void a_late_member_gets_a_snapshot(void **state)
+static void lagging_member_gets_a_snapshot(void **state)
 {
     (void)state;
     cf_init(&f, 3, 5);
@@ -445,9 +445,9 @@ static void a_late_member_gets_a_snapshot(void **state)
         } else {
             cf_isolate(&f, late, false);
         }
-        unsigned before = f.members[late].epochs;
+        unsigned before = f.members[late].snapshots_installed;
         cf_check_equal(&f);
-        assert_int_equal(f.members[late].epochs, before + 1);
+        assert_int_equal(f.members[late].snapshots_installed, before + 1);
         expect_get(late, "k9", true, "new");
         assert_int_equal(cf_put(&f, late, "via", "late"), 0);
         cf_check_equal(&f);
@@ -525,7 +525,7 @@ static void a_learner_is_added_and_promoted(void **state)
     cf_check_equal(&f);
 }
 
-static void a_learner_that_is_far_behind_is_not_promoted(void **state)
+static void lagging_learner_is_not_promoted(void **state)
 {
     (void)state;
     start(3);
@@ -541,7 +541,7 @@ static void a_learner_that_is_far_behind_is_not_promoted(void **state)
     cf_check_equal(&f);
 }
 
-static void a_joiner_gets_a_snapshot(void **state)
+static void new_member_gets_a_snapshot(void **state)
 {
     (void)state;
     cf_init(&f, 3, 11);
@@ -557,7 +557,7 @@ static void a_joiner_gets_a_snapshot(void **state)
     assert_int_equal(cf_conf(&f, 0, CORE_MEMBER_ADD, &id, f.members[i].peer_url), 0);
     join(i, 0);
     cf_check_equal(&f);
-    assert_int_equal(f.members[i].epochs, 1);
+    assert_int_equal(f.members[i].snapshots_installed, 1);
     expect_members(4, 0);
     cf_run(&f, 1000);
     assert_true(f.members[i].is_ready);
@@ -567,7 +567,7 @@ static void a_joiner_gets_a_snapshot(void **state)
 
 /* Clients come when all that was committed before the start is applied; a survivor without a leader
  * does not keep them out for ever. */
-static void a_survivor_serves_after_a_while(void **state)
+static void member_without_quorum_serves_after_a_timeout(void **state)
 {
     (void)state;
     start(3);
@@ -586,25 +586,25 @@ static void a_survivor_serves_after_a_while(void **state)
     cf_check_equal(&f);
 }
 
-static void members_are_removed_and_changed(void **state)
+static void members_are_removed_and_updated(void **state)
 {
     (void)state;
     start(5);
     cf_run(&f, 6000);
     put_many(0, 5, "v");
-    unsigned leader = cf_wait_leader(&f), gone = (leader + 1) % 5;
-    uint64_t id = f.members[gone].id;
+    unsigned leader = cf_wait_leader(&f), removed = (leader + 1) % 5;
+    uint64_t id = f.members[removed].id;
     assert_int_equal(cf_conf(&f, leader, CORE_MEMBER_REMOVE, &id, NULL), 0);
     cf_run(&f, 3000);
-    assert_true(f.members[gone].is_removed);
-    cf_stop(&f, gone);
+    assert_true(f.members[removed].is_removed);
+    cf_stop(&f, removed);
     cf_check_equal(&f);
     expect_members(4, 0);
     /* It does not come back, and knows why. */
-    assert_int_equal(cf_start(&f, gone), 0);
+    assert_int_equal(cf_start(&f, removed), 0);
     cf_run(&f, 3000);
-    assert_true(f.members[gone].is_removed);
-    cf_stop(&f, gone);
+    assert_true(f.members[removed].is_removed);
+    cf_stop(&f, removed);
     /* The leader itself. */
     id = f.members[leader].id;
     assert_int_equal(cf_conf(&f, leader, CORE_MEMBER_REMOVE, &id, NULL), 0);
@@ -621,7 +621,7 @@ static void members_are_removed_and_changed(void **state)
     assert_int_equal(cf_put(&f, next, "a", "1"), 0);
 }
 
-static void the_last_two_are_not_removed_when_one_is_down(void **state)
+static void removal_that_loses_quorum_is_rejected(void **state)
 {
     (void)state;
     start(3);
@@ -639,12 +639,12 @@ static void the_last_two_are_not_removed_when_one_is_down(void **state)
 
 /* ---- versions ---- */
 
-static unsigned level_of(unsigned at)
+static unsigned compat_version_of(unsigned at)
 {
-    return driver_level(f.members[at].driver)->rules->level;
+    return driver_compat_version(f.members[at].driver)->rules->compat_version;
 }
 
-static unsigned cluster_of(unsigned at)
+static unsigned cluster_version_of(unsigned at)
 {
     return core_cluster_version(driver_core(f.members[at].driver)).minor;
 }
@@ -663,31 +663,31 @@ static bool has_downgrade(void)
     return core_downgrade(driver_core(f.members[0].driver)).enabled;
 }
 
-static void start_again(unsigned at)
+static void restart(unsigned at)
 {
     cf_stop(&f, at);
     assert_int_equal(cf_start(&f, at), 0);
     cf_run(&f, 9000);
 }
 
-static void the_cluster_rises_when_all_can(void **state)
+static void cluster_version_rises_after_all_members(void **state)
 {
     (void)state;
     cf_init(&f, 3, 13);
     for (unsigned i = 0; i < 3; i++) {
-        f.members[i].config.new_level = LEVEL_3_5;
+        f.members[i].config.new_compat_version = COMPAT_3_5;
     }
     cf_start_all(&f);
     cf_run(&f, 9000);
-    assert_int_equal(cluster_of(0), 5);
+    assert_int_equal(cluster_version_of(0), 5);
     for (unsigned level = 6; level <= 7; level++) {
         for (unsigned i = 0; i < 3; i++) {
             struct cf_request q;
-            cf_request_init(&q, CORE_RAISE_LEVEL);
-            assert_int_equal(cf_ask(&f, i, &q), 0);
-            assert_int_equal(level_of(i), level);
+            cf_request_init(&q, CORE_RAISE_COMPAT_VERSION);
+            assert_int_equal(cf_call(&f, i, &q), 0);
+            assert_int_equal(compat_version_of(i), level);
             cf_run(&f, 5000);
-            assert_int_equal(cluster_of(0), i < 2 ? level - 1 : level);
+            assert_int_equal(cluster_version_of(0), i < 2 ? level - 1 : level);
         }
         cf_check_equal(&f);
         assert_int_equal(core_storage_version(driver_core(f.members[0].driver)).minor, level);
@@ -704,35 +704,35 @@ static void a_downgrade_waits_for_each_member(void **state)
     for (unsigned replaced = 0; replaced <= 3; replaced++) {
         downgrade_set(true, "3.6.0");
         cf_run(&f, 9000);
-        assert_int_equal(cluster_of(0), 6);
+        assert_int_equal(cluster_version_of(0), 6);
         assert_int_equal(core_storage_version(driver_core(f.members[0].driver)).minor, 6);
         for (unsigned i = 0; i < 3; i++) {
-            assert_int_equal(level_of(i), 7);
+            assert_int_equal(compat_version_of(i), 7);
         }
         for (unsigned i = 0; i < replaced; i++) {
             assert_true(has_downgrade());
-            start_again(i);
-            assert_int_equal(level_of(i), 6);
+            restart(i);
+            assert_int_equal(compat_version_of(i), 6);
         }
         assert_int_equal(has_downgrade(), replaced < 3);
         if (replaced < 3) {
             downgrade_set(false, "");
             cf_run(&f, 9000);
-            assert_int_equal(cluster_of(0), replaced == 0 ? 7 : 6);
+            assert_int_equal(cluster_version_of(0), replaced == 0 ? 7 : 6);
         }
         for (unsigned i = 0; i < replaced; i++) { /* cairnctl upgrade finish */
             struct cf_request q;
-            cf_request_init(&q, CORE_RAISE_LEVEL);
-            assert_int_equal(cf_ask(&f, i, &q), 0);
+            cf_request_init(&q, CORE_RAISE_COMPAT_VERSION);
+            assert_int_equal(cf_call(&f, i, &q), 0);
         }
         cf_run(&f, 9000);
-        assert_int_equal(cluster_of(2), 7);
+        assert_int_equal(cluster_version_of(2), 7);
         cf_check_equal(&f);
     }
 }
 
 /* The leader has not lowered the version yet. */
-static void a_restart_right_after_the_downgrade_is_enabled(void **state)
+static void restart_right_after_downgrade_enable_downgrades(void **state)
 {
     (void)state;
     cf_init(&f, 3, 17);
@@ -747,9 +747,9 @@ static void a_restart_right_after_the_downgrade_is_enabled(void **state)
     assert_int_equal(cf_start(&f, other), 0);
     assert_true(cf_wait_ready(&f));
     cf_run(&f, 9000);
-    assert_int_equal(cluster_of(0), 6);
+    assert_int_equal(cluster_version_of(0), 6);
     for (unsigned i = 0; i < 3; i++) {
-        assert_int_equal(level_of(i), i == other ? 6 : 7);
+        assert_int_equal(compat_version_of(i), i == other ? 6 : 7);
     }
 }
 
@@ -762,37 +762,37 @@ static void version_set(unsigned at, const char *version)
 }
 
 /* Of etcd 3.4 the way back is open until the upgrade is finished, though no member is below 3.5. */
-static void a_cluster_of_3_4_waits_for_the_act(void **state)
+static void cluster_at_3_4_waits_for_an_explicit_upgrade(void **state)
 {
     (void)state;
     cf_init(&f, 3, 19);
     for (unsigned i = 0; i < 3; i++) {
-        f.members[i].config.new_level = LEVEL_3_5;
+        f.members[i].config.new_compat_version = COMPAT_3_5;
     }
     cf_start_all(&f);
     version_set(0, "3.4.0");
     cf_run(&f, 9000);
     for (unsigned version = 4; version < 7; version++) {
-        assert_int_equal(cluster_of(0), version);
+        assert_int_equal(cluster_version_of(0), version);
         for (unsigned i = 0; i < 3; i++) {
             struct cf_request q;
-            cf_request_init(&q, CORE_RAISE_LEVEL);
-            assert_int_equal(cf_ask(&f, i, &q), 0);
-            assert_int_equal(level_of(i), version + 1);
+            cf_request_init(&q, CORE_RAISE_COMPAT_VERSION);
+            assert_int_equal(cf_call(&f, i, &q), 0);
+            assert_int_equal(compat_version_of(i), version + 1);
         }
         cf_run(&f, 9000);
     }
-    assert_int_equal(cluster_of(0), 7);
+    assert_int_equal(cluster_version_of(0), 7);
 }
 
 /* Our bug 18: the entries that changed it are behind the snapshot. */
-static void the_version_comes_with_a_snapshot(void **state)
+static void snapshot_carries_the_cluster_version(void **state)
 {
     (void)state;
     cf_init(&f, 3, 18);
     small_logs();
     for (unsigned i = 0; i < 3; i++) {
-        f.members[i].config.new_level = LEVEL_3_5;
+        f.members[i].config.new_compat_version = COMPAT_3_5;
     }
     cf_start_all(&f);
     cf_run(&f, 9000);
@@ -803,56 +803,56 @@ static void the_version_comes_with_a_snapshot(void **state)
     for (unsigned k = 0; k < 10; k++) {
         put_many(leader, 10, "new");
     }
-    assert_int_equal(level_of(leader), 6);
-    assert_int_equal(level_of(late), 5);
+    assert_int_equal(compat_version_of(leader), 6);
+    assert_int_equal(compat_version_of(late), 5);
     cf_isolate(&f, late, false);
     cf_run(&f, 31000);
-    assert_int_equal(level_of(late), 6);
+    assert_int_equal(compat_version_of(late), 6);
     cf_check_equal(&f);
 }
 
 /* In the place of an etcd: nobody needs to be told. */
-static void a_member_rises_by_itself(void **state)
+static void auto_upgrade_raises_the_version(void **state)
 {
     (void)state;
     cf_init(&f, 3, 15);
     for (unsigned i = 0; i < 3; i++) {
-        f.members[i].config.new_level = LEVEL_3_5;
+        f.members[i].config.new_compat_version = COMPAT_3_5;
     }
     cf_start_all(&f);
     cf_run(&f, 9000);
     for (unsigned i = 0; i < 3; i++) {
-        assert_int_equal(cluster_of(i), 5);
-        f.members[i].config.rises_by_itself = true;
-        start_again(i);
-        assert_int_equal(level_of(i), i < 2 ? 6 : 7);
+        assert_int_equal(cluster_version_of(i), 5);
+        f.members[i].config.auto_upgrade = true;
+        restart(i);
+        assert_int_equal(compat_version_of(i), i < 2 ? 6 : 7);
     }
     cf_run(&f, 9000);
-    assert_int_equal(cluster_of(0), 7);
+    assert_int_equal(cluster_version_of(0), 7);
     downgrade_set(true, "3.6.0");
     cf_run(&f, 9000);
-    start_again(0); /* its program is still 3.7's */
-    assert_int_equal(level_of(0), 7);
-    assert_int_equal(cluster_of(0), 6);
+    restart(0); /* its program is still 3.7's */
+    assert_int_equal(compat_version_of(0), 7);
+    assert_int_equal(cluster_version_of(0), 6);
     assert_true(has_downgrade());
     cf_check_equal(&f);
 }
 
 /* Two of three run: the version is provisional, and says nothing of who is started again. */
-static void a_restart_before_the_version_is_decided(void **state)
+static void provisional_version_does_not_downgrade_on_restart(void **state)
 {
     (void)state;
     cf_init(&f, 3, 16);
     assert_int_equal(cf_start(&f, 0), 0);
     assert_int_equal(cf_start(&f, 1), 0);
     cf_run(&f, 9000);
-    assert_int_equal(cluster_of(0), 0);
-    start_again(0);
+    assert_int_equal(cluster_version_of(0), 0);
+    restart(0);
     assert_int_equal(cf_start(&f, 2), 0);
     cf_run(&f, 9000);
     for (unsigned i = 0; i < 3; i++) {
-        assert_int_equal(level_of(i), 7);
-        assert_int_equal(cluster_of(i), 7);
+        assert_int_equal(compat_version_of(i), 7);
+        assert_int_equal(cluster_version_of(i), 7);
     }
     cf_check_equal(&f);
 }
@@ -909,7 +909,7 @@ static void load_under_faults(uint64_t seed)
     assert_true(acked > LOAD_MAX / 8);
 }
 
-static void nothing_acknowledged_is_lost(void **state)
+static void acknowledged_writes_survive_faults(void **state)
 {
     (void)state;
     const char *first = getenv("CAIRN_SEED"), *count = getenv("CAIRN_SEEDS");
@@ -933,36 +933,36 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(three_members_serve),
         TEST(five_members_serve),
-        TEST(all_restart),
+        TEST(data_survives_a_full_restart),
         TEST(a_dead_leader_is_replaced),
-        TEST(a_cut_off_leader_steps_down),
+        TEST(partitioned_leader_steps_down),
         TEST(without_quorum_nothing_is_written),
-        TEST(reads_are_told_of_another_leader),
-        TEST(answers_to_the_last_life_are_not_taken),
-        TEST(leadership_is_handed_over),
-        TEST(a_stopping_leader_hands_over),
-        TEST(a_stopping_leader_asks_the_next_one),
-        TEST(a_stopping_leader_does_not_wait_for_who_is_gone),
-        TEST(a_leader_whose_disk_hangs_hands_over),
-        TEST(an_idle_leader_whose_disk_hangs_hands_over),
-        TEST(a_member_that_stood_still_does_not_blame_its_disk),
-        TEST(a_late_member_catches_up_by_the_log),
-        TEST(old_entries_come_back_from_the_wal),
-        TEST(a_late_member_gets_a_snapshot),
+        TEST(pending_read_fails_on_leader_change),
+        TEST(read_index_response_from_before_a_restart_is_ignored),
+        TEST(leadership_is_transferred),
+        TEST(stopping_leader_transfers_leadership),
+        TEST(stopping_leader_tries_the_next_transferee),
+        TEST(stopping_leader_skips_unreachable_transferees),
+        TEST(disk_stall_transfers_leadership),
+        TEST(disk_stall_of_an_idle_leader_transfers_leadership),
+        TEST(process_pause_is_not_a_disk_stall),
+        TEST(lagging_member_catches_up_from_the_log),
+        TEST(old_entries_are_read_from_the_wal),
+        TEST(lagging_member_gets_a_snapshot),
         TEST(a_learner_is_added_and_promoted),
-        TEST(a_learner_that_is_far_behind_is_not_promoted),
-        TEST(a_joiner_gets_a_snapshot),
-        TEST(a_survivor_serves_after_a_while),
-        TEST(members_are_removed_and_changed),
-        TEST(the_last_two_are_not_removed_when_one_is_down),
-        TEST(the_cluster_rises_when_all_can),
+        TEST(lagging_learner_is_not_promoted),
+        TEST(new_member_gets_a_snapshot),
+        TEST(member_without_quorum_serves_after_a_timeout),
+        TEST(members_are_removed_and_updated),
+        TEST(removal_that_loses_quorum_is_rejected),
+        TEST(cluster_version_rises_after_all_members),
         TEST(a_downgrade_waits_for_each_member),
-        TEST(a_restart_right_after_the_downgrade_is_enabled),
-        TEST(the_version_comes_with_a_snapshot),
-        TEST(a_cluster_of_3_4_waits_for_the_act),
-        TEST(a_member_rises_by_itself),
-        TEST(a_restart_before_the_version_is_decided),
-        TEST(nothing_acknowledged_is_lost),
+        TEST(restart_right_after_downgrade_enable_downgrades),
+        TEST(snapshot_carries_the_cluster_version),
+        TEST(cluster_at_3_4_waits_for_an_explicit_upgrade),
+        TEST(auto_upgrade_raises_the_version),
+        TEST(provisional_version_does_not_downgrade_on_restart),
+        TEST(acknowledged_writes_survive_faults),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,7 +17,7 @@
 #include "lease/lessor.h"
 #include "wire/kv.h"
 
-enum { ID = 77, GONE_MS = 1500 /* a scan, a round through the log */ };
+enum { ID = 77, REVOKE_MS = 1500 /* a scan, a round through the log */ };
 
 static struct cluster_fixture f;
 
@@ -73,7 +73,7 @@ static int renew(unsigned i, int64_t id, int64_t *ttl_s)
     struct cf_request q;
     cf_request_init(&q, CORE_LEASE_RENEW);
     q.as.renewal.lease_id = id;
-    int err = cf_ask(&f, i, &q);
+    int err = cf_call(&f, i, &q);
     *ttl_s = q.as.renewal.ttl_s;
     return err;
 }
@@ -86,7 +86,7 @@ static bool has_key(unsigned i, const char *key)
     return err == 0;
 }
 
-static bool leads(unsigned i)
+static bool is_leader(unsigned i)
 {
     return cf_status(&f, i).leader == f.members[i].id;
 }
@@ -96,14 +96,14 @@ static uint64_t now_ms(unsigned i)
     return env_mono_ms(&f.members[i].env);
 }
 
-static int64_t left_s(unsigned i, int64_t id)
+static int64_t remaining_s(unsigned i, int64_t id)
 {
     struct lease_info info;
     assert_int_equal(lessor_info(core_lessor(core_of(i)), id, now_ms(i), &info), 0);
-    return info.left_s;
+    return info.expires_in_s;
 }
 
-static void expires_with_its_keys(unsigned i)
+static void check_expiry(unsigned i)
 {
     assert_int_equal(grant(i, ID, 5), 0);
     assert_int_equal(grant(i, ID, 5), ERR_RPC_LEASE_EXISTS);
@@ -114,7 +114,7 @@ static void expires_with_its_keys(unsigned i)
     int64_t rev = core_rev(core_of(i));
     cf_run(&f, 4500);
     assert_true(has_key(i, "a"));
-    cf_run(&f, 500 + GONE_MS);
+    cf_run(&f, 500 + REVOKE_MS);
     assert_false(has_key(i, "a"));
     assert_false(has_key(i, "b"));
     assert_true(has_key(i, "c"));
@@ -124,26 +124,26 @@ static void expires_with_its_keys(unsigned i)
     cf_check_equal(&f);
 }
 
-static void one_member_expires(void **state)
+static void lease_expires_on_a_single_member(void **state)
 {
     (void)state;
     start(1);
-    expires_with_its_keys(0);
+    check_expiry(0);
     assert_int_equal(cf_status(&f, 0).leases_expired, 1);
 }
 
-static void three_members_expire(void **state)
+static void only_the_leader_expires_leases(void **state)
 {
     (void)state;
     start(3);
     unsigned leader = cf_wait_leader(&f);
-    expires_with_its_keys((leader + 1) % 3);
+    check_expiry((leader + 1) % 3);
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(cf_status(&f, i).leases_expired, i == leader);
     }
 }
 
-static void renewed_leases_stay(void **state)
+static void renewed_lease_does_not_expire(void **state)
 {
     (void)state;
     start(3);
@@ -164,7 +164,7 @@ static void renewed_leases_stay(void **state)
 }
 
 /* A follower's peer port: it cannot, and says so after it has caught up. */
-static void a_peer_asks_the_wrong_one(void **state)
+static void follower_rejects_a_forwarded_renewal(void **state)
 {
     (void)state;
     start(3);
@@ -174,11 +174,11 @@ static void a_peer_asks_the_wrong_one(void **state)
     cf_request_init(&q, CORE_LEASE_RENEW);
     q.as.renewal.lease_id = ID;
     q.as.renewal.is_from_peer = true;
-    assert_int_equal(cf_ask(&f, (leader + 1) % 3, &q), ERR_RPC_NOT_PRIMARY_LESSOR);
+    assert_int_equal(cf_call(&f, (leader + 1) % 3, &q), ERR_RPC_NOT_PRIMARY_LESSOR);
     cf_request_init(&q, CORE_LEASE_RENEW);
     q.as.renewal.lease_id = ID;
     q.as.renewal.is_from_peer = true;
-    assert_int_equal(cf_ask(&f, leader, &q), 0);
+    assert_int_equal(cf_call(&f, leader, &q), 0);
     assert_int_equal(q.as.renewal.ttl_s, 60);
 }
 
@@ -199,14 +199,14 @@ static void a_renewal_waits_for_the_revocation(void **state)
     q.as.renewal.lease_id = ID;
     cf_submit(&f, 0, &q);
     assert_false(q.is_done);
-    cf_run(&f, GONE_MS);
+    cf_run(&f, REVOKE_MS);
     assert_true(q.is_done);
     assert_int_equal(q.req.err, ERR_RPC_LEASE_NOT_FOUND);
     assert_false(lessor_has(l, ID));
 }
 
 /* The next leader begins the time anew, and the old one's word does not count. */
-static void a_new_leader_extends(void **state)
+static void new_leader_extends_leases(void **state)
 {
     (void)state;
     start(3);
@@ -214,13 +214,13 @@ static void a_new_leader_extends(void **state)
     assert_int_equal(grant(old, ID, 20), 0);
     assert_int_equal(put(old, "a", ID), 0);
     cf_run(&f, 15000);
-    assert_in_range(left_s(old, ID), 4, 5);
+    assert_in_range(remaining_s(old, ID), 4, 5);
     cf_isolate(&f, old, true);
     cf_run(&f, 8000); /* past the old end */
     unsigned leader = cf_wait_leader(&f);
     assert_int_not_equal(leader, old);
     assert_true(has_key(leader, "a"));
-    assert_in_range(left_s(leader, ID), 12, 21);
+    assert_in_range(remaining_s(leader, ID), 12, 21);
     cf_isolate(&f, old, false);
     cf_run(&f, 3000);
     assert_true(has_key(old, "a"));
@@ -231,7 +231,7 @@ static void a_new_leader_extends(void **state)
 
 /* It seems to have died, so that another one is elected at once, and renews as long as it believes
  * that it leads.  Cut off at every moment between two of its looks at the others. */
-static void what_the_one_before_renews_stays(void **state)
+static void renewal_by_the_old_leader_is_honored(void **state)
 {
     (void)state;
     enum { TTL_S = 5, PHASES = 10, PHASE_MS = 100, STEP_MS = 20 };
@@ -244,9 +244,9 @@ static void what_the_one_before_renews_stays(void **state)
         cf_run(&f, 2000 + phase * PHASE_MS);
         cf_isolate(&f, old, true);
         for (unsigned i = 1; i < 3; i++) {
-            driver_peer_gone(f.members[(old + i) % 3].driver, f.members[old].id);
+            driver_peer_down(f.members[(old + i) % 3].driver, f.members[old].id);
         }
-        while (leads(old) && renew(old, ID, &ttl) == 0) {
+        while (is_leader(old) && renew(old, ID, &ttl) == 0) {
             renewed_ms = now_ms(other);
             cf_run(&f, STEP_MS);
         }
@@ -282,7 +282,7 @@ static void restarts_keep_leases(void **state)
 }
 
 /* More than a scan takes: all go, at the bounded rate. */
-static void many_expire(void **state)
+static void many_leases_expire(void **state)
 {
     (void)state;
     start(1);
@@ -302,7 +302,7 @@ static bool some_have_expired(struct cluster_fixture *cf)
 
 /* After a restart all begin anew, and are due at one moment: the second scan does not wait for half
  * a second. */
-static void many_expire_at_once(void **state)
+static void simultaneous_expiries_are_not_delayed(void **state)
 {
     (void)state;
     start(1);
@@ -326,7 +326,7 @@ static int64_t checkpoint_of(unsigned i)
     return info.remaining_ttl_s;
 }
 
-static void checkpoints_survive_the_leader(void **state)
+static void checkpoints_survive_a_leader_change(void **state)
 {
     (void)state;
     cf_init(&f, 3, 11);
@@ -348,43 +348,43 @@ static void checkpoints_survive_the_leader(void **state)
     assert_in_range(checkpoint_of(next), 699, 700); /* it is in the file */
     assert_int_equal(cf_transfer(&f, leader, f.members[next].id), 0);
     cf_run(&f, 2000);
-    assert_in_range(left_s(next, ID), 690, 701);
+    assert_in_range(remaining_s(next, ID), 690, 701);
     assert_int_equal(renew(next, ID, &ttl), 0);
     assert_int_equal(ttl, 1000);
     cf_settle(&f);
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(checkpoint_of(i), 0);
     }
-    assert_in_range(left_s(next, ID), 999, 1000);
+    assert_in_range(remaining_s(next, ID), 999, 1000);
     cf_check_equal(&f);
 }
 
 /* Both followers have it durable and the client was told so; the leader's own disk is behind.  What
  * is asked of the leader now must see it. */
-static void a_leader_behind_its_followers_waits(void **state)
+static void leader_with_a_slow_wal_waits_before_lease_requests(void **state)
 {
     (void)state;
     start(3);
     unsigned leader = cf_leader(&f);
     unsigned follower = (leader + 1) % 3;
     struct env *env = sim_host_env(f.members[leader].host);
-    sim_lane_hold(env, ENV_LANE_LOG, true);
+    sim_worker_hold(env, ENV_THREAD_WAL, true);
     assert_int_equal(grant(follower, ID, 50), 0);
-    struct cf_request renewal, look;
+    struct cf_request renewal, catch_up;
     cf_request_init(&renewal, CORE_LEASE_RENEW);
     renewal.as.renewal.lease_id = ID;
-    cf_request_init(&look, CORE_CATCH_UP);
+    cf_request_init(&catch_up, CORE_CATCH_UP);
     cf_submit(&f, leader, &renewal);
-    cf_submit(&f, leader, &look);
+    cf_submit(&f, leader, &catch_up);
     cf_run(&f, 100);
     assert_false(renewal.is_done);
-    assert_false(look.is_done);
-    sim_lane_hold(env, ENV_LANE_LOG, false);
+    assert_false(catch_up.is_done);
+    sim_worker_hold(env, ENV_THREAD_WAL, false);
     cf_run(&f, 100);
-    assert_true(renewal.is_done && look.is_done);
+    assert_true(renewal.is_done && catch_up.is_done);
     assert_int_equal(renewal.req.err, 0);
     assert_int_equal(renewal.as.renewal.ttl_s, 50);
-    assert_int_equal(look.req.err, 0);
+    assert_int_equal(catch_up.req.err, 0);
 }
 
 #define TEST(fn) cmocka_unit_test_teardown(fn, teardown)
@@ -392,18 +392,18 @@ static void a_leader_behind_its_followers_waits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(one_member_expires),
-        TEST(three_members_expire),
-        TEST(renewed_leases_stay),
-        TEST(a_peer_asks_the_wrong_one),
+        TEST(lease_expires_on_a_single_member),
+        TEST(only_the_leader_expires_leases),
+        TEST(renewed_lease_does_not_expire),
+        TEST(follower_rejects_a_forwarded_renewal),
         TEST(a_renewal_waits_for_the_revocation),
-        TEST(a_new_leader_extends),
-        TEST(what_the_one_before_renews_stays),
+        TEST(new_leader_extends_leases),
+        TEST(renewal_by_the_old_leader_is_honored),
         TEST(restarts_keep_leases),
-        TEST(many_expire),
-        TEST(many_expire_at_once),
-        TEST(checkpoints_survive_the_leader),
-        TEST(a_leader_behind_its_followers_waits),
+        TEST(many_leases_expire),
+        TEST(simultaneous_expiries_are_not_delayed),
+        TEST(checkpoints_survive_a_leader_change),
+        TEST(leader_with_a_slow_wal_waits_before_lease_requests),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -67,12 +67,12 @@ void verify_member(void)
 
 static void on_reply(struct core_request *r)
 {
-    container_of(r, struct waiting, req)->replies++;
+    container_of(r, struct async_request, req)->replies++;
 }
 
-void waiting_init(struct waiting *w, enum core_kind kind)
+void async_request_init(struct async_request *w, enum core_kind kind)
 {
-    *w = (struct waiting){.replies = 0};
+    *w = (struct async_request){.replies = 0};
     core_request_init(&w->req, kind);
     w->req.on_reply = on_reply;
     if (kind == CORE_RANGE) {
@@ -84,13 +84,13 @@ void waiting_init(struct waiting *w, enum core_kind kind)
     }
 }
 
-void submit_put_of(struct waiting *w, uint64_t client, const char *key, struct slice value,
+void submit_put_of(struct async_request *w, uint64_t client, const char *key, struct slice value,
                    bool prev_kv)
 {
     struct buf body = BUF_INIT;
     struct wire_put_req put = {.key = slice_cstr(key), .value = value, .prev_kv = prev_kv};
     wire_put_req_encode(&body, &put);
-    waiting_init(w, CORE_PROPOSE);
+    async_request_init(w, CORE_PROPOSE);
     w->req.client = client;
     w->as.proposal.which = WIRE_INTERNAL_PUT;
     w->as.proposal.body = buf_slice(&body);
@@ -99,24 +99,24 @@ void submit_put_of(struct waiting *w, uint64_t client, const char *key, struct s
     buf_deinit(&body); /* the core has its own copy */
 }
 
-void submit_put(struct waiting *w, const char *key, struct slice value, bool prev_kv)
+void submit_put(struct async_request *w, const char *key, struct slice value, bool prev_kv)
 {
     submit_put_of(w, 0, key, value, prev_kv);
 }
 
 static bool is_replied(void *arg)
 {
-    return ((struct waiting *)arg)->replies > 0;
+    return ((struct async_request *)arg)->replies > 0;
 }
 
-int wait_for(struct waiting *w)
+int wait_for(struct async_request *w)
 {
     assert_true(sim_run_until(sim_of(m.sim), is_replied, w, WAIT_MS));
     assert_int_equal(w->replies, 1);
     return w->req.err;
 }
 
-void expect_reply(struct waiting *w, int err)
+void expect_reply(struct async_request *w, int err)
 {
     assert_int_equal(wait_for(w), err);
     buf_deinit(&w->response);

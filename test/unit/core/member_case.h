@@ -22,7 +22,7 @@ void verify_member(void);
 
 /* ---- requests that are not waited for ---- */
 
-struct waiting {
+struct async_request {
     union {
         struct core_request req;
         union core_any_request as;
@@ -32,13 +32,13 @@ struct waiting {
     int replies;
 };
 
-void waiting_init(struct waiting *w, enum core_kind kind);
+void async_request_init(struct async_request *w, enum core_kind kind);
 /* For the client of this number (0: nobody). */
-void submit_put_of(struct waiting *w, uint64_t client, const char *key, struct slice value,
+void submit_put_of(struct async_request *w, uint64_t client, const char *key, struct slice value,
                    bool prev_kv);
-void submit_put(struct waiting *w, const char *key, struct slice value, bool prev_kv);
+void submit_put(struct async_request *w, const char *key, struct slice value, bool prev_kv);
 /* What became of it; it has one reply. */
-int wait_for(struct waiting *w);
-void expect_reply(struct waiting *w, int err);
+int wait_for(struct async_request *w);
+void expect_reply(struct async_request *w, int err);
 
 #endif

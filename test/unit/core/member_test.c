@@ -25,7 +25,7 @@ static void put_many(unsigned count, const char *value)
     }
 }
 
-static void new_member(void **state)
+static void new_member_becomes_leader(void **state)
 {
     (void)state;
     start();
@@ -42,7 +42,7 @@ static void new_member(void **state)
     assert_int_equal(mf_stop(&m), 0);
 }
 
-static void reads_and_revisions(void **state)
+static void reads_respect_revisions_and_compaction(void **state)
 {
     (void)state;
     start();
@@ -71,10 +71,10 @@ static void on_log(void *arg, const struct log_line *line)
 }
 
 /* Its records go in slices; the rest after a restart, and that is told too. */
-static void compaction_goes_on(void **state)
+static void compaction_resumes_after_a_restart(void **state)
 {
     (void)state;
-    struct buf told = BUF_INIT;
+    struct buf logged = BUF_INIT;
     m.config.compaction_batch = 1;
     m.config.compaction_sleep_ms = 3600000;
     start();
@@ -82,15 +82,15 @@ static void compaction_goes_on(void **state)
     put_many(10, "w");
     assert_int_equal(mf_compact(&m, 20, false), 0);
     mf_wait_ms(&m, 1000);
-    log_sink_set(on_log, &told);
+    log_sink_set(on_log, &logged);
     assert_int_equal(mf_stop(&m), 0);
     m.config.compaction_batch = 1000;
     start();
     mf_wait_ms(&m, 1000);
     log_sink_set(NULL, NULL);
-    assert_string_equal(buf_cstr(&told),
+    assert_string_equal(buf_cstr(&logged),
                         "resume scheduled compaction 20\nfinished scheduled compaction 20\n");
-    buf_deinit(&told);
+    buf_deinit(&logged);
     verify_member();
 }
 
@@ -104,29 +104,29 @@ static void on_stage(void *arg, enum driver_stage stage, uint64_t ns, uint64_t c
 }
 
 /* Each write counts once in each stage, and the stages are all of its time. */
-static void time_of_writes(void **state)
+static void latency_stages_cover_each_write(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
     start();
     put_many(5, "before anybody wanted to know");
     driver_stages_hook(m.driver, on_stage, NULL);
-    sim_lane_time_set(m.sim, ENV_LANE_LOG, 3000000, 3000000);
+    sim_worker_latency_set(m.sim, ENV_THREAD_WAL, 3000000, 3000000);
     uint64_t begin = env_mono_ms(driver_env(m.driver));
     put_many(20, "v");
     assert_int_equal(mf_get(&m, "k001", 0, &out), 0); /* not a write */
-    uint64_t took = env_mono_ms(driver_env(m.driver)) - begin, sum = 0;
+    uint64_t elapsed_ms = env_mono_ms(driver_env(m.driver)) - begin, sum = 0;
     for (size_t i = 0; i < DRIVER_STAGE_COUNT; i++) {
         assert_int_equal(stage_count[i], 20);
         sum += stage_ns[i] / 1000000;
     }
-    assert_in_range(stage_ns[DRIVER_STAGE_LOG] / 1000000, 20 * 3, took);
-    assert_in_range(sum, 20 * 3, took);
+    assert_in_range(stage_ns[DRIVER_STAGE_WAL] / 1000000, 20 * 3, elapsed_ms);
+    assert_in_range(sum, 20 * 3, elapsed_ms);
     buf_deinit(&out);
     verify_member();
 }
 
-static void restart_and_replay(void **state)
+static void restart_replays_the_wal(void **state)
 {
     (void)state;
     start();
@@ -143,7 +143,7 @@ static void restart_and_replay(void **state)
     verify_member();
 }
 
-static void cold_reads(void **state)
+static void uncached_values_are_read(void **state)
 {
     (void)state;
     m.config.page_cache_bytes = 4096;
@@ -169,7 +169,7 @@ static void cold_reads(void **state)
     verify_member();
 }
 
-static void raft_snapshot_and_restart(void **state)
+static void restart_uses_the_raft_snapshot(void **state)
 {
     (void)state;
     m.config.snapshot_count = 10;
@@ -190,7 +190,7 @@ static void raft_snapshot_and_restart(void **state)
     verify_member();
 }
 
-static void quota_alarm_and_disarm(void **state)
+static void nospace_alarm_blocks_writes_until_disarmed(void **state)
 {
     (void)state;
     m.config.quota_bytes = 200000;
@@ -216,7 +216,7 @@ static void quota_alarm_and_disarm(void **state)
     verify_member();
 }
 
-static void alarms_survive(void **state)
+static void alarms_survive_a_restart(void **state)
 {
     (void)state;
     start();
@@ -229,7 +229,7 @@ static void alarms_survive(void **state)
     assert_int_equal(mf_put(&m, "a", "b"), 0);
 }
 
-static void too_large(void **state)
+static void oversized_request_is_rejected(void **state)
 {
     (void)state;
     m.config.request_bytes_max = 1000;
@@ -242,31 +242,31 @@ static void too_large(void **state)
     assert_int_equal(mf_put(&m, "a", value), 0);
 }
 
-static void times_out_when_the_disk_hangs(void **state)
+static void write_times_out_on_a_disk_stall(void **state)
 {
     (void)state;
     start();
     mf_wait_ms(&m, 500);
-    struct waiting w;
-    sim_lane_hold(m.sim, ENV_LANE_LOG, true);
+    struct async_request w;
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, true);
     submit_put(&w, "w", SLICE_LIT("1"), false);
     mf_wait_ms(&m, 6000);
     assert_int_equal(w.replies, 0);
     mf_wait_ms(&m, 2000);
     assert_int_equal(w.replies, 1);
     assert_int_equal(w.req.err, ERR_RPC_TIMEOUT);
-    sim_lane_hold(m.sim, ENV_LANE_LOG, false);
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
     mf_wait_ms(&m, 100);
     expect_get("w", 0, "1"); /* not acknowledged, but it happened */
 }
 
-static void cancel_and_stop_give_every_request_back(void **state)
+static void cancel_and_stop_complete_every_request(void **state)
 {
     (void)state;
     start();
     mf_wait_ms(&m, 500);
-    struct waiting w[3];
-    sim_lane_hold(m.sim, ENV_LANE_LOG, true);
+    struct async_request w[3];
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, true);
     for (int i = 0; i < 3; i++) {
         submit_put(&w[i], "w", SLICE_LIT("1"), false);
     }
@@ -274,10 +274,10 @@ static void cancel_and_stop_give_every_request_back(void **state)
     mf_wait_ms(&m, 10);
     assert_int_equal(w[0].replies, 1);
     assert_int_equal(w[0].req.err, ERR_RPC_CONTEXT_CANCELED);
-    assembly_stop(m.assembly);
+    node_stop(m.assembly);
     mf_wait_ms(&m, 10);
     assert_int_equal(w[1].replies + w[2].replies, 0); /* what was accepted is finished */
-    sim_lane_hold(m.sim, ENV_LANE_LOG, false);
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
     mf_wait_ms(&m, 500);
     for (int i = 1; i < 3; i++) {
         assert_int_equal(w[i].replies, 1);
@@ -286,7 +286,7 @@ static void cancel_and_stop_give_every_request_back(void **state)
     assert_true(m.is_stopped);
 }
 
-static void a_failed_wal_sync_ends_the_member(void **state)
+static void failed_wal_sync_is_fatal(void **state)
 {
     (void)state;
     start();
@@ -306,7 +306,7 @@ static void a_failed_wal_sync_ends_the_member(void **state)
     expect_get("c", 0, NULL);
 }
 
-static void a_failed_database_sync_ends_the_member(void **state)
+static void failed_database_sync_is_fatal(void **state)
 {
     (void)state;
     start();
@@ -321,7 +321,7 @@ static void a_failed_database_sync_ends_the_member(void **state)
     verify_member();
 }
 
-static void full_disk_stops_writes_and_heals(void **state)
+static void full_disk_blocks_writes_until_space_is_freed(void **state)
 {
     (void)state;
     m.config.wal_segment_bytes = 16384;
@@ -361,7 +361,7 @@ static void full_disk_stops_writes_and_heals(void **state)
 }
 
 /* Of a member that only shows something. */
-static void read_only_refuses_what_changes(void **state)
+static void read_only_member_rejects_mutations(void **state)
 {
     (void)state;
     start();
@@ -390,7 +390,7 @@ static void read_only_refuses_what_changes(void **state)
     buf_deinit(&body);
 }
 
-static void leases_are_kept(void **state)
+static void leases_survive_a_restart(void **state)
 {
     (void)state;
     start();
@@ -408,7 +408,7 @@ static void leases_are_kept(void **state)
     assert_int_equal(mf_put_lease(&m, "n", "1", 7), ERR_RPC_LEASE_NOT_FOUND);
 }
 
-static void hashes_agree_over_a_restart(void **state)
+static void hash_is_stable_across_a_restart(void **state)
 {
     (void)state;
     struct mvcc_hash_value before, after;
@@ -424,7 +424,7 @@ static void hashes_agree_over_a_restart(void **state)
 
 /* ---- refusals: each says why ---- */
 
-static void expect_refused(const char *text)
+static void expect_start_error(const char *text)
 {
     assert_int_not_equal(mf_start(&m), 0);
     if (strstr(m.text, text) == NULL) {
@@ -461,7 +461,7 @@ static void proposals_wait_for_a_leader(void **state)
 }
 
 /* etcd's files have it from the start: those of a mixed cluster are equal. */
-static void auth_revision_is_there(void **state)
+static void new_database_has_an_auth_revision(void **state)
 {
     (void)state;
     struct bolt_db *db;
@@ -481,7 +481,7 @@ static void auth_revision_is_there(void **state)
     bolt_db_close(db);
 }
 
-static void auth_that_is_on_opens(void **state)
+static void database_with_auth_enabled_opens(void **state)
 {
     (void)state;
     start();
@@ -493,17 +493,17 @@ static void auth_that_is_on_opens(void **state)
     verify_member();
 }
 
-static void damaged_users_are_refused(void **state)
+static void corrupt_users_fail_the_start(void **state)
 {
     (void)state;
     start();
     assert_int_equal(mf_stop(&m), 0);
     change_db(SCHEMA_AUTH_USERS, "u", "\x0a\x05u", 3);
-    expect_refused("authUsers");
+    expect_start_error("authUsers");
 }
 
 /* Alone it has no quorum: it opens, waits, and serves what needs none. */
-static void one_of_several_voters_waits(void **state)
+static void lone_voter_waits_for_quorum(void **state)
 {
     (void)state;
     start();
@@ -534,17 +534,17 @@ static void one_of_several_voters_waits(void **state)
     verify_member();
 }
 
-static void wrong_initial_cluster_is_refused(void **state)
+static void wrong_initial_cluster_fails_the_start(void **state)
 {
     (void)state;
     m.config.initial_cluster = "zz=http://127.0.0.1:2380";
-    expect_refused("couldn't find local name \"m1\" in the initial cluster configuration");
+    expect_start_error("couldn't find local name \"m1\" in the initial cluster configuration");
     m.config.is_join = true;
     m.config.initial_cluster = "m1=http://127.0.0.1:2380";
-    expect_refused("joining needs the members of the existing cluster");
+    expect_start_error("joining needs the members of the existing cluster");
 }
 
-static void damaged_database_is_refused(void **state)
+static void corrupt_database_fails_the_start(void **state)
 {
     (void)state;
     start();
@@ -554,10 +554,10 @@ static void damaged_database_is_refused(void **state)
         assert_int_equal(sim_disk_flip_bit(disk, "d/member/snap/db", (16 + byte) * 8), 0);
         assert_int_equal(sim_disk_flip_bit(disk, "d/member/snap/db", (4096 + 16 + byte) * 8), 0);
     }
-    expect_refused("cannot open the database");
+    expect_start_error("cannot open the database");
 }
 
-static void damaged_wal_is_refused(void **state)
+static void corrupt_wal_fails_the_start(void **state)
 {
     (void)state;
     start();
@@ -565,20 +565,20 @@ static void damaged_wal_is_refused(void **state)
     assert_int_equal(mf_stop(&m), 0);
     assert_int_equal(
         sim_disk_flip_bit(disk, "d/member/wal/0000000000000000-0000000000000000.wal", 300 * 8), 0);
-    expect_refused("cannot read the WAL");
+    expect_start_error("cannot read the WAL");
 }
 
-static void missing_wal_is_refused(void **state)
+static void missing_wal_fails_the_start(void **state)
 {
     (void)state;
     start();
     put_many(3, "v");
     assert_int_equal(mf_stop(&m), 0);
     assert_int_equal(env_remove_all(sim_disk_env(disk), "d/member/wal"), 0);
-    expect_refused("there is no WAL");
+    expect_start_error("there is no WAL");
 }
 
-static void second_start_is_refused(void **state)
+static void data_directory_is_locked(void **state)
 {
     (void)state;
     start();
@@ -595,34 +595,34 @@ static void second_start_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(new_member),
-        TEST(reads_and_revisions),
-        TEST(restart_and_replay),
-        TEST(compaction_goes_on),
-        TEST(time_of_writes),
-        TEST(cold_reads),
-        TEST(raft_snapshot_and_restart),
-        TEST(quota_alarm_and_disarm),
-        TEST(alarms_survive),
-        TEST(too_large),
-        TEST(times_out_when_the_disk_hangs),
-        TEST(cancel_and_stop_give_every_request_back),
-        TEST(a_failed_wal_sync_ends_the_member),
-        TEST(a_failed_database_sync_ends_the_member),
-        TEST(full_disk_stops_writes_and_heals),
-        TEST(read_only_refuses_what_changes),
-        TEST(leases_are_kept),
-        TEST(hashes_agree_over_a_restart),
+        TEST(new_member_becomes_leader),
+        TEST(reads_respect_revisions_and_compaction),
+        TEST(restart_replays_the_wal),
+        TEST(compaction_resumes_after_a_restart),
+        TEST(latency_stages_cover_each_write),
+        TEST(uncached_values_are_read),
+        TEST(restart_uses_the_raft_snapshot),
+        TEST(nospace_alarm_blocks_writes_until_disarmed),
+        TEST(alarms_survive_a_restart),
+        TEST(oversized_request_is_rejected),
+        TEST(write_times_out_on_a_disk_stall),
+        TEST(cancel_and_stop_complete_every_request),
+        TEST(failed_wal_sync_is_fatal),
+        TEST(failed_database_sync_is_fatal),
+        TEST(full_disk_blocks_writes_until_space_is_freed),
+        TEST(read_only_member_rejects_mutations),
+        TEST(leases_survive_a_restart),
+        TEST(hash_is_stable_across_a_restart),
         TEST(proposals_wait_for_a_leader),
-        TEST(auth_revision_is_there),
-        TEST(auth_that_is_on_opens),
-        TEST(damaged_users_are_refused),
-        TEST(one_of_several_voters_waits),
-        TEST(wrong_initial_cluster_is_refused),
-        TEST(damaged_database_is_refused),
-        TEST(damaged_wal_is_refused),
-        TEST(missing_wal_is_refused),
-        TEST(second_start_is_refused),
+        TEST(new_database_has_an_auth_revision),
+        TEST(database_with_auth_enabled_opens),
+        TEST(corrupt_users_fail_the_start),
+        TEST(lone_voter_waits_for_quorum),
+        TEST(wrong_initial_cluster_fails_the_start),
+        TEST(corrupt_database_fails_the_start),
+        TEST(corrupt_wal_fails_the_start),
+        TEST(missing_wal_fails_the_start),
+        TEST(data_directory_is_locked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,15 @@
 core_test_inc = [inc, include_directories('../../lib')]
 core_test_deps = [driver_dep, sim_dep, cmocka_dep]
-foreach name, more : {'member': ['member_case.c'], 'queue': ['member_case.c'],
+foreach name, more : {'member': ['member_case.c'], 'proposal_queue': ['member_case.c'],
     'quota': ['member_case.c'], 'request': ['member_case.c'], 'soak': []}
   test('core_' + name, executable('core_' + name + '_test', name + '_test.c', more,
     '../../lib/member_fixture.c', include_directories: core_test_inc,
     dependencies: [node_dep, core_test_deps]), suite: 'unit', timeout: 300)
 endforeach
-foreach name : ['auth', 'cluster', 'lease', 'leave', 'watch']
+foreach name : ['auth', 'cluster', 'lease', 'leader_change', 'watch']
   test('core_' + name, executable('core_' + name + '_test', name + '_test.c',
     '../../lib/cluster_fixture.c', include_directories: core_test_inc,
     dependencies: core_test_deps), suite: 'unit', timeout: 300)
 endforeach
-test('core_salvage', executable('core_salvage_test', 'salvage_test.c', '../../lib/cluster_fixture.c',
+test('core_salvage', executable('core_wal_replay_test', 'wal_replay_test.c', '../../lib/cluster_fixture.c',
   include_directories: core_test_inc, dependencies: [core_test_deps, restore_dep]), suite: 'unit', timeout: 300)

@@ -60,7 +60,7 @@ static int fill(void)
 }
 
 /* Up to the quota itself: nothing else comes so far. */
-static void fill_up(void)
+static void fill_to_alarm(void)
 {
     int err = 0;
     for (int i = 0; err == 0 && i < QUOTA / 64; i++) {
@@ -75,7 +75,7 @@ static void compact_all(void)
     assert_int_equal(mf_compact(&m, core_rev(core()), true), 0);
 }
 
-static void who_grows_is_refused_first(void **state)
+static void new_keys_are_rejected_first(void **state)
 {
     (void)state;
     start_small();
@@ -103,7 +103,7 @@ static void who_grows_is_refused_first(void **state)
 
 /* Each change is a version more until somebody compacts: large ones leave room for small ones, and
  * those for what begins the compaction.  With an alarm that would be refused, too, for ever. */
-static void changes_do_not_fill_it(void **state)
+static void updates_leave_space_for_compaction(void **state)
 {
     (void)state;
     start_small();
@@ -126,12 +126,12 @@ static void changes_do_not_fill_it(void **state)
     verify_member();
 }
 
-static void the_own_alarm_goes_when_there_is_room(void **state)
+static void automatic_alarm_clears_when_space_is_freed(void **state)
 {
     (void)state;
     start_small();
     (void)fill();
-    fill_up();
+    fill_to_alarm();
     assert_int_equal(mf_put(&m, "k0001", "x"), ERR_RPC_NO_SPACE);
     mf_wait_ms(&m, 15000);
     assert_int_equal(alarms(), 1); /* no room yet */
@@ -151,7 +151,7 @@ static void the_own_alarm_goes_when_there_is_room(void **state)
     assert_int_equal(mf_put(&m, "new", value), 0);
 }
 
-static void what_a_person_sets_stays(void **state)
+static void manual_alarm_is_not_cleared(void **state)
 {
     (void)state;
     start_small();
@@ -163,7 +163,7 @@ static void what_a_person_sets_stays(void **state)
 }
 
 /* etcd's own tests have one of some pages, and expect etcd's ways. */
-static void a_tiny_quota_has_no_zones(void **state)
+static void tiny_quota_behaves_as_in_etcd(void **state)
 {
     (void)state;
     start_small();
@@ -178,12 +178,12 @@ static void a_tiny_quota_has_no_zones(void **state)
     assert_int_equal(alarms(), 1);
 }
 
-static void another_quota_while_it_runs(void **state)
+static void quota_changes_at_run_time(void **state)
 {
     (void)state;
     start_small();
     (void)fill();
-    fill_up();
+    fill_to_alarm();
     assert_int_equal(mf_set_quota(&m, 2 * QUOTA), 0);
     mf_wait_ms(&m, 12000);
     assert_int_equal(alarms(), 0);
@@ -221,10 +221,10 @@ static void on_log(void *arg, const struct log_line *line)
     }
 }
 
-static void it_says_so_before(void **state)
+static void warning_precedes_a_full_quota(void **state)
 {
     (void)state;
-    struct buf told = BUF_INIT;
+    struct buf logged = BUF_INIT;
     start_small();
     mf_wait_ms(&m, 1000);
     char key[40];
@@ -232,15 +232,15 @@ static void it_says_so_before(void **state)
         mf_wait_ms(&m, 10000);
         (void)snprintf(key, sizeof(key), "/registry/%s/ns/%d", i % 4 == 0 ? "pods" : "events", i);
         assert_int_equal(mf_put(&m, key, value), 0);
-        log_sink_set(on_log, &told);
+        log_sink_set(on_log, &logged);
     }
     mf_wait_ms(&m, 1000);
     log_sink_set(NULL, NULL);
-    const char *text = buf_cstr(&told);
+    const char *text = buf_cstr(&logged);
     assert_non_null(strstr(text, "about 0 h; /registry/events/ "));
     assert_non_null(strstr(text, ", /registry/pods/ "));
-    assert_ptr_equal(strchr(text, '\n'), text + told.len - 1); /* one an hour */
-    buf_deinit(&told);
+    assert_ptr_equal(strchr(text, '\n'), text + logged.len - 1); /* one an hour */
+    buf_deinit(&logged);
 }
 
 /* ---- the disk ---- */
@@ -265,14 +265,14 @@ static void fill_disk(void)
     assert_true(core_disk_is_full(core()));
 }
 
-static void a_database_without_room_waits(void **state)
+static void commit_waits_for_disk_space(void **state)
 {
     (void)state;
     fill_disk();
     expect_get("a", 0, "1");
     assert_int_equal(mf_delete(&m, "a"), 0); /* the log has room */
     mf_wait_ms(&m, 40000);
-    assert_int_equal(core_disk_hangs_ms(core()), 0); /* that is something else */
+    assert_int_equal(core_disk_stall_ms(core()), 0); /* that is something else */
     sim_disk_capacity_set(disk, UINT64_MAX);
     mf_wait_ms(&m, 3000);
     assert_false(core_disk_is_full(core()));
@@ -284,7 +284,7 @@ static void a_database_without_room_waits(void **state)
     expect_get("fill", 0, value);
 }
 
-static void who_waits_for_room_can_end(void **state)
+static void member_with_a_full_disk_can_stop(void **state)
 {
     (void)state;
     fill_disk();
@@ -302,11 +302,11 @@ static void who_waits_for_room_can_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(who_grows_is_refused_first),    TEST(the_own_alarm_goes_when_there_is_room),
-        TEST(what_a_person_sets_stays),      TEST(a_tiny_quota_has_no_zones),
-        TEST(another_quota_while_it_runs),   TEST(it_says_so_before),
-        TEST(a_database_without_room_waits), TEST(who_waits_for_room_can_end),
-        TEST(changes_do_not_fill_it),
+        TEST(new_keys_are_rejected_first),        TEST(automatic_alarm_clears_when_space_is_freed),
+        TEST(manual_alarm_is_not_cleared),        TEST(tiny_quota_behaves_as_in_etcd),
+        TEST(quota_changes_at_run_time),          TEST(warning_precedes_a_full_quota),
+        TEST(commit_waits_for_disk_space),        TEST(member_with_a_full_disk_can_stop),
+        TEST(updates_leave_space_for_compaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

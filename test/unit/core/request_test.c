@@ -17,7 +17,7 @@
 
 enum { TXN_OPS = 100, STOP_MS = 10000 };
 
-static int ask(struct waiting *w)
+static int submit_and_wait(struct async_request *w)
 {
     driver_submit(m.driver, &w->req);
     return wait_for(w);
@@ -25,11 +25,11 @@ static int ask(struct waiting *w)
 
 /* ---- reads ---- */
 
-static int range(const struct wire_range_req *req, struct waiting *w)
+static int range(const struct wire_range_req *req, struct async_request *w)
 {
-    waiting_init(w, CORE_RANGE);
+    async_request_init(w, CORE_RANGE);
     w->as.read.range = req;
-    return ask(w);
+    return submit_and_wait(w);
 }
 
 static void put_three(void)
@@ -39,10 +39,10 @@ static void put_three(void)
     assert_int_equal(mf_put(&m, "c", "2"), 0);
 }
 
-static void range_plans(void **state)
+static void range_returns_a_plan(void **state)
 {
     (void)state;
-    struct waiting w;
+    struct async_request w;
     start();
     put_three();
     struct wire_range_req req = {.key = SLICE_LIT("a"), .range_end = SLICE_LIT("z"), .limit = 2};
@@ -63,10 +63,10 @@ static void range_plans(void **state)
     assert_int_equal(w.req.header_rev, 4);
 }
 
-static void sorting_by_value_reads_cold_pages(void **state)
+static void sorting_by_value_reads_uncached_pages(void **state)
 {
     (void)state;
-    struct waiting w;
+    struct async_request w;
     char value[3000];
     m.config.page_cache_bytes = 4096;
     start();
@@ -82,14 +82,14 @@ static void sorting_by_value_reads_cold_pages(void **state)
                                  .range_end = SLICE_LIT("l"),
                                  .sort_order = WIRE_SORT_ASCEND,
                                  .sort_target = WIRE_SORT_VALUE};
-    sim_lane_hold(m.sim, ENV_LANE_WORK, true);
-    waiting_init(&w, CORE_RANGE);
+    sim_worker_hold(m.sim, ENV_THREAD_WORKER, true);
+    async_request_init(&w, CORE_RANGE);
     w.as.read.range = &req;
     driver_submit(m.driver, &w.req);
     mf_wait_ms(&m, 100);
     assert_int_equal(w.replies, 0);
     assert_int_equal(mf_put(&m, "other", "1"), 0); /* nobody else waits */
-    sim_lane_hold(m.sim, ENV_LANE_WORK, false);
+    sim_worker_hold(m.sim, ENV_THREAD_WORKER, false);
     assert_int_equal(wait_for(&w), 0);
     assert_int_equal(w.plan.item_count, 20);
     assert_int_equal(w.plan.items[0].main, 2);
@@ -97,10 +97,10 @@ static void sorting_by_value_reads_cold_pages(void **state)
     mvcc_plan_end(&w.plan);
 }
 
-static void read_only_txns(void **state)
+static void read_only_txn_is_evaluated(void **state)
 {
     (void)state;
-    struct waiting w;
+    struct async_request w;
     start();
     put_three();
     struct wire_compare cmp = {.key = SLICE_LIT("a"),
@@ -111,45 +111,45 @@ static void read_only_txns(void **state)
     struct wire_txn_req txn = {
         .compares = &cmp, .compare_count = 1, .success = &get, .success_count = 1};
     for (int serializable = 0; serializable < 2; serializable++) {
-        waiting_init(&w, CORE_TXN_READ);
+        async_request_init(&w, CORE_TXN_READ);
         w.as.read.txn = &txn;
         w.as.read.is_serializable = serializable == 1;
-        assert_int_equal(ask(&w), 0);
+        assert_int_equal(submit_and_wait(&w), 0);
         assert_int_equal(w.req.header_rev, 4);
         assert_true(w.response.len > 4 && w.response.data[0] == 0x10); /* succeeded */
         buf_deinit(&w.response);
     }
-    waiting_init(&w, CORE_BARRIER);
-    assert_int_equal(ask(&w), 0);
+    async_request_init(&w, CORE_BARRIER);
+    assert_int_equal(submit_and_wait(&w), 0);
     assert_int_equal(w.req.header_rev, 4);
 }
 
-static void a_read_sees_what_was_acknowledged(void **state)
+static void read_sees_acknowledged_writes(void **state)
 {
     (void)state;
-    struct waiting put, read;
+    struct async_request put, read;
     start();
     mf_wait_ms(&m, 300);
     /* The file stands still: applied and acknowledged, in memory only. */
-    sim_lane_hold(m.sim, ENV_LANE_BACKEND, true);
+    sim_worker_hold(m.sim, ENV_THREAD_BACKEND, true);
     submit_put(&put, "k", SLICE_LIT("v"), false);
     expect_reply(&put, 0);
     expect_get("k", 0, "v");
     /* What needs the file waits for it. */
-    waiting_init(&read, CORE_HASH);
+    async_request_init(&read, CORE_HASH);
     driver_submit(m.driver, &read.req);
     mf_wait_ms(&m, 500);
     assert_int_equal(read.replies, 0);
-    sim_lane_hold(m.sim, ENV_LANE_BACKEND, false);
+    sim_worker_hold(m.sim, ENV_THREAD_BACKEND, false);
     assert_int_equal(wait_for(&read), 0);
     assert_int_not_equal(read.as.hash.hash.hash, 0);
     verify_member();
 }
 
-static void an_unreadable_page_is_an_error_not_an_end(void **state)
+static void unreadable_page_is_fatal_only_for_apply(void **state)
 {
     (void)state;
-    struct waiting w;
+    struct async_request w;
     char value[3000];
     memset(value, 'x', sizeof(value));
     m.config.page_cache_bytes = 4096;
@@ -163,10 +163,10 @@ static void an_unreadable_page_is_an_error_not_an_end(void **state)
     mf_wait_ms(&m, 300);
     struct wire_op get = {.kind = WIRE_OP_RANGE, .range = {.key = SLICE_LIT("k03")}};
     struct wire_txn_req txn = {.success = &get, .success_count = 1};
-    waiting_init(&w, CORE_TXN_READ);
+    async_request_init(&w, CORE_TXN_READ);
     w.as.read.txn = &txn;
     sim_disk_fail_match(disk, SIM_OP_BIT(SIM_OP_READ), "*/snap/db", 1, true, ERR_IO);
-    assert_int_equal(ask(&w), ERR_RPC_INTERNAL);
+    assert_int_equal(submit_and_wait(&w), ERR_RPC_INTERNAL);
     buf_deinit(&w.response);
     assert_false(m.is_failed);
     /* A committed entry that cannot be applied is an end. */
@@ -183,7 +183,7 @@ static void an_unreadable_page_is_an_error_not_an_end(void **state)
 
 /* ---- writes ---- */
 
-static void txns(void **state)
+static void write_txn_applies_one_branch(void **state)
 {
     (void)state;
     struct buf body = BUF_INIT, response = BUF_INIT;
@@ -221,10 +221,10 @@ static void txns(void **state)
     verify_member();
 }
 
-static void applying_stops_for_a_cold_value_and_goes_on_in_order(void **state)
+static void apply_pauses_for_an_uncached_value_and_keeps_order(void **state)
 {
     (void)state;
-    struct waiting w[3];
+    struct async_request w[3];
     char value[3000];
     memset(value, 'x', sizeof(value));
     m.config.page_cache_bytes = 4096;
@@ -236,7 +236,7 @@ static void applying_stops_for_a_cold_value_and_goes_on_in_order(void **state)
         expect_reply(&w[0], 0);
     }
     mf_wait_ms(&m, 300);
-    sim_lane_hold(m.sim, ENV_LANE_WORK, true);
+    sim_worker_hold(m.sim, ENV_THREAD_WORKER, true);
     submit_put(&w[0], "k02", SLICE_LIT("1"), true);
     submit_put(&w[1], "k02", SLICE_LIT("2"), false);
     submit_put(&w[2], "k05", SLICE_LIT("3"), true);
@@ -247,7 +247,7 @@ static void applying_stops_for_a_cold_value_and_goes_on_in_order(void **state)
     struct core_status st;
     core_status(driver_core(m.driver), &st);
     assert_true(st.committed >= st.applied + 3); /* raft goes on */
-    sim_lane_hold(m.sim, ENV_LANE_WORK, false);
+    sim_worker_hold(m.sim, ENV_THREAD_WORKER, false);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(wait_for(&w[i]), 0);
         assert_int_equal(w[i].req.header_rev, 22 + i);
@@ -256,20 +256,20 @@ static void applying_stops_for_a_cold_value_and_goes_on_in_order(void **state)
     expect_get("k02", 0, "2");
 }
 
-static void too_many_requests(void **state)
+static void pending_requests_are_limited(void **state)
 {
     (void)state;
-    static struct waiting w[LIMIT_PENDING_REQUESTS + 2];
-    struct waiting over;
+    static struct async_request w[LIMIT_PENDING_REQUESTS + 2];
+    struct async_request over;
     start();
     mf_wait_ms(&m, 300);
-    sim_lane_hold(m.sim, ENV_LANE_LOG, true);
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, true);
     for (size_t i = 0; i < LIMIT_PENDING_REQUESTS; i++) {
         submit_put(&w[i], "k", SLICE_LIT("v"), false);
     }
     submit_put(&over, "k", SLICE_LIT("v"), false);
     expect_reply(&over, ERR_RPC_TOO_MANY_REQUESTS);
-    sim_lane_hold(m.sim, ENV_LANE_LOG, false);
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
     for (size_t i = 0; i < LIMIT_PENDING_REQUESTS; i++) {
         expect_reply(&w[i], 0);
     }
@@ -278,23 +278,23 @@ static void too_many_requests(void **state)
     verify_member();
 }
 
-static void too_many_bytes(void **state)
+static void pending_bytes_are_limited(void **state)
 {
     (void)state;
     enum { LEN = 1 << 20, COUNT = LIMIT_PENDING_BYTES / LEN };
-    static struct waiting w[COUNT];
+    static struct async_request w[COUNT];
     static uint8_t big[LEN];
-    struct waiting over;
+    struct async_request over;
     start();
     mf_wait_ms(&m, 300);
-    sim_lane_hold(m.sim, ENV_LANE_LOG, true);
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, true);
     for (size_t i = 0; i < COUNT; i++) { /* each a little more than LEN */
         submit_put(&w[i], "k", slice_make(big, LEN), false);
     }
     expect_reply(&w[COUNT - 1], ERR_RPC_TOO_MANY_REQUESTS);
     submit_put(&over, "k", slice_make(big, LEN), false);
     expect_reply(&over, ERR_RPC_TOO_MANY_REQUESTS);
-    sim_lane_hold(m.sim, ENV_LANE_LOG, false);
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
     for (size_t i = 0; i < COUNT - 1; i++) {
         expect_reply(&w[i], 0);
     }
@@ -303,10 +303,10 @@ static void too_many_bytes(void **state)
 }
 
 /* Before there is a leader: the proposal waits, and what it was made of is not looked at again. */
-static void a_proposal_waits_for_the_leader_with_its_own_bytes(void **state)
+static void proposal_without_a_leader_keeps_a_copy(void **state)
 {
     (void)state;
-    struct waiting w[3];
+    struct async_request w[3];
     char bytes[16];
     assert_int_equal(mf_load(&m), 0);
     for (int i = 0; i < 3; i++) {
@@ -315,7 +315,7 @@ static void a_proposal_waits_for_the_leader_with_its_own_bytes(void **state)
     }
     memset(bytes, '?', sizeof(bytes));
     driver_cancel(m.driver, &w[1].req);
-    assembly_start(m.assembly);
+    node_start(m.assembly);
     expect_reply(&w[0], 0);
     expect_reply(&w[1], ERR_RPC_CONTEXT_CANCELED);
     expect_reply(&w[2], 0);
@@ -323,9 +323,9 @@ static void a_proposal_waits_for_the_leader_with_its_own_bytes(void **state)
     expect_get("b", 0, "value 2");
 }
 
-static void submit_revoke(struct waiting *w)
+static void submit_revoke(struct async_request *w)
 {
-    waiting_init(w, CORE_PROPOSE);
+    async_request_init(w, CORE_PROPOSE);
     w->as.proposal.which = WIRE_INTERNAL_LEASE_REVOKE;
     w->as.proposal.body = SLICE_LIT("\x08\x07");
     driver_submit(m.driver, &w->req);
@@ -333,17 +333,17 @@ static void submit_revoke(struct waiting *w)
 
 /* The file stands still: the tail is bounded, then what is committed waits, then nothing is let in.
  */
-static void a_full_tail_stops_applying_then_admission(void **state)
+static void full_write_buffer_stops_apply_then_admission(void **state)
 {
     (void)state;
     enum { COUNT = LIMIT_APPLY_GAP + 200 };
-    static struct waiting w[COUNT];
-    struct waiting over, revoke;
+    static struct async_request w[COUNT];
+    struct async_request over, revoke;
     struct core_status st;
     m.config.batch_ops = 10;
     start();
     mf_wait_ms(&m, 300);
-    sim_lane_hold(m.sim, ENV_LANE_BACKEND, true);
+    sim_worker_hold(m.sim, ENV_THREAD_BACKEND, true);
     for (size_t i = 0; i < COUNT; i++) {
         submit_put(&w[i], "k", SLICE_LIT("v"), false);
     }
@@ -354,47 +354,47 @@ static void a_full_tail_stops_applying_then_admission(void **state)
     submit_put(&over, "k", SLICE_LIT("v"), false);
     expect_reply(&over, ERR_RPC_TOO_MANY_REQUESTS);
     submit_revoke(&revoke);
-    if (m.config.revokes_first) {
+    if (m.config.prioritize_revokes) {
         mf_wait_ms(&m, 100);
         assert_int_equal(revoke.replies, 0);
     } else {
         expect_reply(&revoke, ERR_RPC_TOO_MANY_REQUESTS);
     }
-    sim_lane_hold(m.sim, ENV_LANE_BACKEND, false);
+    sim_worker_hold(m.sim, ENV_THREAD_BACKEND, false);
     for (size_t i = 0; i < COUNT; i++) {
         expect_reply(&w[i], 0);
         assert_int_equal(w[i].req.header_rev, 2 + (int64_t)i);
     }
-    if (m.config.revokes_first) {
+    if (m.config.prioritize_revokes) {
         expect_reply(&revoke, ERR_RPC_LEASE_NOT_FOUND);
     }
     verify_member();
 }
 
-static void revocations_are_let_in_longer(void **state)
+static void lease_revocations_have_priority(void **state)
 {
-    m.config.revokes_first = true;
-    a_full_tail_stops_applying_then_admission(state);
+    m.config.prioritize_revokes = true;
+    full_write_buffer_stops_apply_then_admission(state);
 }
 
 /* ---- failing disks ---- */
 
 /* What waited behind the failed sync is not written either. */
-static void nothing_is_appended_behind_a_failed_sync(void **state)
+static void nothing_is_appended_after_a_failed_sync(void **state)
 {
     (void)state;
-    struct waiting w[2];
+    struct async_request w[2];
     start();
     assert_int_equal(mf_put(&m, "a", "1"), 0);
     mf_wait_ms(&m, 300);
-    sim_lane_hold(m.sim, ENV_LANE_LOG, true);
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, true);
     submit_put(&w[0], "b", SLICE_LIT("1"), false);
     mf_wait_ms(&m, 10);
     submit_put(&w[1], "c", SLICE_LIT("1"), false); /* waits for the lane */
     mf_wait_ms(&m, 10);
     sim_disk_fail_match(disk, SIM_OP_BIT(SIM_OP_SYNC_DATA), "*/wal/*.wal", 1, false, ERR_IO);
     uint64_t ops = sim_disk_op_count(disk);
-    sim_lane_hold(m.sim, ENV_LANE_LOG, false);
+    sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
     mf_wait_ms(&m, 3000);
     assert_true(m.is_failed);
     assert_int_equal(sim_disk_op_count(disk), ops + 2); /* one write, one sync */
@@ -408,7 +408,7 @@ static void nothing_is_appended_behind_a_failed_sync(void **state)
     verify_member();
 }
 
-static void the_power_goes_while_the_database_has_no_room(void **state)
+static void crash_with_a_full_disk_loses_nothing(void **state)
 {
     (void)state;
     char value[9000];
@@ -441,7 +441,7 @@ static void the_power_goes_while_the_database_has_no_room(void **state)
     verify_member();
 }
 
-static void no_room_for_a_raft_snapshot(void **state)
+static void failed_raft_snapshot_is_retried_later(void **state)
 {
     (void)state;
     m.config.snapshot_count = 5;
@@ -472,7 +472,7 @@ static void no_room_for_a_raft_snapshot(void **state)
 }
 
 /* A disk on which nothing more has room is where somebody asks for it. */
-static void a_defrag_needs_no_room(void **state)
+static void defrag_needs_no_free_space(void **state)
 {
     (void)state;
     char key[16], value[20001];
@@ -500,27 +500,27 @@ static void a_defrag_needs_no_room(void **state)
 
 /* ---- the end ---- */
 
-static void stopping_waits_for_what_runs_and_answers_all(void **state)
+static void stop_waits_for_jobs_and_completes_all_requests(void **state)
 {
     (void)state;
-    struct waiting hash, kv, view, defrag, read, late;
+    struct async_request hash, kv, view, defrag, read, late;
     start();
     put_three();
-    sim_lane_hold(m.sim, ENV_LANE_WORK, true);
-    sim_lane_hold(m.sim, ENV_LANE_BACKEND, true);
-    waiting_init(&hash, CORE_HASH);
-    waiting_init(&kv, CORE_HASH_KV);
-    waiting_init(&view, CORE_VIEW);
-    waiting_init(&defrag, CORE_DEFRAG);
+    sim_worker_hold(m.sim, ENV_THREAD_WORKER, true);
+    sim_worker_hold(m.sim, ENV_THREAD_BACKEND, true);
+    async_request_init(&hash, CORE_HASH);
+    async_request_init(&kv, CORE_HASH_KV);
+    async_request_init(&view, CORE_VIEW);
+    async_request_init(&defrag, CORE_DEFRAG);
     driver_submit(m.driver, &hash.req);
     driver_submit(m.driver, &kv.req);
     driver_submit(m.driver, &view.req);
     driver_submit(m.driver, &defrag.req);
     mf_wait_ms(&m, 300);
-    assembly_stop(m.assembly);
+    node_stop(m.assembly);
     mf_wait_ms(&m, 100);
-    waiting_init(&late, CORE_BARRIER);
-    waiting_init(&read, CORE_RANGE);
+    async_request_init(&late, CORE_BARRIER);
+    async_request_init(&read, CORE_RANGE);
     struct wire_range_req req = {.key = SLICE_LIT("a")};
     read.as.read.range = &req;
     driver_submit(m.driver, &late.req);
@@ -529,11 +529,11 @@ static void stopping_waits_for_what_runs_and_answers_all(void **state)
     assert_int_equal(late.req.err, ERR_RPC_STOPPED);
     assert_int_equal(read.req.err, ERR_RPC_STOPPED);
     assert_false(m.is_stopped);
-    sim_lane_hold(m.sim, ENV_LANE_WORK, false);
-    sim_lane_hold(m.sim, ENV_LANE_BACKEND, false);
+    sim_worker_hold(m.sim, ENV_THREAD_WORKER, false);
+    sim_worker_hold(m.sim, ENV_THREAD_BACKEND, false);
     mf_wait_ms(&m, 1000);
     assert_true(m.is_stopped);
-    struct waiting *all[] = {&hash, &kv, &view, &defrag, &read, &late};
+    struct async_request *all[] = {&hash, &kv, &view, &defrag, &read, &late};
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         assert_int_equal(all[i]->replies, 1);
         if (all[i] == &view && view.req.err == 0) {
@@ -545,16 +545,16 @@ static void stopping_waits_for_what_runs_and_answers_all(void **state)
     expect_get("c", 0, "2");
 }
 
-static void cancelled_tasks_come_back_once(void **state)
+static void canceled_tasks_complete_once(void **state)
 {
     (void)state;
-    struct waiting w[4];
+    struct async_request w[4];
     static const enum core_kind kinds[] = {CORE_HASH, CORE_HASH_KV, CORE_VIEW, CORE_DEFRAG};
     start();
     put_three();
-    sim_lane_hold(m.sim, ENV_LANE_BACKEND, true);
+    sim_worker_hold(m.sim, ENV_THREAD_BACKEND, true);
     for (size_t i = 0; i < ARRAY_LEN(w); i++) {
-        waiting_init(&w[i], kinds[i]);
+        async_request_init(&w[i], kinds[i]);
         driver_submit(m.driver, &w[i].req);
     }
     mf_wait_ms(&m, 100);
@@ -567,7 +567,7 @@ static void cancelled_tasks_come_back_once(void **state)
         assert_int_equal(w[i].replies, 1);
         assert_int_equal(w[i].req.err, ERR_RPC_CONTEXT_CANCELED);
     }
-    sim_lane_hold(m.sim, ENV_LANE_BACKEND, false);
+    sim_worker_hold(m.sim, ENV_THREAD_BACKEND, false);
     verify_member();
 }
 
@@ -589,31 +589,31 @@ static void put_many_keys(unsigned count)
 }
 
 /* The pure core, by hand: a plan that needs several takes, and the stop between two of them. */
-static void a_half_built_plan_is_answered_at_the_stop(void **state)
+static void stop_completes_a_partly_built_plan(void **state)
 {
     (void)state;
-    struct waiting w;
-    struct core_update u;
+    struct async_request w;
+    struct core_ready u;
     start();
     put_many_keys(40000);
     mf_wait_ms(&m, 500);
     struct core *c = driver_core(m.driver);
-    driver_leave(m.driver);
+    driver_prepare_stop(m.driver);
     mf_wait_ms(&m, STOP_MS); /* nobody is waited for longer */
     struct wire_range_req req = {.key = SLICE_LIT("\0"),
                                  .range_end = SLICE_LIT("\0"),
                                  .min_mod_revision = 3}; /* every key is looked at */
-    waiting_init(&w, CORE_RANGE);
+    async_request_init(&w, CORE_RANGE);
     w.as.read.range = &req;
     w.as.read.is_serializable = true;
     uint64_t now = env_mono_ms(&m.env);
     struct core_event ev = {.type = CORE_EV_REQUEST, .now_ms = now, .request = &w.req};
     core_step(c, &ev);
-    core_take(c, now, &u);
+    core_ready(c, now, &u);
     assert_true(u.has_more && list_is_empty(&u.replies));
     ev = (struct core_event){.type = CORE_EV_STOP, .now_ms = now};
     core_step(c, &ev);
-    core_take(c, now, &u);
+    core_ready(c, now, &u);
     assert_ptr_equal(list_first(&u.replies), &w.req.node);
     list_remove(&w.req.node);
     assert_int_equal(w.req.err, ERR_RPC_STOPPED);
@@ -666,7 +666,7 @@ static void segments_are_cut_and_purged(void **state)
     verify_member();
 }
 
-static void an_interrupted_first_start_wants_the_same_flags(void **state)
+static void interrupted_first_start_needs_the_same_flags(void **state)
 {
     (void)state;
     /* Up to the WAL, not to its first entry. */
@@ -718,7 +718,7 @@ static uint64_t make_received_database(void)
     return st.snapshot_index;
 }
 
-static void f4_received_database_is_put_in_place(void **state)
+static void f4_received_database_is_installed(void **state)
 {
     (void)state;
     uint64_t index = make_received_database();
@@ -736,7 +736,7 @@ static void f4_received_database_is_put_in_place(void **state)
     expect_get("more", 0, "1");
 }
 
-static void f5_without_it_the_start_is_refused(void **state)
+static void f5_missing_received_database_fails_the_start(void **state)
 {
     (void)state;
     struct env_disk *d = sim_disk_env(disk);
@@ -773,30 +773,30 @@ static void new_urls_are_published_over_a_replayed_old_one(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(range_plans),
-        TEST(sorting_by_value_reads_cold_pages),
-        TEST(read_only_txns),
-        TEST(a_read_sees_what_was_acknowledged),
-        TEST(an_unreadable_page_is_an_error_not_an_end),
-        TEST(txns),
-        TEST(applying_stops_for_a_cold_value_and_goes_on_in_order),
-        TEST(too_many_requests),
-        TEST(too_many_bytes),
-        TEST(a_proposal_waits_for_the_leader_with_its_own_bytes),
-        TEST(a_full_tail_stops_applying_then_admission),
-        TEST(revocations_are_let_in_longer),
-        TEST(nothing_is_appended_behind_a_failed_sync),
-        TEST(the_power_goes_while_the_database_has_no_room),
-        TEST(no_room_for_a_raft_snapshot),
-        TEST(a_defrag_needs_no_room),
-        TEST(stopping_waits_for_what_runs_and_answers_all),
-        TEST(cancelled_tasks_come_back_once),
-        TEST(a_half_built_plan_is_answered_at_the_stop),
+        TEST(range_returns_a_plan),
+        TEST(sorting_by_value_reads_uncached_pages),
+        TEST(read_only_txn_is_evaluated),
+        TEST(read_sees_acknowledged_writes),
+        TEST(unreadable_page_is_fatal_only_for_apply),
+        TEST(write_txn_applies_one_branch),
+        TEST(apply_pauses_for_an_uncached_value_and_keeps_order),
+        TEST(pending_requests_are_limited),
+        TEST(pending_bytes_are_limited),
+        TEST(proposal_without_a_leader_keeps_a_copy),
+        TEST(full_write_buffer_stops_apply_then_admission),
+        TEST(lease_revocations_have_priority),
+        TEST(nothing_is_appended_after_a_failed_sync),
+        TEST(crash_with_a_full_disk_loses_nothing),
+        TEST(failed_raft_snapshot_is_retried_later),
+        TEST(defrag_needs_no_free_space),
+        TEST(stop_waits_for_jobs_and_completes_all_requests),
+        TEST(canceled_tasks_complete_once),
+        TEST(stop_completes_a_partly_built_plan),
         TEST(segments_are_cut_and_purged),
-        TEST(f4_received_database_is_put_in_place),
-        TEST(f5_without_it_the_start_is_refused),
+        TEST(f4_received_database_is_installed),
+        TEST(f5_missing_received_database_fails_the_start),
         TEST(new_urls_are_published_over_a_replayed_old_one),
-        TEST(an_interrupted_first_start_wants_the_same_flags),
+        TEST(interrupted_first_start_needs_the_same_flags),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -152,7 +152,7 @@ static int burst(struct world *w, char value[32], size_t *count, size_t *acked)
     return err;
 }
 
-static void burst_whole(struct world *w)
+static void burst_complete(struct world *w)
 {
     char value[32];
     size_t count, acked;
@@ -166,13 +166,13 @@ static void power_cut(struct world *w)
 {
     char value[32];
     size_t count = 0, acked = 0;
-    int64_t asked_rev = w->compact_rev;
+    int64_t requested_rev = w->compact_rev;
     sim_disk_power_cut_after(w->disk, sim_disk_op_count(w->disk) + prng_below(&w->prng, 25));
-    uint64_t dice = prng_below(&w->prng, 6);
-    if (dice == 0) {
+    uint64_t roll = prng_below(&w->prng, 6);
+    if (roll == 0) {
         (void)mf_defrag(&w->m);
-    } else if (dice == 1 && w->rev > w->compact_rev) {
-        asked_rev = w->rev;
+    } else if (roll == 1 && w->rev > w->compact_rev) {
+        requested_rev = w->rev;
         w->compact_rev = mf_compact(&w->m, w->rev, true) == 0 ? w->rev : w->compact_rev;
     }
     if (!w->m.is_failed) {
@@ -187,9 +187,9 @@ static void power_cut(struct world *w)
     assert_true(done >= (int64_t)acked && done <= (int64_t)count);
     burst_done(w, value, (size_t)done);
     int64_t compact_rev = mvcc_compact_rev(store);
-    if (compact_rev != w->compact_rev && compact_rev != asked_rev) {
+    if (compact_rev != w->compact_rev && compact_rev != requested_rev) {
         fail_msg("seed %llu: compacted %lld, not %lld or %lld", (unsigned long long)w->seed,
-                 (long long)compact_rev, (long long)w->compact_rev, (long long)asked_rev);
+                 (long long)compact_rev, (long long)w->compact_rev, (long long)requested_rev);
     }
     w->compact_rev = compact_rev;
     expect_state(w);
@@ -197,25 +197,25 @@ static void power_cut(struct world *w)
 
 static void step(struct world *w)
 {
-    uint64_t dice = prng_below(&w->prng, 100);
-    if (dice < 62) {
+    uint64_t roll = prng_below(&w->prng, 100);
+    if (roll < 62) {
         put_or_delete(w);
-    } else if (dice < 66) {
-        burst_whole(w);
-    } else if (dice < 70) {
+    } else if (roll < 66) {
+        burst_complete(w);
+    } else if (roll < 70) {
         power_cut(w);
-    } else if (dice < 78) {
+    } else if (roll < 78) {
         mf_wait_ms(&w->m, prng_below(&w->prng, 300));
-    } else if (dice < 83) {
+    } else if (roll < 83) {
         compact(w);
-    } else if (dice < 87) {
+    } else if (roll < 87) {
         hash(w);
-    } else if (dice < 90) {
+    } else if (roll < 90) {
         assert_int_equal(mf_defrag(&w->m), 0);
-    } else if (dice < 94) {
+    } else if (roll < 94) {
         expect_state(w);
     } else {
-        restart(w, dice < 97);
+        restart(w, roll < 97);
     }
 }
 
@@ -240,17 +240,17 @@ static void run(uint64_t seed)
 }
 
 /* SOAK_SEED=n repeats one, SOAK_SEEDS=n runs more. */
-static uint64_t number_of(const char *name, uint64_t otherwise)
+static uint64_t env_number(const char *name, uint64_t fallback)
 {
     const char *text = getenv(name);
-    return text == NULL ? otherwise : strtoull(text, NULL, 10);
+    return text == NULL ? fallback : strtoull(text, NULL, 10);
 }
 
-static void small_everything(void **state)
+static void member_matches_the_model(void **state)
 {
     (void)state;
-    uint64_t one = number_of("SOAK_SEED", 0);
-    uint64_t last = one != 0 ? one : number_of("SOAK_SEEDS", SEEDS);
+    uint64_t one = env_number("SOAK_SEED", 0);
+    uint64_t last = one != 0 ? one : env_number("SOAK_SEEDS", SEEDS);
     for (uint64_t seed = one != 0 ? one : 1; seed <= last; seed++) {
         run(seed);
     }
@@ -258,6 +258,6 @@ static void small_everything(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(small_everything)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(member_matches_the_model)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

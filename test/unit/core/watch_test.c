@@ -18,23 +18,23 @@
 enum {
     PUTS = 4000,
     FILE_MS = 1000, /* all is in the file */
-    BESIDE_MS = 8,
+    WRITING_MS = 8,
     DONE_MS = 50,
 };
 
 static struct cluster_fixture f;
 static struct watch_stream stream;
 static struct watcher watcher;
-static int64_t told_rev;
-static size_t told;
+static int64_t delivered_rev;
+static size_t delivered;
 static size_t deliveries;
 
 static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
 {
     (void)w;
-    assert_true(d->header_rev >= told_rev);
-    told_rev = d->header_rev;
-    told += d->count;
+    assert_true(d->header_rev >= delivered_rev);
+    delivered_rev = d->header_rev;
+    delivered += d->count;
     deliveries++;
     return true;
 }
@@ -48,7 +48,7 @@ static void on_compacted(struct watcher *w, int64_t compact_rev)
 
 static const struct watch_stream_ops ops = {on_deliver, on_compacted};
 
-static struct watch_hub *hub(void)
+static struct watchable_store *hub(void)
 {
     return driver_watch_hub(f.members[0].driver);
 }
@@ -64,8 +64,8 @@ static void put_many(int count)
 static int setup(void **state)
 {
     (void)state;
-    told = deliveries = 0;
-    told_rev = 0;
+    delivered = deliveries = 0;
+    delivered_rev = 0;
     cf_init(&f, 1, 5);
     cf_start_all(&f);
     put_many(PUTS);
@@ -99,42 +99,42 @@ static int teardown(void **state)
 }
 
 /* A millisecond is enough for everything that asks for no time. */
-static void nobody_writes(void **state)
+static void idle_member_catches_up_at_full_speed(void **state)
 {
     (void)state;
     watch();
     cf_run(&f, 1);
-    assert_int_equal(told, PUTS);
-    assert_int_equal(watch_hub_behind(hub()), 0);
+    assert_int_equal(delivered, PUTS);
+    assert_int_equal(watchable_unsynced_count(hub()), 0);
     watch_end();
 }
 
 /* A chunk a millisecond at most, and the rest once it is quiet. */
-static void beside_writers(void **state)
+static void catch_up_is_throttled_during_writes(void **state)
 {
     (void)state;
     assert_int_equal(cf_put(&f, 0, "other", "v"), 0);
     watch();
-    for (int i = 0; i < BESIDE_MS; i++) {
+    for (int i = 0; i < WRITING_MS; i++) {
         struct cf_request q;
         cf_put_begin(&f, 0, &q, "other", "v");
         cf_run(&f, 1);
         assert_true(q.is_done);
     }
-    assert_in_range(deliveries, 1, BESIDE_MS);
-    assert_true(told <= BESIDE_MS * WATCH_CHUNK_REVS);
+    assert_in_range(deliveries, 1, WRITING_MS);
+    assert_true(delivered <= WRITING_MS * WATCH_CHUNK_REVS);
     cf_run(&f, DONE_MS);
-    assert_int_equal(told, PUTS);
+    assert_int_equal(delivered, PUTS);
     watch_end();
 }
 
-static void the_end_comes_in_a_pause(void **state)
+static void member_stops_during_a_throttled_catch_up(void **state)
 {
     (void)state;
     assert_int_equal(cf_put(&f, 0, "other", "v"), 0);
     watch();
     cf_run(&f, 1);
-    assert_true(told < PUTS);
+    assert_true(delivered < PUTS);
     watch_end();
     cf_stop(&f, 0);
     assert_int_equal(cf_start(&f, 0), 0);
@@ -146,9 +146,9 @@ static void the_end_comes_in_a_pause(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(nobody_writes),
-        TEST(beside_writers),
-        TEST(the_end_comes_in_a_pause),
+        TEST(idle_member_catches_up_at_full_speed),
+        TEST(catch_up_is_throttled_during_writes),
+        TEST(member_stops_during_a_throttled_catch_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

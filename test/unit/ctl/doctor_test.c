@@ -20,7 +20,7 @@ static struct doctor_state state;
 static struct doctor_findings found;
 
 /* Three members of 3.7 that are well. */
-static void make_well(void)
+static void make_healthy(void)
 {
     static const char *const names[] = {"m1", "m2", "m3", "m4"};
     for (size_t i = 0; i < ARRAY_LEN(members); i++) {
@@ -36,21 +36,21 @@ static void make_well(void)
                                             .minor = 7,
                                             .lag = 10,
                                             .db_bytes = 1e9,
-                                            .used_bytes = 8e8,
+                                            .in_use_bytes = 8e8,
                                             .quota_bytes = 2e9,
-                                            .counted_bytes = NAN,
-                                            .ahead_s = 0.4,
-                                            .certificate_s = 300 * DAY_S,
-                                            .sync_s = 0.004,
-                                            .trip_s = 0.001,
+                                            .quota_used_bytes = NAN,
+                                            .clock_offset_s = 0.4,
+                                            .certificate_left_s = 300 * DAY_S,
+                                            .fsync_p99_s = 0.004,
+                                            .round_trip_p99_s = 0.001,
                                             .stalled_s = NAN,
-                                            .descriptors_share = 0.1,
+                                            .fd_usage = 0.1,
                                             .elections_per_hour = 1,
-                                            .has_page = true};
+                                            .has_metrics = true};
     }
     state = (struct doctor_state){.members = members,
                                   .count = 3,
-                                  .certificate_s = NAN,
+                                  .certificate_left_s = NAN,
                                   .cluster_minor = 7,
                                   .possible_minor = 7,
                                   .downgrade = ""};
@@ -61,32 +61,32 @@ static void expect(const char *want, int rc)
 {
     static const char *const severities[] = {"note", "warning", "critical"};
     struct buf out = BUF_INIT;
-    doctor_judge(&state, &found);
+    doctor_evaluate(&state, &found);
     for (size_t i = 0; i < found.count; i++) {
         const struct doctor_finding *f = &found.items[i];
         buf_printf(&out, "%s %s %s\n", severities[f->check->severity], f->check->name,
                    f->member == NULL ? "-" : f->member->name);
     }
     assert_string_equal(buf_cstr(&out), want);
-    assert_int_equal(doctor_rc(&found), rc);
+    assert_int_equal(doctor_exit_status(&found), rc);
     buf_deinit(&out);
-    make_well();
+    make_healthy();
 }
 
-static void well(void **s)
+static void healthy_cluster_has_no_findings(void **s)
 {
     (void)s;
-    make_well();
+    make_healthy();
     expect("", 0);
     state.count = 1; /* alone, without backup, TLS and metrics of time */
-    members[0].certificate_s = members[0].sync_s = members[0].trip_s = NAN;
+    members[0].certificate_left_s = members[0].fsync_p99_s = members[0].round_trip_p99_s = NAN;
     expect("", 0);
 }
 
-static void members_that_are_away(void **s)
+static void unavailable_members_are_reported(void **s)
 {
     (void)s;
-    make_well();
+    make_healthy();
     members[1].has_status = false;
     expect("warning member m2\n", 1);
     members[0].has_status = members[1].has_status = false;
@@ -103,81 +103,81 @@ static void members_that_are_away(void **s)
     expect("note voters -\n", 0);
 }
 
-static void space(void **s)
+static void quota_and_alarms_are_reported(void **s)
 {
     (void)s;
-    make_well();
+    make_healthy();
     members[0].db_bytes = 1.7e9;
-    members[0].used_bytes = 1.6e9;
+    members[0].in_use_bytes = 1.6e9;
     expect("warning quota m1\n", 1);
     members[0].db_bytes = 1.95e9;
-    members[0].used_bytes = 1.9e9;
+    members[0].in_use_bytes = 1.9e9;
     members[0].alarms = DOCTOR_NOSPACE;
     expect("critical nospace m1\ncritical quota m1\n", 2);
-    members[0].used_bytes = 1e8;
+    members[0].in_use_bytes = 1e8;
     expect("note space m1\n", 0);
     members[0].db_bytes = 1.95e9; /* a Cairn, whose file is larger than what counts */
-    members[0].used_bytes = 1.6e9;
-    members[0].counted_bytes = 1.65e9;
+    members[0].in_use_bytes = 1.6e9;
+    members[0].quota_used_bytes = 1.65e9;
     expect("warning quota m1\n", 1);
     members[0].db_bytes = 1.95e9;
-    members[0].used_bytes = 1.6e9;
-    members[0].counted_bytes = 0;
+    members[0].in_use_bytes = 1.6e9;
+    members[0].quota_used_bytes = 0;
     expect("", 0);
     members[2].alarms = DOCTOR_CORRUPT;
     expect("critical corrupt m3\n", 2);
 }
 
-static void time_and_trust(void **s)
+static void certificates_clocks_and_plaintext_are_reported(void **s)
 {
     (void)s;
-    make_well();
-    members[0].certificate_s = 20 * DAY_S;
-    members[1].certificate_s = 2 * DAY_S;
+    make_healthy();
+    members[0].certificate_left_s = 20 * DAY_S;
+    members[1].certificate_left_s = 2 * DAY_S;
     expect("critical certificate m2\nwarning certificate m1\n", 2);
-    state.certificate_s = DAY_S;
+    state.certificate_left_s = DAY_S;
     expect("warning certificate -\n", 1);
-    members[1].ahead_s = -90;
+    members[1].clock_offset_s = -90;
     expect("warning clock m2\n", 1);
-    members[0].ahead_s = members[1].ahead_s = members[2].ahead_s = 60;
+    members[0].clock_offset_s = members[1].clock_offset_s = members[2].clock_offset_s = 60;
     expect("warning clock -\n", 1);
     state.count = 1;
-    members[0].ahead_s = 60;
+    members[0].clock_offset_s = 60;
     expect("warning clock m1\n", 1);
     state.is_auth_on = state.is_plain_text = true;
     expect("warning passwords -\n", 1);
 }
 
-static void slowness(void **s)
+static void latency_and_overload_are_reported(void **s)
 {
     (void)s;
-    make_well();
-    members[0].sync_s = 0.3;
-    members[1].trip_s = 0.3;
+    make_healthy();
+    members[0].fsync_p99_s = 0.3;
+    members[1].round_trip_p99_s = 0.3;
     members[2].lag = 40000;
     expect("warning disk m1\nwarning network m2\nwarning lag m3\n", 1);
     members[0].stalled_s = 12;
-    members[1].descriptors_share = 0.9;
+    members[1].fd_usage = 0.9;
     members[2].elections_per_hour = 9;
     expect("critical stall m1\nwarning descriptors m2\nwarning elections -\n", 2);
-    members[2].has_page = false;
+    members[2].has_metrics = false;
     expect("note metrics m3\n", 0);
 }
 
-static void damage(void **s)
+static void corruption_is_reported(void **s)
 {
     (void)s;
-    make_well();
-    members[0].damaged_runs = 3;
+    make_healthy();
+    members[0].corrupt_extents = 3;
     expect("warning damage m1\n", 1);
-    members[0].lost_runs = 1;
+    members[0].unrepaired_extents = 1;
     expect("critical damage m1\n", 2);
 }
 
-static void versions(void **s)
+static void version_mismatches_are_reported(void **s)
 {
     (void)s;
-    make_well();
+    make_healthy();
     members[1].minor = 6;
     expect("warning version m2\n", 1);
     state.cluster_minor = 6;
@@ -186,34 +186,35 @@ static void versions(void **s)
     expect("note downgrade -\n", 0);
 }
 
-static void backups(void **s)
+static void backup_findings_are_reported(void **s)
 {
     (void)s;
-    make_well();
+    make_healthy();
     /* backup/status_test.c has the conditions. */
     const struct doctor_check rows[] = {
-        {"backup", DOCTOR_WARNING, .what = "cannot write $HOME", .mend = "", .is_verbatim = true},
-        {"backup", DOCTOR_CRITICAL, .what = "stopped", .mend = "", .is_verbatim = true}};
+        {"backup", DOCTOR_WARNING, .message = "cannot write $HOME", .remedy = "",
+         .is_verbatim = true},
+        {"backup", DOCTOR_CRITICAL, .message = "stopped", .remedy = "", .is_verbatim = true}};
     struct buf out = BUF_INIT;
     state.reported = rows;
     state.reported_count = ARRAY_LEN(rows);
-    doctor_judge(&state, &found);
+    doctor_evaluate(&state, &found);
     doctor_print(&state, &found, &out);
     assert_string_equal(buf_cstr(&out), "critical  stopped\nwarning   cannot write $HOME\n");
     expect("critical backup -\nwarning backup -\n", 2);
     buf_deinit(&out);
 }
 
-static void conditions_of_members(void **s)
+static void member_conditions_are_reported(void **s)
 {
     (void)s;
     static const struct doctor_check reported[] = {
-        {"disk_full", DOCTOR_CRITICAL, .what = "costs $1", .mend = "", .is_verbatim = true},
-        {"disk_stalled", DOCTOR_CRITICAL, .what = "", .mend = "", .is_verbatim = true},
-        {"alarm_corrupt", DOCTOR_CRITICAL, .what = "", .mend = "", .is_verbatim = true,
+        {"disk_full", DOCTOR_CRITICAL, .message = "costs $1", .remedy = "", .is_verbatim = true},
+        {"disk_stalled", DOCTOR_CRITICAL, .message = "", .remedy = "", .is_verbatim = true},
+        {"alarm_corrupt", DOCTOR_CRITICAL, .message = "", .remedy = "", .is_verbatim = true,
          .is_cluster_wide = true},
     };
-    make_well();
+    make_healthy();
     for (size_t i = 0; i < 2; i++) {
         members[i].conditions = &reported[1];
         members[i].condition_count = 2;
@@ -226,18 +227,18 @@ static void conditions_of_members(void **s)
     struct buf out = BUF_INIT;
     members[0].conditions = reported;
     members[0].condition_count = 1;
-    doctor_judge(&state, &found);
+    doctor_evaluate(&state, &found);
     doctor_print(&state, &found, &out);
     assert_string_equal(buf_cstr(&out), "critical  m1: costs $1\n"); /* not a template */
     buf_deinit(&out);
 }
 
-static void texts(void **s)
+static void findings_print_as_text_and_json(void **s)
 {
     (void)s;
     struct buf out = BUF_INIT;
-    make_well();
-    doctor_judge(&state, &found);
+    make_healthy();
+    doctor_evaluate(&state, &found);
     doctor_print(&state, &found, &out);
     doctor_print_json(&state, &found, &out);
     assert_string_equal(buf_cstr(&out),
@@ -245,8 +246,8 @@ static void texts(void **s)
     buf_clear(&out);
     members[1].minor = 6;
     members[1].version = "3.6.9";
-    members[2].certificate_s = 1.5 * DAY_S;
-    doctor_judge(&state, &found);
+    members[2].certificate_left_s = 1.5 * DAY_S;
+    doctor_evaluate(&state, &found);
     doctor_print(&state, &found, &out);
     assert_string_equal(
         buf_cstr(&out),
@@ -270,11 +271,11 @@ static void texts(void **s)
 }
 
 /* Every template of the table can be filled. */
-static void all_texts(void **s)
+static void every_template_expands(void **s)
 {
     (void)s;
     struct buf out = BUF_INIT;
-    make_well();
+    make_healthy();
     for (size_t i = 0; i < doctor_check_count; i++) {
         found.items[0] = (struct doctor_finding){&doctor_checks[i], &members[0], 3};
         found.count = 1;
@@ -290,17 +291,17 @@ static void all_texts(void **s)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(well),
-        cmocka_unit_test(members_that_are_away),
-        cmocka_unit_test(space),
-        cmocka_unit_test(time_and_trust),
-        cmocka_unit_test(slowness),
-        cmocka_unit_test(damage),
-        cmocka_unit_test(versions),
-        cmocka_unit_test(backups),
-        cmocka_unit_test(conditions_of_members),
-        cmocka_unit_test(texts),
-        cmocka_unit_test(all_texts),
+        cmocka_unit_test(healthy_cluster_has_no_findings),
+        cmocka_unit_test(unavailable_members_are_reported),
+        cmocka_unit_test(quota_and_alarms_are_reported),
+        cmocka_unit_test(certificates_clocks_and_plaintext_are_reported),
+        cmocka_unit_test(latency_and_overload_are_reported),
+        cmocka_unit_test(corruption_is_reported),
+        cmocka_unit_test(version_mismatches_are_reported),
+        cmocka_unit_test(backup_findings_are_reported),
+        cmocka_unit_test(member_conditions_are_reported),
+        cmocka_unit_test(findings_print_as_text_and_json),
+        cmocka_unit_test(every_template_expands),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

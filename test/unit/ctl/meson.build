@@ -1,4 +1,4 @@
-foreach name : ['doctor', 'top', 'trouble', 'txn', 'undo', 'watch_req']
+foreach name : ['doctor', 'top', 'error_hints', 'txn', 'undo', 'watch_req']
   test('ctl_' + name, executable('ctl_' + name + '_test', name + '_test.c',
       c_args: ['-DTEST_DATA="' + meson.project_source_root() / 'test/data' + '"'],
       include_directories: inc, dependencies: [ctl_pure_dep, cmocka_dep]), suite: 'unit')

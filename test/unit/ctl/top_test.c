@@ -16,7 +16,7 @@
 enum { ROWS = 3 };
 #define SECOND UINT64_C(1000000000)
 
-struct look {
+struct sample {
     Cairnpb__TopResponse response;
     Cairnpb__TopRow rows[ROWS];
     Cairnpb__TopRow *list[ROWS];
@@ -27,7 +27,7 @@ struct look {
 static char long_key[300];
 
 /* Requests of each row so many times its place. */
-static void make(struct look *l, uint64_t at_s, uint64_t requests)
+static void sample_make(struct sample *l, uint64_t at_s, uint64_t requests)
 {
     static char *const names[ROWS] = {"KV/Put", "KV/Range", "KV/Txn"};
     l->response = (Cairnpb__TopResponse)CAIRNPB__TOP_RESPONSE__INIT;
@@ -55,13 +55,13 @@ static void make(struct look *l, uint64_t at_s, uint64_t requests)
     l->response.n_slowest = 1;
 }
 
-static void test_rates(void **state)
+static void rates_are_summed_and_sorted(void **state)
 {
-    struct look before, now;
+    struct sample before, now;
     struct top t;
     (void)state;
-    make(&before, 10, 100);
-    make(&now, 12, 300);
+    sample_make(&before, 10, 100);
+    sample_make(&now, 12, 300);
     top_init(&t);
     top_add(&t, "a:2379", &before.response, &now.response);
     top_add(&t, "b:2379", &before.response, &now.response);
@@ -70,21 +70,21 @@ static void test_rates(void **state)
     assert_string_equal(t.methods.items[0].name, "KV/Put");
     assert_float_equal(t.methods.items[0].requests, 200, 1e-6); /* of two members */
     assert_float_equal(t.methods.items[0].received, 20000, 1e-6);
-    assert_float_equal(t.methods.items[0].worked, 0.6, 1e-6);
-    assert_float_equal(t.members[1].worked, 0.5, 1e-6);
+    assert_float_equal(t.methods.items[0].cpu, 0.6, 1e-6);
+    assert_float_equal(t.members[1].cpu, 0.5, 1e-6);
     top_sort(&t, TOP_BY_REQUESTS);
     assert_string_equal(t.methods.items[0].name, "KV/Txn");
     top_deinit(&t);
 }
 
 /* Started anew: what it counted before says nothing. */
-static void test_another_life(void **state)
+static void restarted_member_has_no_rates(void **state)
 {
-    struct look before, now;
+    struct sample before, now;
     struct top t;
     (void)state;
-    make(&before, 10, 100);
-    make(&now, 12, 300);
+    sample_make(&before, 10, 100);
+    sample_make(&now, 12, 300);
     now.response.start_id++;
     top_init(&t);
     top_add(&t, "a:2379", &before.response, &now.response);
@@ -93,13 +93,13 @@ static void test_another_life(void **state)
     top_deinit(&t);
 }
 
-static void test_width(void **state)
+static void output_fits_the_terminal_width(void **state)
 {
-    struct look before, now;
+    struct sample before, now;
     struct top t;
     (void)state;
-    make(&before, 10, 100);
-    make(&now, 12, 30000000);
+    sample_make(&before, 10, 100);
+    sample_make(&now, 12, 30000000);
     top_init(&t);
     top_add(&t, "a:2379", &before.response, &now.response);
     for (unsigned columns = TOP_COLUMNS_MIN; columns <= TOP_COLUMNS_MAX; columns += 20) {
@@ -120,9 +120,9 @@ static void test_width(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rates),
-        cmocka_unit_test(test_another_life),
-        cmocka_unit_test(test_width),
+        cmocka_unit_test(rates_are_summed_and_sorted),
+        cmocka_unit_test(restarted_member_has_no_rates),
+        cmocka_unit_test(output_fits_the_terminal_width),
     };
     return cmocka_run_group_tests_name("top", tests, NULL, NULL);
 }

@@ -18,7 +18,7 @@ struct bad_line {
     int rc;
 };
 
-static void refuses_bad_compares(void **state)
+static void rejects_invalid_compares(void **state)
 {
     (void)state;
     static const struct bad_line rows[] = {
@@ -40,25 +40,25 @@ static void refuses_bad_compares(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct arena a;
-        struct ctl_fail fail;
+        struct cli_failure fail;
         struct wire_compare c;
         arena_init(&a, 0);
-        ctl_fail_init(&fail);
+        cli_failure_init(&fail);
         assert_int_equal(ctl_txn_compare(slice_cstr(rows[i].line), &a, &c, &fail), rows[i].rc);
         assert_string_equal(buf_cstr(&fail.text), rows[i].text);
-        ctl_fail_deinit(&fail);
+        cli_failure_deinit(&fail);
         arena_deinit(&a);
     }
 }
 
-static void takes_compares(void **state)
+static void parses_compares(void **state)
 {
     (void)state;
     struct arena a;
-    struct ctl_fail fail;
+    struct cli_failure fail;
     struct wire_compare c;
     arena_init(&a, 0);
-    ctl_fail_init(&fail);
+    cli_failure_init(&fail);
     assert_int_equal(
         ctl_txn_compare(slice_cstr("mod( \"k\\x001\")   <  \"-5\" rest"), &a, &c, &fail), 0);
     assert_true(slice_equal(c.key, slice_make("k\0001", 3)));
@@ -72,20 +72,20 @@ static void takes_compares(void **state)
     assert_int_equal(c.result, WIRE_NOT_EQUAL);
     assert_int_equal(ctl_txn_compare(slice_cstr("lease(\"k\") = \"7c\""), &a, &c, &fail), 0);
     assert_int_equal(c.number, 0x7c);
-    ctl_fail_deinit(&fail);
+    cli_failure_deinit(&fail);
     arena_deinit(&a);
 }
 
 static void check_words(const char *line, const char *want)
 {
     struct arena a;
-    struct ctl_fail fail;
+    struct cli_failure fail;
     struct slice words[16];
     struct buf got = BUF_INIT;
     size_t n = 0;
     arena_init(&a, 0);
-    ctl_fail_init(&fail);
-    int rc = ctl_words(slice_cstr(line), &a, words, ARRAY_LEN(words), &n, &fail);
+    cli_failure_init(&fail);
+    int rc = ctl_split_words(slice_cstr(line), &a, words, ARRAY_LEN(words), &n, &fail);
     for (size_t i = 0; i < n; i++) {
         buf_append_byte(&got, '[');
         buf_append_slice(&got, words[i]);
@@ -93,11 +93,11 @@ static void check_words(const char *line, const char *want)
     }
     assert_string_equal(rc == 0 ? buf_cstr(&got) : buf_cstr(&fail.text), want);
     buf_deinit(&got);
-    ctl_fail_deinit(&fail);
+    cli_failure_deinit(&fail);
     arena_deinit(&a);
 }
 
-static void cuts_words(void **state)
+static void splits_words(void **state)
 {
     (void)state;
     check_words("put a b", "[put][a][b]");
@@ -114,44 +114,44 @@ static void cuts_words(void **state)
     check_words("", "");
 }
 
-static void refuses_bad_requests(void **state)
+static void rejects_invalid_requests(void **state)
 {
     (void)state;
     static const struct bad_line rows[] = {
-        {"put", "invalid txn compare request: put", CTL_RC_INVALID_INPUT},
-        {"foo bar", "invalid txn request: foo bar", CTL_RC_INVALID_INPUT},
+        {"put", "invalid txn compare request: put", CLI_RC_INVALID_INPUT},
+        {"foo bar", "invalid txn request: foo bar", CLI_RC_INVALID_INPUT},
         {"put a", "put command needs 1 argument and input from stdin or 2 arguments",
-         CTL_RC_BAD_ARGS},
+         CLI_RC_BAD_ARGS},
         {"put a b --lease zz",
          "bad lease ID (strconv.ParseInt: parsing \"zz\": invalid syntax), expecting ID in Hex",
-         CTL_RC_BAD_ARGS},
+         CLI_RC_BAD_ARGS},
         {"del x y z", "del command needs one argument as key and an optional argument as range_end",
-         CTL_RC_BAD_ARGS},
-        {"get a --order up", "bad sort order up", CTL_RC_BAD_FEATURE},
-        {"get k -w json", "invalid txn request: get k -w json", CTL_RC_INVALID_INPUT},
-        {"--prefix get k", "invalid txn request: --prefix get k", CTL_RC_INVALID_INPUT},
+         CLI_RC_BAD_ARGS},
+        {"get a --order up", "bad sort order up", CLI_RC_BAD_FEATURE},
+        {"get k -w json", "invalid txn request: get k -w json", CLI_RC_INVALID_INPUT},
+        {"--prefix get k", "invalid txn request: --prefix get k", CLI_RC_INVALID_INPUT},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct arena a;
-        struct ctl_fail fail;
+        struct cli_failure fail;
         struct wire_op op;
         arena_init(&a, 0);
-        ctl_fail_init(&fail);
+        cli_failure_init(&fail);
         assert_int_equal(ctl_txn_op(slice_cstr(rows[i].line), &a, &op, &fail), rows[i].rc);
         assert_string_equal(buf_cstr(&fail.text), rows[i].text);
-        ctl_fail_deinit(&fail);
+        cli_failure_deinit(&fail);
         arena_deinit(&a);
     }
 }
 
-static void takes_requests(void **state)
+static void parses_requests(void **state)
 {
     (void)state;
     struct arena a;
-    struct ctl_fail fail;
+    struct cli_failure fail;
     struct wire_op op;
     arena_init(&a, 0);
-    ctl_fail_init(&fail);
+    cli_failure_init(&fail);
     assert_int_equal(ctl_txn_op(slice_cstr("put \"k 1\" v --lease 7c --prev-kv"), &a, &op, &fail),
                      0);
     assert_int_equal(op.kind, WIRE_OP_PUT);
@@ -173,28 +173,31 @@ static void takes_requests(void **state)
     assert_true(slice_equal(op.del.range_end, slice_make("", 1)));
     assert_int_equal(ctl_txn_op(slice_cstr("del a c"), &a, &op, &fail), 0);
     assert_true(fail.is_delayed_del);
-    ctl_fail_deinit(&fail);
+    cli_failure_deinit(&fail);
     arena_deinit(&a);
 }
 
-static void cuts_lines(void **state)
+static void splits_lines(void **state)
 {
     (void)state;
     struct slice in = slice_cstr(" a \n\t\nb");
     struct slice line;
-    assert_true(ctl_txn_line(&in, &line));
+    assert_true(ctl_txn_next_line(&in, &line));
     assert_true(slice_equal_cstr(line, "a"));
-    assert_true(ctl_txn_line(&in, &line));
+    assert_true(ctl_txn_next_line(&in, &line));
     assert_int_equal(line.len, 0);
-    assert_false(ctl_txn_line(&in, &line)); /* no newline: end of input */
+    assert_false(ctl_txn_next_line(&in, &line)); /* no newline: end of input */
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(refuses_bad_compares), cmocka_unit_test(takes_compares),
-        cmocka_unit_test(cuts_words),           cmocka_unit_test(refuses_bad_requests),
-        cmocka_unit_test(takes_requests),       cmocka_unit_test(cuts_lines),
+        cmocka_unit_test(rejects_invalid_compares),
+        cmocka_unit_test(parses_compares),
+        cmocka_unit_test(splits_words),
+        cmocka_unit_test(rejects_invalid_requests),
+        cmocka_unit_test(parses_requests),
+        cmocka_unit_test(splits_lines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,11 +12,11 @@
 #include "base/err.h"
 #include "ctl/undo.h"
 
-static void test_match(void **state)
+static void glob_patterns_match(void **state)
 {
     static const struct {
         const char *pattern, *key;
-        bool is_like;
+        bool matches;
     } rows[] = {
         {"/registry/*/prod/*", "/registry/pods/prod/web", true},
         {"/registry/*/prod/*", "/registry/services/specs/prod/web", true},
@@ -34,8 +34,8 @@ static void test_match(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        bool is_like = undo_match(slice_cstr(rows[i].pattern), slice_cstr(rows[i].key));
-        assert_int_equal(is_like, rows[i].is_like);
+        bool matches = undo_match(slice_cstr(rows[i].pattern), slice_cstr(rows[i].key));
+        assert_int_equal(matches, rows[i].matches);
     }
     assert_true(slice_equal_cstr(undo_match_prefix(SLICE_LIT("/a/*/b")), "/a/"));
     assert_true(slice_equal_cstr(undo_match_prefix(SLICE_LIT("plain")), "plain"));
@@ -51,8 +51,8 @@ static struct wire_kv kv(const char *key, const char *value, int64_t created, in
 }
 
 /* then, now: NULL is not there. */
-static void judge(struct undo_plan *p, const char *key, const char *then, const char *now,
-                  int64_t created, int64_t lease)
+static void compare(struct undo_plan *p, const char *key, const char *then, const char *now,
+                    int64_t created, int64_t lease)
 {
     struct wire_kv a = kv(key, then == NULL ? "" : then, created, created + 1);
     struct wire_kv b = kv(key, now == NULL ? "" : now, created, 100 + created);
@@ -62,13 +62,13 @@ static void judge(struct undo_plan *p, const char *key, const char *then, const 
 
 static void fill(struct undo_plan *p)
 {
-    judge(p, "a", "1", NULL, 9, 0); /* deleted */
-    judge(p, "b", "1", "1", 8, 0);
-    judge(p, "c", "1", "2", 7, 0);  /* changed */
-    judge(p, "d", NULL, "2", 6, 0); /* new */
-    judge(p, "e", NULL, "2", 5, 0); /* new, before d */
-    judge(p, "f", "1", NULL, 4, 3); /* with a lease */
-    judge(p, "g", "1", NULL, 7, 0); /* in the transaction that made c */
+    compare(p, "a", "1", NULL, 9, 0); /* deleted */
+    compare(p, "b", "1", "1", 8, 0);
+    compare(p, "c", "1", "2", 7, 0);  /* changed */
+    compare(p, "d", NULL, "2", 6, 0); /* new */
+    compare(p, "e", NULL, "2", 5, 0); /* new, before d */
+    compare(p, "f", "1", NULL, 4, 3); /* with a lease */
+    compare(p, "g", "1", NULL, 7, 0); /* in the transaction that made c */
     undo_plan_sort(p);
 }
 
@@ -76,58 +76,58 @@ static void expect(const struct undo_plan *p, const char *want)
 {
     struct buf got = BUF_INIT;
     for (size_t i = 0; i < p->count; i++) {
-        undo_step_show(&p->steps[i], &got);
+        undo_step_format(&p->steps[i], &got);
     }
     assert_string_equal(buf_cstr(&got), want);
     buf_deinit(&got);
 }
 
-static void test_plan(void **state)
+static void plan_orders_and_prints_steps(void **state)
 {
     struct undo_plan p;
     (void)state;
     undo_plan_init(&p, false);
     fill(&p);
     expect(&p, "~ c  1 bytes\n+ g  1 bytes\n+ a  1 bytes\n");
-    assert_int_equal(p.same, 1);
+    assert_int_equal(p.unchanged, 1);
     assert_int_equal(p.leased, 1);
     undo_plan_deinit(&p);
     undo_plan_init(&p, true);
     fill(&p);
     expect(&p, "~ c  1 bytes\n+ g  1 bytes\n+ a  1 bytes\n- d\n- e\n");
-    assert_int_equal(p.steps[0].seen, 107);
-    assert_int_equal(p.steps[1].seen, 0);
-    assert_int_equal(p.steps[3].seen, 106);
+    assert_int_equal(p.steps[0].expected_mod_rev, 107);
+    assert_int_equal(p.steps[1].expected_mod_rev, 0);
+    assert_int_equal(p.steps[3].expected_mod_rev, 106);
     undo_plan_deinit(&p);
     undo_plan_init(&p, false); /* what could confuse a terminal */
-    judge(&p, "a b", "1", NULL, 1, 0);
-    judge(&p, "c\x1b[31m", "1", NULL, 2, 0);
+    compare(&p, "a b", "1", NULL, 1, 0);
+    compare(&p, "c\x1b[31m", "1", NULL, 2, 0);
     expect(&p, "+ \"a b\"  1 bytes\n+ \"c\\x1b[31m\"  1 bytes\n");
     undo_plan_deinit(&p);
 }
 
-static void test_batches(void **state)
+static void batches_respect_txn_limits(void **state)
 {
     struct undo_step steps[UNDO_TXN_OPS + 5] = {{.bytes = 1}};
     (void)state;
     for (size_t i = 0; i < UNDO_TXN_OPS + 5; i++) {
         steps[i].bytes = 10;
     }
-    assert_int_equal(undo_batch(steps, UNDO_TXN_OPS + 5), UNDO_TXN_OPS);
-    assert_int_equal(undo_batch(steps, 3), 3);
+    assert_int_equal(undo_batch_size(steps, UNDO_TXN_OPS + 5), UNDO_TXN_OPS);
+    assert_int_equal(undo_batch_size(steps, 3), 3);
     steps[2].bytes = UNDO_TXN_BYTES;
-    assert_int_equal(undo_batch(steps, 5), 2);
-    assert_int_equal(undo_batch(steps + 2, 3), 1);
+    assert_int_equal(undo_batch_size(steps, 5), 2);
+    assert_int_equal(undo_batch_size(steps + 2, 3), 1);
     steps[2].bytes = 2 * UNDO_TXN_BYTES; /* no other way */
-    assert_int_equal(undo_batch(steps + 2, 3), 1);
+    assert_int_equal(undo_batch_size(steps + 2, 3), 1);
 }
 
-static void test_transaction(void **state)
+static void txn_detects_concurrent_changes(void **state)
 {
     struct undo_step steps[] = {
-        {.kind = UNDO_CHANGE, .key = SLICE_LIT("c"), .seen = 107},
+        {.kind = UNDO_CHANGE, .key = SLICE_LIT("c"), .expected_mod_rev = 107},
         {.kind = UNDO_ADD, .key = SLICE_LIT("g")},
-        {.kind = UNDO_DELETE, .key = SLICE_LIT("d"), .seen = 106},
+        {.kind = UNDO_DELETE, .key = SLICE_LIT("d"), .expected_mod_rev = 106},
     };
     const struct slice values[] = {SLICE_LIT("1"), SLICE_LIT("2"), SLICE_NULL};
     struct wire_txn_req txn;
@@ -145,23 +145,23 @@ static void test_transaction(void **state)
     assert_true(slice_equal(txn.success[1].put.value, values[1]));
     assert_int_equal(txn.success[2].kind, WIRE_OP_DELETE);
     /* Meanwhile somebody has made g. */
-    struct wire_kv there[] = {kv("c", "", 7, 107), kv("g", "", 200, 200), kv("d", "", 6, 106)};
+    struct wire_kv current[] = {kv("c", "", 7, 107), kv("g", "", 200, 200), kv("d", "", 6, 106)};
     struct wire_op_resp ops[3];
     for (size_t i = 0; i < 3; i++) {
         ops[i] = (struct wire_op_resp){.kind = WIRE_OP_RANGE,
-                                       .range = {.kvs = &there[i], .kv_count = 1}};
+                                       .range = {.kvs = &current[i], .kv_count = 1}};
     }
     struct wire_txn_resp resp = {.responses = ops, .response_count = 3};
     size_t left;
-    assert_int_equal(undo_txn_moved(steps, 3, &resp, &left), 0);
+    assert_int_equal(undo_partition_conflicts(steps, 3, &resp, &left), 0);
     assert_int_equal(left, 2);
     assert_true(slice_equal_cstr(steps[1].key, "d"));
     assert_true(slice_equal_cstr(steps[2].key, "g"));
     /* An answer that explains nothing would be asked for again for ever. */
     ops[1] = ops[2];
     resp.response_count = 2;
-    assert_int_equal(undo_txn_moved(steps, 2, &resp, &left), ERR_MALFORMED);
-    assert_int_equal(undo_txn_moved(steps, 3, &resp, &left), ERR_MALFORMED);
+    assert_int_equal(undo_partition_conflicts(steps, 2, &resp, &left), ERR_MALFORMED);
+    assert_int_equal(undo_partition_conflicts(steps, 3, &resp, &left), ERR_MALFORMED);
     buf_deinit(&raw);
     arena_deinit(&arena);
 }
@@ -169,10 +169,10 @@ static void test_transaction(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_match),
-        cmocka_unit_test(test_plan),
-        cmocka_unit_test(test_batches),
-        cmocka_unit_test(test_transaction),
+        cmocka_unit_test(glob_patterns_match),
+        cmocka_unit_test(plan_orders_and_prints_steps),
+        cmocka_unit_test(batches_respect_txn_limits),
+        cmocka_unit_test(txn_detects_concurrent_changes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

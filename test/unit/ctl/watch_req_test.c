@@ -36,12 +36,12 @@ static void show(const struct ctl_watch_req *r, struct buf *out)
 static void check_line(const struct row *row)
 {
     struct arena a;
-    struct ctl_fail fail;
+    struct cli_failure fail;
     struct buf text = BUF_INIT;
     struct ctl_watch_req req = {0};
     struct ctl_watch_env env = {row->key == NULL ? SLICE_NULL : slice_cstr(row->key), SLICE_NULL};
     arena_init(&a, 0);
-    ctl_fail_init(&fail);
+    cli_failure_init(&fail);
     assert_int_equal(ctl_watch_line(slice_cstr(row->line), &env, &a, &req, &fail), row->kind);
     if (row->kind == CTL_WATCH_LINE_WATCH) {
         show(&req, &text);
@@ -50,11 +50,11 @@ static void check_line(const struct row *row)
     }
     assert_string_equal(buf_cstr(&text), row->text);
     buf_deinit(&text);
-    ctl_fail_deinit(&fail);
+    cli_failure_deinit(&fail);
     arena_deinit(&a);
 }
 
-static void lines_are_read(void **state)
+static void interactive_lines_are_parsed(void **state)
 {
     (void)state;
     static const struct row rows[] = {
@@ -88,21 +88,21 @@ static void lines_are_read(void **state)
 static void a_range_end_needs_a_key(void **state)
 {
     (void)state;
-    struct ctl_fail fail;
-    ctl_fail_init(&fail);
+    struct cli_failure fail;
+    cli_failure_init(&fail);
     struct ctl_watch_env env = {SLICE_NULL, SLICE_LIT("z")};
-    assert_int_equal(ctl_watch_env_check(&env, &fail), CTL_RC_BAD_ARGS);
+    assert_int_equal(ctl_watch_env_check(&env, &fail), CLI_RC_BAD_ARGS);
     assert_string_equal(buf_cstr(&fail.text),
                         "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=\"z\"");
     env.key = SLICE_LIT("a");
     assert_int_equal(ctl_watch_env_check(&env, &fail), 0);
-    ctl_fail_deinit(&fail);
+    cli_failure_deinit(&fail);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lines_are_read),
+        cmocka_unit_test(interactive_lines_are_parsed),
         cmocka_unit_test(a_range_end_needs_a_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,7 +31,7 @@ static int model_first(const struct model *m)
     return first;
 }
 
-static void agrees_with_a_search(void **state)
+static void matches_model(void **state)
 {
     (void)state;
     static struct env_timer timers[TIMERS];
@@ -77,7 +77,7 @@ static void agrees_with_a_search(void **state)
     }
 }
 
-static void a_pass_leaves_what_it_started(void **state)
+static void pass_skips_timers_started_during_it(void **state)
 {
     (void)state;
     struct timer_heap h;
@@ -96,8 +96,8 @@ static void a_pass_leaves_what_it_started(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(agrees_with_a_search),
-        cmocka_unit_test(a_pass_leaves_what_it_started),
+        cmocka_unit_test(matches_model),
+        cmocka_unit_test(pass_skips_timers_started_during_it),
     };
     return cmocka_run_group_tests_name("env/timer_heap", tests, NULL, NULL);
 }

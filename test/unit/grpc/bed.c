@@ -22,7 +22,7 @@ static int pattern_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_
     if (p->fail_after >= 0 && p->fail_after-- == 0) {
         return ERR_IO;
     }
-    if (p->says_again && !p->waits) {
+    if (p->returns_again && !p->waits) {
         p->waits = true;
         *out_n = 0;
         return ERR_AGAIN;
@@ -76,7 +76,7 @@ static void echo_rc(struct grpc_call *call, struct slice msg)
     grpc_call_finish_unary_rc(call, b);
 }
 
-static void refuse_all(struct grpc_call *call, struct slice msg)
+static void fail_compacted(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
     grpc_call_fail(call, ERR_RPC_COMPACTED, NULL);
@@ -152,7 +152,7 @@ static void bidi_writable(struct grpc_call *call)
 const struct grpc_method bed_methods[BED_METHODS] = {
     {"t.S", "Echo", GRPC_KIND_UNARY, .on_message = echo, .on_cancel = on_cancel},
     {"t.S", "EchoRc", GRPC_KIND_UNARY, .on_message = echo_rc, .on_cancel = on_cancel},
-    {"t.S", "Fail", GRPC_KIND_UNARY, .on_message = refuse_all, .on_cancel = on_cancel},
+    {"t.S", "Fail", GRPC_KIND_UNARY, .on_message = fail_compacted, .on_cancel = on_cancel},
     {"t.S", "FailText", GRPC_KIND_UNARY, .on_message = fail_text, .on_cancel = on_cancel},
     {"t.S", "Hold", GRPC_KIND_UNARY, .on_message = hold, .on_cancel = on_cancel},
     {"t.S", "Meta", GRPC_KIND_UNARY, .on_message = meta, .on_cancel = on_cancel},
@@ -202,7 +202,7 @@ const struct grpc_conn_ops bed_conn_ops = {ignore_want, ignore_http};
 static const struct grpc_client_ops client_ops = {ignore_want, NULL};
 
 void bed_make_shared(struct bed *b, size_t step, const struct grpc_server_options *opts,
-                     struct http_share *share)
+                     struct client_quota *share)
 {
     memset(b, 0, sizeof(*b));
     memset(&the_source, 0, sizeof(the_source));
@@ -212,7 +212,7 @@ void bed_make_shared(struct bed *b, size_t step, const struct grpc_server_option
     b->pool = pool_create();
     b->server = grpc_server_create(&b->f->env, opts);
     grpc_server_add(b->server, bed_methods, BED_METHODS, &b->svc);
-    struct grpc_conn_options co = {.peer = "1.2.3.4:5", .share = share};
+    struct grpc_conn_options co = {.peer = "1.2.3.4:5", .quota = share};
     assert_int_equal(grpc_conn_create(b->server, &co, &bed_conn_ops, b, &b->conn), 0);
     struct grpc_client_options clo = {.authority = "h", .send_bytes_max = 4 << 20};
     assert_int_equal(grpc_client_create(&b->f->env, b->pool, &clo, &client_ops, b, &b->client), 0);

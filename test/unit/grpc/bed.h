@@ -21,7 +21,7 @@ struct svc {
 struct pattern_source {
     struct grpc_source src;
     uint8_t next;
-    bool says_again; /* every other pull waits */
+    bool returns_again; /* every other pull waits */
     bool waits;
     int fail_after; /* pulls; < 0 never */
     struct grpc_call *call;
@@ -59,7 +59,7 @@ struct result {
 void bed_make_with(struct bed *b, size_t step, const struct grpc_server_options *opts);
 /* The connection counts in this share. */
 void bed_make_shared(struct bed *b, size_t step, const struct grpc_server_options *opts,
-                     struct http_share *share);
+                     struct client_quota *share);
 void bed_make(struct bed *b, size_t step);
 void bed_free(struct bed *b);
 size_t client_to_server(struct bed *b);

@@ -17,7 +17,7 @@
 
 /* ---- unary ---- */
 
-static void echoes_of_every_size_at_every_split(void **state)
+static void echoes_any_size_and_fragmentation(void **state)
 {
     (void)state;
     static const size_t sizes[] = {0,     1,     100,   2047,    2048,   16379,
@@ -41,7 +41,7 @@ static void echoes_of_every_size_at_every_split(void **state)
                 assert_true(slice_equal(buf_slice(&r[n].got), slice_make(big, sizes[i])));
                 buf_deinit(&r[n].got);
             }
-            assert_int_equal(grpc_conn_held_bytes(b.conn), 0);
+            assert_int_equal(grpc_conn_partial_bytes(b.conn), 0);
             assert_int_equal(grpc_server_stats(b.server)->response_bytes_queued, 0);
             assert_int_equal(grpc_server_stats(b.server)->streams_open, 0);
             assert_int_equal(stats_of(&b, "Echo")->started, 1);
@@ -83,7 +83,7 @@ static void errors_have_their_code_and_text(void **state)
     }
 }
 
-static void messages_above_the_limit_are_refused(void **state)
+static void server_rejects_oversized_message(void **state)
 {
     (void)state;
     struct bed b;
@@ -98,7 +98,7 @@ static void messages_above_the_limit_are_refused(void **state)
     bed_free(&b);
 }
 
-static void the_client_has_a_limit_too(void **state)
+static void client_rejects_oversized_message(void **state)
 {
     (void)state;
     struct bed b;
@@ -208,7 +208,7 @@ static void a_lost_connection_cancels_and_fails(void **state)
     bed_free(&b);
 }
 
-static void many_calls_at_once(void **state)
+static void concurrent_calls_complete(void **state)
 {
     (void)state;
     enum { N = 500 };
@@ -229,7 +229,7 @@ static void many_calls_at_once(void **state)
 
 /* ---- sources ---- */
 
-static void sources_of_every_size(void **state)
+static void sources_deliver_any_size(void **state)
 {
     (void)state;
     static const char *const sizes[] = {"0",       "1",       "65530",  "65531",
@@ -249,13 +249,13 @@ static void sources_of_every_size(void **state)
     }
 }
 
-static void a_source_may_wait_for_its_disk(void **state)
+static void a_blocked_source_resumes(void **state)
 {
     (void)state;
     struct bed b;
     struct result r;
     bed_make(&b, 60000);
-    the_source.says_again = true;
+    the_source.returns_again = true;
     unary(&b, "/t.S/Source", SLICE_LIT("100000"), &r);
     settle(&b);
     int rounds = 0;
@@ -285,7 +285,7 @@ static void a_failing_source_resets_the_stream(void **state)
     bed_free(&b);
 }
 
-static void a_source_makes_no_more_than_the_window(void **state)
+static void a_source_is_limited_by_flow_control(void **state)
 {
     (void)state;
     struct bed b;
@@ -306,19 +306,19 @@ static void a_source_makes_no_more_than_the_window(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(echoes_of_every_size_at_every_split),
+        cmocka_unit_test(echoes_any_size_and_fragmentation),
         cmocka_unit_test(errors_have_their_code_and_text),
-        cmocka_unit_test(messages_above_the_limit_are_refused),
-        cmocka_unit_test(the_client_has_a_limit_too),
+        cmocka_unit_test(server_rejects_oversized_message),
+        cmocka_unit_test(client_rejects_oversized_message),
         cmocka_unit_test(metadata_reaches_the_service),
         cmocka_unit_test(a_deadline_ends_both_sides),
         cmocka_unit_test(a_cancel_reaches_the_service),
         cmocka_unit_test(a_lost_connection_cancels_and_fails),
-        cmocka_unit_test(many_calls_at_once),
-        cmocka_unit_test(sources_of_every_size),
-        cmocka_unit_test(a_source_may_wait_for_its_disk),
+        cmocka_unit_test(concurrent_calls_complete),
+        cmocka_unit_test(sources_deliver_any_size),
+        cmocka_unit_test(a_blocked_source_resumes),
         cmocka_unit_test(a_failing_source_resets_the_stream),
-        cmocka_unit_test(a_source_makes_no_more_than_the_window),
+        cmocka_unit_test(a_source_is_limited_by_flow_control),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -27,14 +27,14 @@ static void on_due(void *arg, struct grpc_deadline_node *node)
 {
     struct model *m = arg;
     size_t i = (size_t)(node - m->node);
-    assert_false(heap_has(&node->heap));
+    assert_false(heap_contains(&node->heap));
     assert_int_not_equal(m->at[i], 0);
     assert_int_equal(m->at[i], m->f->now_ms);
     m->at[i] = 0;
     m->fired++;
 }
 
-static void agrees_with_a_model(void **state)
+static void matches_model(void **state)
 {
     (void)state;
     struct model m = {.f = fake_env_create()};
@@ -69,6 +69,6 @@ static void agrees_with_a_model(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(agrees_with_a_model)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(matches_model)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,16 +16,16 @@
 
 static void frame_add(struct buf *out, bool zip, struct slice msg)
 {
-    uint8_t head[GRPC_HEAD_BYTES];
-    struct buf packed = BUF_INIT;
+    uint8_t head[GRPC_PREFIX_BYTES];
+    struct buf compressed = BUF_INIT;
     if (zip) {
-        assert_true(grpc_gzip(&packed, msg));
-        msg = buf_slice(&packed);
+        assert_true(grpc_gzip(&compressed, msg));
+        msg = buf_slice(&compressed);
     }
-    grpc_head_write(head, zip, msg.len);
+    grpc_prefix_write(head, zip, msg.len);
     buf_append(out, head, sizeof(head));
     buf_append_slice(out, msg);
-    buf_deinit(&packed);
+    buf_deinit(&compressed);
 }
 
 /* Feeds in pieces of `step`; the messages, each with a '|' behind it, go to got. */
@@ -46,7 +46,7 @@ static int feed(struct grpc_deframer *d, struct slice in, size_t step, struct bu
                 return -1;
             }
             if (r == GRPC_DEFRAME_MESSAGE) {
-                struct rcbuf *kept = grpc_deframer_take(d, msg);
+                struct rcbuf *kept = grpc_deframer_ref_message(d, msg);
                 assert_true(slice_equal(rcbuf_slice(kept), msg));
                 rcbuf_unref(kept);
                 buf_append_slice(got, msg);
@@ -58,7 +58,7 @@ static int feed(struct grpc_deframer *d, struct slice in, size_t step, struct bu
     return 0;
 }
 
-static void any_messages_at_any_split(void **state)
+static void deframes_any_size_and_fragmentation(void **state)
 {
     (void)state;
     struct prng r;
@@ -92,8 +92,8 @@ static void any_messages_at_any_split(void **state)
     }
 }
 
-static void refuse(size_t max, enum grpc_encoding encoding, const struct buf *wire,
-                   enum grpc_code code, const char *text)
+static void expect_rejected(size_t max, enum grpc_encoding encoding, const struct buf *wire,
+                            enum grpc_code code, const char *text)
 {
     for (size_t step = 1; step <= wire->len; step += wire->len / 7 + 1) {
         struct grpc_deframer d = {.bytes_max = max, .encoding = encoding};
@@ -107,56 +107,57 @@ static void refuse(size_t max, enum grpc_encoding encoding, const struct buf *wi
     }
 }
 
-static void refusals_have_grpc_gos_texts(void **state)
+static void errors_match_grpc_go(void **state)
 {
     (void)state;
     struct buf w = BUF_INIT;
     frame_add(&w, false, SLICE_LIT("0123456789"));
-    refuse(9, GRPC_ENCODING_NONE, &w, GRPC_RESOURCE_EXHAUSTED,
-           "grpc: received message larger than max (10 vs. 9)");
+    expect_rejected(9, GRPC_ENCODING_NONE, &w, GRPC_RESOURCE_EXHAUSTED,
+                    "grpc: received message larger than max (10 vs. 9)");
     w.data[0] = 2;
-    refuse(10, GRPC_ENCODING_NONE, &w, GRPC_INTERNAL, "grpc: received unexpected payload format 2");
+    expect_rejected(10, GRPC_ENCODING_NONE, &w, GRPC_INTERNAL,
+                    "grpc: received unexpected payload format 2");
     w.data[0] = 1;
-    refuse(10, GRPC_ENCODING_IDENTITY, &w, GRPC_INTERNAL,
-           "grpc: compressed flag set with identity or empty encoding");
-    refuse(10, GRPC_ENCODING_GZIP, &w, GRPC_INTERNAL,
-           "grpc: failed to decompress the message: gzip: invalid data");
+    expect_rejected(10, GRPC_ENCODING_IDENTITY, &w, GRPC_INTERNAL,
+                    "grpc: compressed flag set with identity or empty encoding");
+    expect_rejected(10, GRPC_ENCODING_GZIP, &w, GRPC_INTERNAL,
+                    "grpc: failed to decompress the message: gzip: invalid data");
     buf_clear(&w);
     static uint8_t zeros[60000];
     frame_add(&w, true, slice_make(zeros, sizeof(zeros)));
-    refuse(1000, GRPC_ENCODING_GZIP, &w, GRPC_RESOURCE_EXHAUSTED,
-           "grpc: received message after decompression larger than max (1001 vs. 1000)");
+    expect_rejected(1000, GRPC_ENCODING_GZIP, &w, GRPC_RESOURCE_EXHAUSTED,
+                    "grpc: received message after decompression larger than max (1001 vs. 1000)");
     /* Cut gzip. */
-    struct buf packed = BUF_INIT;
-    assert_true(grpc_gzip(&packed, slice_make(zeros, 500)));
-    uint8_t head[GRPC_HEAD_BYTES];
+    struct buf compressed = BUF_INIT;
+    assert_true(grpc_gzip(&compressed, slice_make(zeros, 500)));
+    uint8_t head[GRPC_PREFIX_BYTES];
     buf_clear(&w);
-    grpc_head_write(head, true, packed.len - 3);
+    grpc_prefix_write(head, true, compressed.len - 3);
     buf_append(&w, head, sizeof(head));
-    buf_append(&w, packed.data, packed.len - 3);
-    refuse(1000, GRPC_ENCODING_GZIP, &w, GRPC_INTERNAL,
-           "grpc: failed to decompress the message: unexpected EOF");
-    buf_deinit(&packed);
+    buf_append(&w, compressed.data, compressed.len - 3);
+    expect_rejected(1000, GRPC_ENCODING_GZIP, &w, GRPC_INTERNAL,
+                    "grpc: failed to decompress the message: unexpected EOF");
+    buf_deinit(&compressed);
     buf_deinit(&w);
 }
 
-static void five_bytes_reserve_little(void **state)
+static void length_prefix_does_not_preallocate(void **state)
 {
     (void)state;
     struct grpc_deframer d = {.bytes_max = 1u << 31};
     uint8_t in[6];
-    grpc_head_write(in, false, 1u << 31);
+    grpc_prefix_write(in, false, 1u << 31);
     in[5] = 'x';
     struct slice s = slice_make(in, sizeof(in));
     struct slice msg;
     struct grpc_error e;
-    assert_int_equal(grpc_deframer_next(&d, &s, &msg, &e), GRPC_DEFRAME_NEED);
-    assert_int_equal(grpc_deframer_held(&d), GRPC_GATHER_FIRST_BYTES);
+    assert_int_equal(grpc_deframer_next(&d, &s, &msg, &e), GRPC_DEFRAME_NEED_MORE);
+    assert_int_equal(grpc_deframer_buffered_bytes(&d), GRPC_GATHER_FIRST_BYTES);
     assert_true(grpc_deframer_is_partial(&d));
     grpc_deframer_deinit(&d);
 }
 
-static void a_whole_message_is_not_copied(void **state)
+static void an_unfragmented_message_is_not_copied(void **state)
 {
     (void)state;
     struct buf w = BUF_INIT;
@@ -171,33 +172,34 @@ static void a_whole_message_is_not_copied(void **state)
     buf_deinit(&w);
 }
 
-static void damaged_gzip_never_hurts(void **state)
+static void survives_corrupt_gzip(void **state)
 {
     (void)state;
     struct prng r;
     prng_init(&r, 9);
-    struct buf packed = BUF_INIT;
-    assert_true(grpc_gzip(&packed, SLICE_LIT("some text, some text, some more text to compress")));
+    struct buf compressed = BUF_INIT;
+    assert_true(
+        grpc_gzip(&compressed, SLICE_LIT("some text, some text, some more text to compress")));
     for (int i = 0; i < 3000; i++) {
         struct buf w = BUF_INIT;
-        buf_append_slice(&w, buf_slice(&packed));
+        buf_append_slice(&w, buf_slice(&compressed));
         w.data[prng_below(&r, w.len)] ^= (uint8_t)(1 + prng_below(&r, 255));
         w.len -= prng_below(&r, 3);
         struct grpc_error e;
         rcbuf_unref(grpc_gunzip(buf_slice(&w), 1000, &e));
         buf_deinit(&w);
     }
-    buf_deinit(&packed);
+    buf_deinit(&compressed);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(any_messages_at_any_split),
-        cmocka_unit_test(refusals_have_grpc_gos_texts),
-        cmocka_unit_test(five_bytes_reserve_little),
-        cmocka_unit_test(a_whole_message_is_not_copied),
-        cmocka_unit_test(damaged_gzip_never_hurts),
+        cmocka_unit_test(deframes_any_size_and_fragmentation),
+        cmocka_unit_test(errors_match_grpc_go),
+        cmocka_unit_test(length_prefix_does_not_preallocate),
+        cmocka_unit_test(an_unfragmented_message_is_not_copied),
+        cmocka_unit_test(survives_corrupt_gzip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

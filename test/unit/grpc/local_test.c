@@ -21,7 +21,7 @@ struct caller {
     uint64_t announced;
     enum grpc_code code;
     char text[200];
-    size_t room; /* on_bytes says no when got has as much; 0: never */
+    size_t capacity; /* on_bytes says no when got has as much; 0: never */
 };
 
 static void on_message(void *arg, uint64_t len)
@@ -35,7 +35,7 @@ static bool on_bytes(void *arg, struct slice bytes)
 {
     struct caller *c = arg;
     buf_append_slice(&c->got, bytes);
-    return c->room == 0 || c->got.len < c->room;
+    return c->capacity == 0 || c->got.len < c->capacity;
 }
 
 static void on_end(void *arg, enum grpc_code code, struct slice text)
@@ -60,7 +60,7 @@ struct local_bed {
     struct caller c;
 };
 
-static void make(struct local_bed *lb, size_t recv_max)
+static void setup(struct local_bed *lb, size_t recv_max)
 {
     struct grpc_server_options opts = {.recv_bytes_max = recv_max};
     memset(lb, 0, sizeof(*lb));
@@ -68,7 +68,7 @@ static void make(struct local_bed *lb, size_t recv_max)
     lb->local = grpc_local_create(lb->b.server);
 }
 
-static void done(struct local_bed *lb)
+static void teardown(struct local_bed *lb)
 {
     fake_env_settle(lb->b.f);
     assert_int_equal(grpc_server_stats(lb->b.server)->response_bytes_queued, 0);
@@ -110,7 +110,7 @@ static void expect_end(struct local_bed *lb, enum grpc_code code, const char *te
     assert_int_equal(lb->c.announced, strlen(got));
 }
 
-static void unary_calls_end_with_their_answer(void **state)
+static void unary_calls_return_response_and_status(void **state)
 {
     (void)state;
     static const struct {
@@ -127,32 +127,32 @@ static void unary_calls_end_with_their_answer(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct local_bed lb;
-        make(&lb, 0);
+        setup(&lb, 0);
         unary_call(&lb, rows[i].path, slice_cstr(rows[i].msg));
         expect_end(&lb, rows[i].code, rows[i].text, rows[i].got);
         assert_int_equal(stats_of(&lb.b, strrchr(rows[i].path, '/') + 1)->handled[rows[i].code], 1);
-        done(&lb);
+        teardown(&lb);
     }
 }
 
-static void unknown_methods_are_told_at_once(void **state)
+static void unknown_method_fails_at_open(void **state)
 {
     (void)state;
     struct local_bed lb;
     struct grpc_error e;
-    make(&lb, 0);
+    setup(&lb, 0);
     struct grpc_local_options o = {.path = SLICE_LIT("/t.T/Echo"), .peer = "", .ops = &ops};
     assert_null(grpc_local_open(lb.local, &o, &e));
     assert_int_equal(e.code, GRPC_UNIMPLEMENTED);
     assert_string_equal(e.text, "unknown service t.T");
-    done(&lb);
+    teardown(&lb);
 }
 
 static void metadata_reaches_the_service(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
+    setup(&lb, 0);
     open_call(&lb, "/t.S/Meta", 0);
     grpc_local_metadata(lb.c.call, SLICE_LIT("token"), SLICE_LIT("abc"));
     grpc_local_metadata(lb.c.call, SLICE_LIT("token"), SLICE_LIT("def"));
@@ -160,34 +160,34 @@ static void metadata_reaches_the_service(void **state)
     grpc_local_send(lb.c.call, SLICE_LIT("token"));
     fake_env_settle(lb.b.f);
     expect_end(&lb, GRPC_OK, "", "abc");
-    done(&lb);
+    teardown(&lb);
 }
 
-static void messages_above_the_limit_are_refused(void **state)
+static void oversized_message_is_rejected(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 10);
+    setup(&lb, 10);
     unary_call(&lb, "/t.S/Echo", SLICE_LIT("12345678901"));
     expect_end(&lb, GRPC_RESOURCE_EXHAUSTED, "grpc: received message larger than max (11 vs. 10)",
                "");
     assert_int_equal(lb.b.svc.cancels, 1);
-    done(&lb);
+    teardown(&lb);
 }
 
-static void sources_are_made_as_there_is_room(void **state)
+static void sources_respect_backpressure(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
-    lb.c.room = 20000;
+    setup(&lb, 0);
+    lb.c.capacity = 20000;
     unary_call(&lb, "/t.S/Source", SLICE_LIT("300000"));
     assert_int_equal(lb.c.ends, 0);
     assert_true(lb.c.got.len >= 20000 && lb.c.got.len < 30000);
     fake_env_settle(lb.b.f);
     assert_true(lb.c.got.len < 30000);
-    while (lb.c.room < 300000) {
-        lb.c.room += 20000;
+    while (lb.c.capacity < 300000) {
+        lb.c.capacity += 20000;
         grpc_local_resume(lb.c.call);
         fake_env_settle(lb.b.f);
     }
@@ -195,15 +195,15 @@ static void sources_are_made_as_there_is_room(void **state)
     assert_int_equal(lb.c.announced, 300000);
     assert_int_equal(the_source.closes, 1);
     check_pattern(&lb.c.got, 300000);
-    done(&lb);
+    teardown(&lb);
 }
 
-static void sources_that_wait_are_resumed(void **state)
+static void blocked_sources_resume(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
-    the_source.says_again = true;
+    setup(&lb, 0);
+    the_source.returns_again = true;
     unary_call(&lb, "/t.S/Source", SLICE_LIT("12000"));
     for (int i = 0; i < 10 && lb.c.ends == 0; i++) {
         grpc_call_resume(the_source.call);
@@ -211,28 +211,28 @@ static void sources_that_wait_are_resumed(void **state)
     }
     assert_int_equal(lb.c.ends, 1);
     check_pattern(&lb.c.got, 12000);
-    done(&lb);
+    teardown(&lb);
 }
 
-static void broken_sources_end_the_call(void **state)
+static void failing_source_ends_the_call(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
+    setup(&lb, 0);
     the_source.fail_after = 2;
     unary_call(&lb, "/t.S/Source", SLICE_LIT("100000"));
     assert_int_equal(lb.c.ends, 1);
     assert_int_equal(lb.c.code, GRPC_INTERNAL);
     assert_true(lb.c.got.len < lb.c.announced);
     assert_int_equal(the_source.closes, 1);
-    done(&lb);
+    teardown(&lb);
 }
 
-static void a_caller_may_go_at_any_time(void **state)
+static void caller_can_cancel_at_any_stage(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
+    setup(&lb, 0);
     open_call(&lb, "/t.S/Hold", 0);
     grpc_local_start(lb.c.call);
     grpc_local_cancel(lb.c.call); /* before a message */
@@ -247,7 +247,7 @@ static void a_caller_may_go_at_any_time(void **state)
     grpc_local_send(lb.c.call, SLICE_LIT("x"));
     grpc_local_cancel(lb.c.call); /* with the answer on its way */
     open_call(&lb, "/t.S/Source", 0);
-    lb.c.room = 1;
+    lb.c.capacity = 1;
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("100000"));
     fake_env_settle(lb.b.f);
@@ -256,14 +256,14 @@ static void a_caller_may_go_at_any_time(void **state)
     open_call(&lb, "/t.S/Hold", 0);
     grpc_local_cancel(lb.c.call); /* not even started */
     assert_int_equal(lb.c.ends, 0);
-    done(&lb);
+    teardown(&lb);
 }
 
 static void deadlines_end_calls(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
+    setup(&lb, 0);
     open_call(&lb, "/t.S/Hold", lb.b.f->now_ms + 50);
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("x"));
@@ -272,16 +272,16 @@ static void deadlines_end_calls(void **state)
     fake_env_advance(lb.b.f, 10);
     expect_end(&lb, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded", "");
     assert_int_equal(lb.b.svc.cancels, 1);
-    done(&lb);
+    teardown(&lb);
 }
 
-static void deadlines_forget_what_waits(void **state)
+static void deadline_discards_queued_messages(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
+    setup(&lb, 0);
     open_call(&lb, "/t.S/Bidi", lb.b.f->now_ms + 50);
-    lb.c.room = 1;
+    lb.c.capacity = 1;
     grpc_local_start(lb.c.call);
     for (int i = 0; i < 5; i++) {
         grpc_local_send(lb.c.call, SLICE_LIT("message"));
@@ -291,14 +291,14 @@ static void deadlines_forget_what_waits(void **state)
     fake_env_advance(lb.b.f, 60);
     assert_int_equal(lb.c.ends, 1);
     assert_int_equal(lb.c.messages, 1);
-    done(&lb);
+    teardown(&lb);
 }
 
-static void streams_go_both_ways(void **state)
+static void bidi_stream_echoes(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
+    setup(&lb, 0);
     open_call(&lb, "/t.S/Bidi", 0);
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("a"));
@@ -310,7 +310,7 @@ static void streams_go_both_ways(void **state)
     fake_env_settle(lb.b.f);
     expect_end(&lb, GRPC_OK, "", "abc");
     assert_string_equal(buf_cstr(&lb.b.svc.log), "start;a;bc;half;");
-    done(&lb);
+    teardown(&lb);
 }
 
 static void a_paused_service_gets_its_messages_later(void **state)
@@ -319,7 +319,7 @@ static void a_paused_service_gets_its_messages_later(void **state)
     struct local_bed lb;
     uint8_t big[9000] = {0};
     int sent = 0;
-    make(&lb, 0);
+    setup(&lb, 0);
     open_call(&lb, "/t.S/Bidi", 0);
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("pause"));
@@ -337,17 +337,17 @@ static void a_paused_service_gets_its_messages_later(void **state)
     assert_int_equal(lb.c.messages, sent);
     assert_int_equal(lb.c.sendables, 1);
     assert_int_equal(lb.c.ends, 1);
-    done(&lb);
+    teardown(&lb);
 }
 
-static void a_full_stream_says_so_to_the_service(void **state)
+static void full_stream_signals_backpressure(void **state)
 {
     (void)state;
     struct local_bed lb;
     static uint8_t big[GRPC_CALL_OUT_BYTES];
-    make(&lb, 0);
+    setup(&lb, 0);
     open_call(&lb, "/t.S/Down", 0);
-    lb.c.room = 1;
+    lb.c.capacity = 1;
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("x"));
     struct grpc_call *held = lb.b.svc.held;
@@ -357,21 +357,21 @@ static void a_full_stream_says_so_to_the_service(void **state)
     assert_false(grpc_call_can_send(held));
     fake_env_settle(lb.b.f);
     assert_int_equal(lb.b.svc.writables, 0);
-    lb.c.room = 0;
+    lb.c.capacity = 0;
     grpc_local_resume(lb.c.call);
     fake_env_settle(lb.b.f);
     assert_int_equal(lb.b.svc.writables, 1);
     grpc_call_finish(held);
     fake_env_settle(lb.b.f);
     assert_int_equal(lb.c.ends, 1);
-    done(&lb);
+    teardown(&lb);
 }
 
-static void messages_stay_behind_a_source(void **state)
+static void messages_keep_order_around_a_source(void **state)
 {
     (void)state;
     struct local_bed lb;
-    make(&lb, 0);
+    setup(&lb, 0);
     open_call(&lb, "/t.S/Down", 0);
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("x"));
@@ -385,26 +385,26 @@ static void messages_stay_behind_a_source(void **state)
     assert_int_equal(lb.c.messages, 3);
     assert_int_equal(lb.c.ends, 1);
     assert_true(slice_equal(buf_slice(&lb.c.got), SLICE_LIT("before\0\1\2\3behind")));
-    done(&lb);
+    teardown(&lb);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(unary_calls_end_with_their_answer),
-        cmocka_unit_test(unknown_methods_are_told_at_once),
+        cmocka_unit_test(unary_calls_return_response_and_status),
+        cmocka_unit_test(unknown_method_fails_at_open),
         cmocka_unit_test(metadata_reaches_the_service),
-        cmocka_unit_test(messages_above_the_limit_are_refused),
-        cmocka_unit_test(sources_are_made_as_there_is_room),
-        cmocka_unit_test(sources_that_wait_are_resumed),
-        cmocka_unit_test(broken_sources_end_the_call),
-        cmocka_unit_test(a_caller_may_go_at_any_time),
+        cmocka_unit_test(oversized_message_is_rejected),
+        cmocka_unit_test(sources_respect_backpressure),
+        cmocka_unit_test(blocked_sources_resume),
+        cmocka_unit_test(failing_source_ends_the_call),
+        cmocka_unit_test(caller_can_cancel_at_any_stage),
         cmocka_unit_test(deadlines_end_calls),
-        cmocka_unit_test(deadlines_forget_what_waits),
-        cmocka_unit_test(streams_go_both_ways),
+        cmocka_unit_test(deadline_discards_queued_messages),
+        cmocka_unit_test(bidi_stream_echoes),
         cmocka_unit_test(a_paused_service_gets_its_messages_later),
-        cmocka_unit_test(a_full_stream_says_so_to_the_service),
-        cmocka_unit_test(messages_stay_behind_a_source),
+        cmocka_unit_test(full_stream_signals_backpressure),
+        cmocka_unit_test(messages_keep_order_around_a_source),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

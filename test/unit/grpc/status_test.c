@@ -14,13 +14,13 @@
 #include "base/prng.h"
 #include "grpc/status.h"
 
-static void timeouts(void **state)
+static void parses_timeouts(void **state)
 {
     (void)state;
     static const struct {
         const char *in;
         uint64_t ns;
-        const char *why; /* NULL: good */
+        const char *error; /* NULL: good */
     } rows[] = {
         {"1n", 1, NULL},
         {"250u", 250000, NULL},
@@ -37,17 +37,17 @@ static void timeouts(void **state)
         {"1-S", 0, "strconv.ParseUint: parsing \"1-\": invalid syntax"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        struct buf why = BUF_INIT;
+        struct buf error = BUF_INIT;
         uint64_t ns = 0;
-        int err = grpc_timeout_parse(slice_cstr(rows[i].in), &ns, &why);
-        assert_int_equal(err, rows[i].why == NULL ? 0 : ERR_MALFORMED);
+        int err = grpc_timeout_parse(slice_cstr(rows[i].in), &ns, &error);
+        assert_int_equal(err, rows[i].error == NULL ? 0 : ERR_MALFORMED);
         assert_int_equal(ns, rows[i].ns);
-        assert_string_equal(buf_cstr(&why), rows[i].why == NULL ? "" : rows[i].why);
-        buf_deinit(&why);
+        assert_string_equal(buf_cstr(&error), rows[i].error == NULL ? "" : rows[i].error);
+        buf_deinit(&error);
     }
 }
 
-static void timeouts_written_are_never_shorter(void **state)
+static void formatted_timeouts_round_up(void **state)
 {
     (void)state;
     struct prng r;
@@ -55,30 +55,30 @@ static void timeouts_written_are_never_shorter(void **state)
     for (int i = 0; i < 10000; i++) {
         uint64_t ms = prng_next(&r) >> (prng_below(&r, 44) + 20);
         char text[GRPC_TIMEOUT_BYTES];
-        struct buf why = BUF_INIT;
+        struct buf error = BUF_INIT;
         uint64_t ns = 0;
         grpc_timeout_format(text, ms);
-        assert_int_equal(grpc_timeout_parse(slice_cstr(text), &ns, &why), 0);
+        assert_int_equal(grpc_timeout_parse(slice_cstr(text), &ns, &error), 0);
         assert_true(ns / 1000000 >= ms);
         assert_true(ns / 1000000 - ms <= ms / 1000 + 1);
-        buf_deinit(&why);
+        buf_deinit(&error);
     }
 }
 
-static void messages(void **state)
+static void percent_encodes_messages(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
     grpc_message_encode(&out, SLICE_LIT("a b%\n\xc3\xa9~\x7f"));
     assert_string_equal(buf_cstr(&out), "a b%25%0A%C3%A9~%7F");
-    struct buf back = BUF_INIT;
-    grpc_message_decode(&back, buf_slice(&out));
-    assert_string_equal(buf_cstr(&back), "a b%\n\xc3\xa9~\x7f");
-    buf_clear(&back);
-    grpc_message_decode(&back, SLICE_LIT("100% %zz %4"));
-    assert_string_equal(buf_cstr(&back), "100% %zz %4");
+    struct buf decoded = BUF_INIT;
+    grpc_message_decode(&decoded, buf_slice(&out));
+    assert_string_equal(buf_cstr(&decoded), "a b%\n\xc3\xa9~\x7f");
+    buf_clear(&decoded);
+    grpc_message_decode(&decoded, SLICE_LIT("100% %zz %4"));
+    assert_string_equal(buf_cstr(&decoded), "100% %zz %4");
     buf_deinit(&out);
-    buf_deinit(&back);
+    buf_deinit(&decoded);
 }
 
 static void messages_round_trip(void **state)
@@ -93,22 +93,22 @@ static void messages_round_trip(void **state)
             raw[k] = (uint8_t)prng_next(&r);
         }
         struct buf wire = BUF_INIT;
-        struct buf back = BUF_INIT;
+        struct buf decoded = BUF_INIT;
         size_t bad_at = 0;
         grpc_message_encode(&wire, slice_make(raw, len));
-        grpc_message_decode(&back, buf_slice(&wire));
-        assert_true(slice_equal(buf_slice(&back), slice_make(raw, len)));
+        grpc_message_decode(&decoded, buf_slice(&wire));
+        assert_true(slice_equal(buf_slice(&decoded), slice_make(raw, len)));
         buf_clear(&wire);
-        buf_clear(&back);
-        base64_put(&wire, slice_make(raw, len), BASE64_RAW);
-        assert_int_equal(grpc_base64_take(&back, buf_slice(&wire), &bad_at), 0);
-        assert_true(slice_equal(buf_slice(&back), slice_make(raw, len)));
+        buf_clear(&decoded);
+        base64_encode(&wire, slice_make(raw, len), BASE64_RAW);
+        assert_int_equal(grpc_base64_decode(&decoded, buf_slice(&wire), &bad_at), 0);
+        assert_true(slice_equal(buf_slice(&decoded), slice_make(raw, len)));
         buf_deinit(&wire);
-        buf_deinit(&back);
+        buf_deinit(&decoded);
     }
 }
 
-static void base64(void **state)
+static void decodes_padded_and_unpadded_base64(void **state)
 {
     (void)state;
     static const struct {
@@ -119,14 +119,14 @@ static void base64(void **state)
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct buf out = BUF_INIT;
         size_t bad_at = 0;
-        int err = grpc_base64_take(&out, slice_cstr(rows[i].in), &bad_at);
+        int err = grpc_base64_decode(&out, slice_cstr(rows[i].in), &bad_at);
         assert_int_equal(err, rows[i].out == NULL ? ERR_MALFORMED : 0);
         assert_string_equal(buf_cstr(&out), rows[i].out == NULL ? "" : rows[i].out);
         buf_deinit(&out);
     }
 }
 
-static void codes(void **state)
+static void parses_status_codes(void **state)
 {
     (void)state;
     assert_int_equal(grpc_code_parse(SLICE_LIT("0")), GRPC_OK);
@@ -141,9 +141,12 @@ static void codes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(timeouts), cmocka_unit_test(timeouts_written_are_never_shorter),
-        cmocka_unit_test(messages), cmocka_unit_test(messages_round_trip),
-        cmocka_unit_test(base64),   cmocka_unit_test(codes),
+        cmocka_unit_test(parses_timeouts),
+        cmocka_unit_test(formatted_timeouts_round_up),
+        cmocka_unit_test(percent_encodes_messages),
+        cmocka_unit_test(messages_round_trip),
+        cmocka_unit_test(decodes_padded_and_unpadded_base64),
+        cmocka_unit_test(parses_status_codes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,7 +17,7 @@
 
 /* ---- streams ---- */
 
-static void a_bidi_stream_to_its_end(void **state)
+static void bidi_stream_runs_to_completion(void **state)
 {
     (void)state;
     for (size_t step = 1; step < 40; step += 6) {
@@ -42,7 +42,7 @@ static void a_bidi_stream_to_its_end(void **state)
     }
 }
 
-static void a_stream_ended_by_the_server(void **state)
+static void server_can_fail_a_stream(void **state)
 {
     (void)state;
     struct bed b;
@@ -83,7 +83,7 @@ static void a_paused_stream_closes_its_window(void **state)
     bed_free(&b);
 }
 
-static void flow_control_of_what_is_sent(void **state)
+static void responses_are_flow_controlled(void **state)
 {
     (void)state;
     struct bed b;
@@ -94,7 +94,7 @@ static void flow_control_of_what_is_sent(void **state)
     settle(&b);
     static uint8_t msg[10000];
     size_t sent = 0;
-    for (int turn = 0; turn < 200; turn++) {
+    for (int round = 0; round < 200; round++) {
         while (grpc_call_can_send(b.svc.held)) {
             grpc_call_send(b.svc.held, slice_make(msg, sizeof(msg)));
             sent++;
@@ -116,7 +116,7 @@ static void flow_control_of_what_is_sent(void **state)
     bed_free(&b);
 }
 
-static void pieces_and_references(void **state)
+static void large_parts_are_sent_without_copying(void **state)
 {
     (void)state;
     struct bed b;
@@ -153,7 +153,7 @@ static void pieces_and_references(void **state)
 }
 
 /* Answers that wait for slow clients have one bound over all calls. */
-static void the_global_budget_holds(void **state)
+static void response_budget_is_global(void **state)
 {
     (void)state;
     enum { PIECE = 4 << 20 };
@@ -194,7 +194,7 @@ static void the_global_budget_holds(void **state)
 }
 
 /* However long it is, an answer comes; as long as it waits, services know. */
-static void whole_answers_are_never_refused(void **state)
+static void unary_responses_are_never_rejected(void **state)
 {
     (void)state;
     struct bed b;
@@ -214,13 +214,13 @@ static void whole_answers_are_never_refused(void **state)
     struct result small;
     unary(&b, "/t.S/Hold", SLICE_LIT("x"), &small);
     settle(&b);
-    assert_true(grpc_answers_wait(b.svc.held));
+    assert_true(grpc_call_is_over_response_quota(b.svc.held));
     grpc_client_call_cancel(calls[0]); /* its client has gone */
     grpc_client_call_unpause(calls[1]);
     settle(&b);
     expect(&r[1], GRPC_OK, "");
     assert_int_equal(r[1].got.len, big->len);
-    assert_false(grpc_answers_wait(b.svc.held));
+    assert_false(grpc_call_is_over_response_quota(b.svc.held));
     grpc_call_finish_unary(b.svc.held, SLICE_LIT("x"));
     settle(&b);
     expect(&small, GRPC_OK, "");
@@ -245,7 +245,7 @@ static void many_large_requests_share_the_budget(void **state)
         unary(&b, "/t.S/Echo", slice_make(big, LEN), &r[i]);
     }
     while (client_to_server(&b) + server_to_client(&b) > 0) {
-        peak = grpc_conn_held_bytes(b.conn) > peak ? grpc_conn_held_bytes(b.conn) : peak;
+        peak = grpc_conn_partial_bytes(b.conn) > peak ? grpc_conn_partial_bytes(b.conn) : peak;
     }
     /* What is held is memory, doubled when it grows: twice the bytes at most. */
     assert_in_range(peak, LIMIT_CONN_IN_BYTES, LIMIT_CONN_IN_BYTES + LEN + N * 65536 * 4);
@@ -254,57 +254,62 @@ static void many_large_requests_share_the_budget(void **state)
         assert_int_equal(r[i].got.len, LEN);
         buf_deinit(&r[i].got);
     }
-    assert_int_equal(grpc_conn_held_bytes(b.conn), 0);
+    assert_int_equal(grpc_conn_partial_bytes(b.conn), 0);
     bed_free(&b);
 }
 
 /* Whoever asks for more than is done is told so, and the others have room. */
-static void large_requests_count_until_they_are_answered(void **state)
+static void large_requests_are_charged_until_finished(void **state)
 {
     (void)state;
-    enum { LEN = 16000, ROOM = (12 << 20) / LEN, N = ROOM + 2 }; /* the least that one may have */
+    enum {
+        LEN = 16000,
+        ADMITTED = (12 << 20) / LEN,
+        N = ADMITTED + 2
+    }; /* the least that one may have */
     static uint8_t big[LEN];
     static struct result r[N];
     struct bed b;
     struct result again;
-    struct http_share mine, others;
-    struct http_shares *all =
-        http_shares_create(&(struct http_share_options){.memory_max = 1 << 20});
-    assert_int_equal(http_share_join(&mine, all, "10.0.0.1:1"), HTTP_SHARE_OK);
-    assert_int_equal(http_share_join(&others, all, "10.0.0.1:2"), HTTP_SHARE_OK);
+    struct client_quota mine, others;
+    struct client_quota_table *all =
+        client_quota_table_create(&(struct client_quota_options){.memory_max = 1 << 20});
+    assert_int_equal(client_quota_join(&mine, all, "10.0.0.1:1"), CLIENT_QUOTA_OK);
+    assert_int_equal(client_quota_join(&others, all, "10.0.0.1:2"), CLIENT_QUOTA_OK);
     bed_make_shared(&b, 60000, &(struct grpc_server_options){0}, &mine);
     for (int i = 0; i < N; i++) {
         unary(&b, "/t.S/Hold", slice_make(big, LEN), &r[i]);
         settle(&b);
-        if (i >= ROOM) {
+        if (i >= ADMITTED) {
             expect(&r[i], GRPC_UNKNOWN, "etcdserver: too many requests");
         }
-        assert_int_equal(http_shares_used(all, HTTP_SHARE_UNDER_WAY),
-                         (uint64_t)LEN * (uint64_t)(i < ROOM ? i + 1 : ROOM));
+        assert_int_equal(client_quota_table_used(all, CLIENT_QUOTA_INFLIGHT_BYTES),
+                         (uint64_t)LEN * (uint64_t)(i < ADMITTED ? i + 1 : ADMITTED));
     }
-    assert_int_equal(http_share_take(&others, HTTP_SHARE_UNDER_WAY, LEN), HTTP_SHARE_OK);
-    http_share_leave(&others);
+    assert_int_equal(client_quota_acquire(&others, CLIENT_QUOTA_INFLIGHT_BYTES, LEN),
+                     CLIENT_QUOTA_OK);
+    client_quota_leave(&others);
     grpc_call_finish_unary(b.svc.held, SLICE_LIT("x"));
     settle(&b);
-    expect(&r[ROOM - 1], GRPC_OK, "");
+    expect(&r[ADMITTED - 1], GRPC_OK, "");
     unary(&b, "/t.S/Echo", slice_make(big, LEN), &again); /* there is room for it */
     settle(&b);
     expect(&again, GRPC_OK, "");
     buf_deinit(&again.got);
-    buf_deinit(&r[ROOM - 1].got);
+    buf_deinit(&r[ADMITTED - 1].got);
     grpc_conn_destroy(b.conn);
     b.conn = NULL;
-    assert_int_equal(http_shares_used(all, HTTP_SHARE_UNDER_WAY), 0);
+    assert_int_equal(client_quota_table_used(all, CLIENT_QUOTA_INFLIGHT_BYTES), 0);
     bed_free(&b);
-    http_share_leave(&mine);
-    http_shares_destroy(all);
+    client_quota_leave(&mine);
+    client_quota_table_destroy(all);
 }
 
 /* ---- requests that do not go on ---- */
 
 enum { SWEEP_MS = 5000 }; /* between two looks */
 
-static void a_call_without_its_message_ends(void **state)
+static void incomplete_request_times_out(void **state)
 {
     (void)state;
     static uint8_t big[200000];
@@ -316,11 +321,11 @@ static void a_call_without_its_message_ends(void **state)
     settle(&b);
     (void)unary(&b, "/t.S/Echo", slice_make(big, sizeof(big)), &half);
     (void)client_to_server(&b); /* a window full */
-    assert_true(grpc_conn_held_bytes(b.conn) > 0);
+    assert_true(grpc_conn_partial_bytes(b.conn) > 0);
     fake_env_advance(b.f, LIMIT_REQUEST_STALL_MS - SWEEP_MS);
-    assert_true(grpc_conn_held_bytes(b.conn) > 0);
+    assert_true(grpc_conn_partial_bytes(b.conn) > 0);
     fake_env_advance(b.f, 2 * SWEEP_MS);
-    assert_int_equal(grpc_conn_held_bytes(b.conn), 0);
+    assert_int_equal(grpc_conn_partial_bytes(b.conn), 0);
     settle(&b);
     expect(&silent, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
     expect(&half, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
@@ -333,9 +338,9 @@ static void a_call_without_its_message_ends(void **state)
 }
 
 /* A request's bytes, in pieces of such a length with a pause of nearly LIMIT_REQUEST_STALL_MS. */
-static void a_slow_request(size_t piece, enum grpc_code code, const char *text)
+static void send_slow_request(size_t piece, enum grpc_code code, const char *text)
 {
-    enum { LEN = 3 * LIMIT_REQUEST_PACE_BYTES, HEAD = 2000 };
+    enum { LEN = 3 * LIMIT_REQUEST_PROGRESS_BYTES, HEAD = 2000 };
     static uint8_t body[LEN];
     struct bed b;
     struct result r;
@@ -353,7 +358,7 @@ static void a_slow_request(size_t piece, enum grpc_code code, const char *text)
     for (size_t at = 0, n = HEAD; at < all.len; at += n, n = piece) {
         n = n < all.len - at ? n : all.len - at;
         assert_int_equal(grpc_conn_recv(b.conn, slice_make(all.data + at, n)), 0);
-        if (at > 0 && grpc_conn_held_bytes(b.conn) == 0) {
+        if (at > 0 && grpc_conn_partial_bytes(b.conn) == 0) {
             break;
         }
         fake_env_advance(b.f, LIMIT_REQUEST_STALL_MS - SWEEP_MS - 1);
@@ -370,11 +375,11 @@ static void a_slow_request(size_t piece, enum grpc_code code, const char *text)
 static void a_trickle_is_no_progress(void **state)
 {
     (void)state;
-    a_slow_request(LIMIT_REQUEST_PACE_BYTES, GRPC_OK, "");
-    a_slow_request(1, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
+    send_slow_request(LIMIT_REQUEST_PROGRESS_BYTES, GRPC_OK, "");
+    send_slow_request(1, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
 }
 
-static void a_quiet_stream_may_wait(void **state)
+static void stream_may_idle_between_messages(void **state)
 {
     (void)state;
     struct bed b;
@@ -383,11 +388,11 @@ static void a_quiet_stream_may_wait(void **state)
     struct grpc_client_call *call = start(&b, "/t.S/Bidi", &r, 0);
     (void)start(&b, "/t.S/Bidi", &never, 0);
     settle(&b);
-    fake_env_advance(b.f, LIMIT_STREAM_QUIET_MS / 2);
+    fake_env_advance(b.f, LIMIT_FIRST_MESSAGE_MS / 2);
     grpc_client_call_send(call, SLICE_LIT("a"));
     settle(&b);
     assert_string_equal(buf_cstr(&r.got), "a");
-    fake_env_advance(b.f, LIMIT_STREAM_QUIET_MS);
+    fake_env_advance(b.f, LIMIT_FIRST_MESSAGE_MS);
     settle(&b);
     expect(&never, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
     grpc_client_call_send(call, SLICE_LIT("b")); /* between messages there is no limit */
@@ -401,7 +406,7 @@ static void a_quiet_stream_may_wait(void **state)
 
 /* ---- connection ---- */
 
-static void draining_lets_calls_end(void **state)
+static void drain_lets_calls_finish(void **state)
 {
     (void)state;
     struct bed b;
@@ -425,7 +430,7 @@ static void draining_lets_calls_end(void **state)
     bed_free(&b);
 }
 
-static void keepalive_of_the_server(void **state)
+static void server_keepalive_detects_dead_client(void **state)
 {
     (void)state;
     struct bed b;
@@ -450,20 +455,20 @@ static void keepalive_of_the_server(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_bidi_stream_to_its_end),
-        cmocka_unit_test(a_stream_ended_by_the_server),
+        cmocka_unit_test(bidi_stream_runs_to_completion),
+        cmocka_unit_test(server_can_fail_a_stream),
         cmocka_unit_test(a_paused_stream_closes_its_window),
-        cmocka_unit_test(flow_control_of_what_is_sent),
-        cmocka_unit_test(pieces_and_references),
-        cmocka_unit_test(the_global_budget_holds),
-        cmocka_unit_test(whole_answers_are_never_refused),
+        cmocka_unit_test(responses_are_flow_controlled),
+        cmocka_unit_test(large_parts_are_sent_without_copying),
+        cmocka_unit_test(response_budget_is_global),
+        cmocka_unit_test(unary_responses_are_never_rejected),
         cmocka_unit_test(many_large_requests_share_the_budget),
-        cmocka_unit_test(large_requests_count_until_they_are_answered),
-        cmocka_unit_test(a_call_without_its_message_ends),
+        cmocka_unit_test(large_requests_are_charged_until_finished),
+        cmocka_unit_test(incomplete_request_times_out),
         cmocka_unit_test(a_trickle_is_no_progress),
-        cmocka_unit_test(a_quiet_stream_may_wait),
-        cmocka_unit_test(draining_lets_calls_end),
-        cmocka_unit_test(keepalive_of_the_server),
+        cmocka_unit_test(stream_may_idle_between_messages),
+        cmocka_unit_test(drain_lets_calls_finish),
+        cmocka_unit_test(server_keepalive_detects_dead_client),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

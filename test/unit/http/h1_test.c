@@ -24,7 +24,7 @@ struct fixture {
     struct buf log;
     struct buf body;
     char path[32];
-    bool answers_early, answers_late;
+    bool responds_early, responds_late;
 };
 
 static void pump(struct fixture *f)
@@ -39,7 +39,7 @@ static void pump(struct fixture *f)
     http_out_deinit(&o);
 }
 
-static void answer(struct fixture *f)
+static void respond(struct fixture *f)
 {
     static const struct h1_header h[] = {{SLICE_LIT("X"), SLICE_LIT("y")}};
     if (strcmp(f->path, "/chunked") == 0) {
@@ -71,12 +71,12 @@ static void on_request(void *arg, const struct h1_head *head)
     }
     buf_append_byte(&f->log, '\n');
     buf_clear(&f->body);
-    f->answers_early = strncmp(f->path, "/early", 6) == 0;
-    f->answers_late = strncmp(f->path, "/late", 5) == 0;
+    f->responds_early = strncmp(f->path, "/early", 6) == 0;
+    f->responds_late = strncmp(f->path, "/late", 5) == 0;
     if (strcmp(f->path, "/upgrade") == 0) {
         h1_server_upgrade(f->s, NULL, 0);
-    } else if (f->answers_early) {
-        answer(f);
+    } else if (f->responds_early) {
+        respond(f);
     }
 }
 
@@ -92,8 +92,8 @@ static void on_body(void *arg, struct slice bytes)
 static void on_end(void *arg)
 {
     struct fixture *f = arg;
-    if (!f->answers_early && !f->answers_late && strcmp(f->path, "/upgrade") != 0) {
-        answer(f);
+    if (!f->responds_early && !f->responds_late && strcmp(f->path, "/upgrade") != 0) {
+        respond(f);
     }
 }
 
@@ -220,7 +220,7 @@ static void run(const struct script *sc, size_t step)
     teardown(&f);
 }
 
-static void scripts_whole_and_split(void **state)
+static void scripts_pass_at_any_fragmentation(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(scripts); i++) {
@@ -231,7 +231,7 @@ static void scripts_whole_and_split(void **state)
     }
 }
 
-static void a_late_answer_holds_the_pipeline(void **state)
+static void a_delayed_response_blocks_the_pipeline(void **state)
 {
     (void)state;
     struct fixture f;
@@ -240,7 +240,7 @@ static void a_late_answer_holds_the_pipeline(void **state)
          7);
     assert_string_equal(buf_cstr(&f.log), "GET /late Host=x\n");
     assert_int_equal(f.out.len, 0);
-    answer(&f);
+    respond(&f);
     pump(&f);
     assert_string_equal(buf_cstr(&f.log), "GET /late Host=x\nGET /2 Host=x\n");
     assert_true(h1_server_is_idle(f.s));
@@ -258,9 +258,9 @@ static void held_input_is_bounded(void **state)
     while (h1_server_wants_read(f.s)) {
         h1_server_recv(f.s, slice_make(junk, sizeof(junk)));
         fed += sizeof(junk);
-        assert_true(fed <= H1_HELD_BYTES + sizeof(junk));
+        assert_true(fed <= H1_BACKLOG_BYTES + sizeof(junk));
     }
-    answer(&f);
+    respond(&f);
     assert_true(h1_server_is_done(f.s)); /* junk is no request */
     teardown(&f);
 }
@@ -332,7 +332,7 @@ static void drain_ends_an_idle_session_and_closes_a_busy_one(void **state)
     feed(&f, SLICE_LIT("GET /late HTTP/1.1\r\nHost: x\r\n\r\n"), 100);
     h1_server_drain(f.s);
     assert_false(h1_server_is_done(f.s));
-    answer(&f);
+    respond(&f);
     pump(&f);
     assert_non_null(strstr(buf_cstr(&f.out), "Connection: close\r\n"));
     assert_true(h1_server_is_done(f.s));
@@ -353,7 +353,7 @@ static void response_headers_cannot_be_split(void **state)
     teardown(&f);
 }
 
-static void rubbish_never_hurts(void **state)
+static void survives_corrupt_input(void **state)
 {
     (void)state;
     struct prng r;
@@ -403,7 +403,7 @@ static void c_end(void *arg)
 
 static const struct h1_client_ops client_ops = {c_response, c_body, c_end, on_want_write};
 
-static void client_talks_to_server(void **state)
+static void client_and_server_interoperate(void **state)
 {
     (void)state;
     for (size_t step = 1; step < 30; step += 4) {
@@ -444,7 +444,7 @@ static void client_talks_to_server(void **state)
     }
 }
 
-static void client_reads_every_kind_of_end(void **state)
+static void client_handles_every_body_framing(void **state)
 {
     (void)state;
     static const struct {
@@ -481,7 +481,7 @@ static void client_reads_every_kind_of_end(void **state)
     }
 }
 
-static void client_refuses_an_answer_to_nothing(void **state)
+static void client_rejects_unsolicited_response(void **state)
 {
     (void)state;
     struct client_fixture cf = {0};
@@ -494,7 +494,7 @@ static void client_refuses_an_answer_to_nothing(void **state)
 }
 
 /* Some kilobytes of requests for large pages: no more of them is made than leaves. */
-static void answers_do_not_gather(void **state)
+static void pipelined_responses_are_bounded(void **state)
 {
     (void)state;
     enum { COUNT = 500, PAGE = 10000 };
@@ -507,18 +507,18 @@ static void answers_do_not_gather(void **state)
         buf_printf(&in, "POST /late HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", 0);
     }
     h1_server_recv(f.s, buf_slice(&in));
-    size_t asked = 0, most = 0;
-    for (int i = 0; i < 2 * COUNT && asked < COUNT; i++) {
+    size_t handled = 0, peak = 0;
+    for (int i = 0; i < 2 * COUNT && handled < COUNT; i++) {
         while (f.log.len > 0) {
             buf_clear(&f.log); /* one has come */
-            asked++;
+            handled++;
             h1_server_respond(f.s, 200, NULL, 0, slice_cstr(page));
         }
-        most = h1_server_queued(f.s) > most ? h1_server_queued(f.s) : most;
+        peak = h1_server_queued(f.s) > peak ? h1_server_queued(f.s) : peak;
         pump(&f);
     }
-    assert_int_equal(asked, COUNT);
-    assert_in_range(most, PAGE, H1_AHEAD_BYTES + PAGE + 200);
+    assert_int_equal(handled, COUNT);
+    assert_in_range(peak, PAGE, H1_PIPELINE_OUT_BYTES + PAGE + 200);
     assert_true(f.out.len > (size_t)COUNT * PAGE);
     buf_deinit(&in);
     teardown(&f);
@@ -527,19 +527,19 @@ static void answers_do_not_gather(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(scripts_whole_and_split),
-        cmocka_unit_test(a_late_answer_holds_the_pipeline),
+        cmocka_unit_test(scripts_pass_at_any_fragmentation),
+        cmocka_unit_test(a_delayed_response_blocks_the_pipeline),
         cmocka_unit_test(held_input_is_bounded),
-        cmocka_unit_test(answers_do_not_gather),
+        cmocka_unit_test(pipelined_responses_are_bounded),
         cmocka_unit_test(a_paused_body_waits),
         cmocka_unit_test(headers_are_bounded),
         cmocka_unit_test(an_unwanted_body_is_dropped_up_to_a_bound),
         cmocka_unit_test(drain_ends_an_idle_session_and_closes_a_busy_one),
         cmocka_unit_test(response_headers_cannot_be_split),
-        cmocka_unit_test(rubbish_never_hurts),
-        cmocka_unit_test(client_talks_to_server),
-        cmocka_unit_test(client_reads_every_kind_of_end),
-        cmocka_unit_test(client_refuses_an_answer_to_nothing),
+        cmocka_unit_test(survives_corrupt_input),
+        cmocka_unit_test(client_and_server_interoperate),
+        cmocka_unit_test(client_handles_every_body_framing),
+        cmocka_unit_test(client_rejects_unsolicited_response),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

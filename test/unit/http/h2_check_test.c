@@ -40,7 +40,7 @@ static int feed(const char *text)
 
 #define GOOD ":method POST\n:scheme http\n:path /a/b\n"
 
-static void requests_as_lines(void **state)
+static void validates_header_blocks(void **state)
 {
     (void)state;
     static const struct {
@@ -100,7 +100,7 @@ static void requests_as_lines(void **state)
 }
 
 /* Every byte in a name and in a value. */
-static void every_byte(void **state)
+static void validates_every_byte_value(void **state)
 {
     (void)state;
     for (int b = 0; b < 256; b++) {
@@ -119,7 +119,7 @@ static void every_byte(void **state)
     assert_false(h2_check_field(&c, SLICE_LIT(""), SLICE_LIT("v"), false));
 }
 
-static void bodies_are_as_long_as_said(void **state)
+static void body_must_match_content_length(void **state)
 {
     (void)state;
     struct h2_check c = {0};
@@ -134,7 +134,7 @@ static void bodies_are_as_long_as_said(void **state)
     assert_false(h2_check_data(&c, 1));
 }
 
-static void trailers(void **state)
+static void validates_trailers(void **state)
 {
     (void)state;
     for (int is_end = 0; is_end < 2; is_end++) {
@@ -152,10 +152,10 @@ static void trailers(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(requests_as_lines),
-        cmocka_unit_test(every_byte),
-        cmocka_unit_test(bodies_are_as_long_as_said),
-        cmocka_unit_test(trailers),
+        cmocka_unit_test(validates_header_blocks),
+        cmocka_unit_test(validates_every_byte_value),
+        cmocka_unit_test(body_must_match_content_length),
+        cmocka_unit_test(validates_trailers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

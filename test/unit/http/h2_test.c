@@ -17,17 +17,17 @@
 #include "http/h2.h"
 
 /* One end: a session and what its streams saw. */
-struct end {
+struct endpoint {
     struct h2_session *s;
-    struct end *other;
+    struct endpoint *other;
     struct buf log;
     struct buf data; /* received body bytes */
     size_t to_send;  /* body bytes left */
     uint8_t next;    /* pattern */
     bool is_server;
     bool no_consume;
-    bool rests; /* each recv ends with the first thing that it hears */
-    int rested;
+    bool pauses; /* each recv ends with the first thing that it hears */
+    int resumes;
     size_t unconsumed;
     struct h2_stream *st;
     uint32_t close_code;
@@ -38,7 +38,7 @@ struct end {
 static void e_header(void *user, struct h2_stream *st, struct slice name, struct slice value)
 {
     (void)st;
-    struct end *e = user;
+    struct endpoint *e = user;
     buf_append_slice(&e->log, name);
     buf_append_byte(&e->log, '=');
     buf_append_slice(&e->log, value);
@@ -48,19 +48,19 @@ static void e_header(void *user, struct h2_stream *st, struct slice name, struct
 static void e_headers_end(void *user, struct h2_stream *st, bool is_end)
 {
     (void)st;
-    struct end *e = user;
+    struct endpoint *e = user;
     buf_append_cstr(&e->log, is_end ? "end.\n" : "end\n");
-    if (e->rests) {
-        h2_session_rest(e->s);
+    if (e->pauses) {
+        h2_session_pause(e->s);
     }
 }
 
 static void e_data(void *user, struct h2_stream *st, struct slice bytes)
 {
-    struct end *e = user;
+    struct endpoint *e = user;
     buf_append_slice(&e->data, bytes);
-    if (e->rests) {
-        h2_session_rest(e->s);
+    if (e->pauses) {
+        h2_session_pause(e->s);
     }
     if (e->no_consume) {
         e->unconsumed += bytes.len;
@@ -69,7 +69,7 @@ static void e_data(void *user, struct h2_stream *st, struct slice bytes)
     }
 }
 
-static const struct h2_header answer_headers[] = {
+static const struct h2_header response_headers[] = {
     H2_HEADER_LIT(":status", "200"),
     {{(const uint8_t *)"x-copied", 8}, {(const uint8_t *)"v", 1}, false},
 };
@@ -77,16 +77,16 @@ static const struct h2_header trailer_headers[] = {H2_HEADER_LIT("t", "0")};
 
 static void e_end(void *user, struct h2_stream *st)
 {
-    struct end *e = user;
+    struct endpoint *e = user;
     buf_append_cstr(&e->log, "fin\n");
     if (e->is_server) {
-        assert_int_equal(h2_stream_respond(st, answer_headers, 2, true), 0);
+        assert_int_equal(h2_stream_respond(st, response_headers, 2, true), 0);
     }
 }
 
 static enum h2_pull e_pull(void *user, struct h2_stream *st, struct h2_sink *sink)
 {
-    struct end *e = user;
+    struct endpoint *e = user;
     size_t n = e->to_send < sink->max ? e->to_send : sink->max;
     uint8_t *p = h2_sink_reserve(sink, n);
     for (size_t i = 0; i < n; i++) {
@@ -105,7 +105,7 @@ static enum h2_pull e_pull(void *user, struct h2_stream *st, struct h2_sink *sin
 static void e_close(void *user, struct h2_stream *st, uint32_t code)
 {
     (void)st;
-    struct end *e = user;
+    struct endpoint *e = user;
     e->closes++;
     e->close_code = code;
     e->st = NULL;
@@ -116,7 +116,7 @@ static const struct h2_stream_ops stream_ops = {e_header, e_headers_end, e_data,
 
 static void e_begin(void *arg, struct h2_stream *st)
 {
-    struct end *e = arg;
+    struct endpoint *e = arg;
     e->st = st;
     h2_stream_set_ops(st, &stream_ops, e);
 }
@@ -125,12 +125,12 @@ static void e_ping(void *arg, bool is_ack, const uint8_t opaque[8])
 {
     (void)is_ack;
     (void)opaque;
-    ((struct end *)arg)->pings++;
+    ((struct endpoint *)arg)->pings++;
 }
 
 static void e_goaway(void *arg, int32_t last_id, uint32_t code, struct slice debug)
 {
-    struct end *e = arg;
+    struct endpoint *e = arg;
     e->goaways++;
     buf_printf(&e->log, "goaway %d %u %.*s\n", last_id, code, (int)debug.len,
                (const char *)debug.data);
@@ -140,7 +140,7 @@ static const struct h2_session_ops session_ops = {e_begin, e_ping, e_goaway, NUL
 
 struct pair {
     struct pool *pool;
-    struct end c, s;
+    struct endpoint c, s;
     size_t step;
 };
 
@@ -157,7 +157,7 @@ static void pair_make(struct pair *p, size_t step, struct h2_options server)
     p->s.other = &p->c;
 }
 
-static void end_free(struct end *e)
+static void end_free(struct endpoint *e)
 {
     h2_session_destroy(e->s);
     buf_deinit(&e->log);
@@ -172,7 +172,7 @@ static void pair_free(struct pair *p)
 }
 
 /* Moves what `from` has to say; returns the bytes moved. */
-static size_t move(struct pair *p, struct end *from)
+static size_t transfer(struct pair *p, struct endpoint *from)
 {
     struct http_out o;
     http_out_init(&o);
@@ -196,19 +196,19 @@ static size_t move(struct pair *p, struct end *from)
     return total;
 }
 
-static size_t go_on(struct end *e)
+static size_t resume(struct endpoint *e)
 {
-    if (!h2_session_has_rest(e->s)) {
+    if (!h2_session_has_pending_input(e->s)) {
         return 0;
     }
-    e->rested++;
-    assert_int_equal(h2_session_go_on(e->s, 1000), 0);
+    e->resumes++;
+    assert_int_equal(h2_session_resume(e->s, 1000), 0);
     return 1;
 }
 
 static void settle(struct pair *p)
 {
-    while (move(p, &p->c) + move(p, &p->s) + go_on(&p->s) > 0) {
+    while (transfer(p, &p->c) + transfer(p, &p->s) + resume(&p->s) > 0) {
     }
 }
 
@@ -233,7 +233,7 @@ static void check_pattern(const struct buf *b, size_t len)
     }
 }
 
-static void bodies_of_every_size_at_every_split(void **state)
+static void transfers_any_size_and_fragmentation(void **state)
 {
     (void)state;
     static const size_t sizes[] = {0, 1, 9, 16383, 16384, 16385, 65535, 65536, 200000};
@@ -290,11 +290,11 @@ static uint32_t close_code_of(struct h2_header authority, struct h2_header more,
 static bool e_same_headers(void *user, struct h2_stream *st)
 {
     (void)st;
-    buf_append_cstr(&((struct end *)user)->log, "same\n");
+    buf_append_cstr(&((struct endpoint *)user)->log, "same\n");
     return true;
 }
 
-static void e_begin_knowing(void *arg, struct h2_stream *st)
+static void e_begin_with_header_cache(void *arg, struct h2_stream *st)
 {
     static struct h2_stream_ops ops;
     ops = stream_ops;
@@ -303,7 +303,7 @@ static void e_begin_knowing(void *arg, struct h2_stream *st)
 }
 
 /* What a server hears of a request for this path. */
-static const char *heard(struct pair *p, const char *path)
+static const char *server_events_for(struct pair *p, const char *path)
 {
     struct h2_header headers[4];
     memcpy(headers, request_headers, sizeof(headers));
@@ -315,10 +315,10 @@ static const char *heard(struct pair *p, const char *path)
     return buf_cstr(&p->s.log);
 }
 
-static void equal_headers_are_told_as_such(void **state)
+static void identical_header_blocks_are_reported(void **state)
 {
     (void)state;
-    static const struct h2_session_ops ops = {.on_begin = e_begin_knowing};
+    static const struct h2_session_ops ops = {.on_begin = e_begin_with_header_cache};
     const char *a = ":method=POST\n:scheme=http\n:path=/a\n:authority=h\nend\nfin\n";
     const char *b = ":method=POST\n:scheme=http\n:path=/b\n:authority=h\nend\nfin\n";
     const char *same = "same\nend\nfin\n";
@@ -327,14 +327,15 @@ static void equal_headers_are_told_as_such(void **state)
     h2_session_destroy(p.s.s);
     struct h2_options server = {.is_server = true};
     assert_int_equal(h2_session_create(&server, p.pool, &ops, &p.s, &p.s.s), 0);
-    assert_string_equal(heard(&p, "/a"), a); /* goes into the table */
-    assert_string_equal(heard(&p, "/a"), a);
-    assert_string_equal(heard(&p, "/a"), same);
-    assert_string_equal(heard(&p, "/b"), b); /* the same bytes say something else from here on */
-    assert_string_equal(heard(&p, "/a"), a);
-    assert_string_equal(heard(&p, "/b"), b);
-    assert_string_equal(heard(&p, "/b"), same);
-    assert_string_equal(heard(&p, "/b"), same);
+    assert_string_equal(server_events_for(&p, "/a"), a); /* goes into the table */
+    assert_string_equal(server_events_for(&p, "/a"), a);
+    assert_string_equal(server_events_for(&p, "/a"), same);
+    assert_string_equal(server_events_for(&p, "/b"),
+                        b); /* the same bytes say something else from here on */
+    assert_string_equal(server_events_for(&p, "/a"), a);
+    assert_string_equal(server_events_for(&p, "/b"), b);
+    assert_string_equal(server_events_for(&p, "/b"), same);
+    assert_string_equal(server_events_for(&p, "/b"), same);
     pair_free(&p);
 }
 
@@ -393,7 +394,7 @@ static void resets_reach_the_other_side(void **state)
     pair_free(&p);
 }
 
-static void an_early_answer_ends_the_stream_without_error(void **state)
+static void early_response_ends_stream_without_error(void **state)
 {
     (void)state;
     struct pair p;
@@ -402,7 +403,7 @@ static void an_early_answer_ends_the_stream_without_error(void **state)
     p.s.no_consume = true;
     request(&p);
     settle(&p);
-    assert_int_equal(h2_stream_respond(p.s.st, answer_headers, 1, false), 0);
+    assert_int_equal(h2_stream_respond(p.s.st, response_headers, 1, false), 0);
     settle(&p);
     assert_int_equal(p.s.closes, 1);
     assert_int_equal(p.s.close_code, H2_NO_ERROR);
@@ -410,7 +411,7 @@ static void an_early_answer_ends_the_stream_without_error(void **state)
     pair_free(&p);
 }
 
-static void goaway_in_two_steps(void **state)
+static void graceful_shutdown_sends_two_goaways(void **state)
 {
     (void)state;
     struct pair p;
@@ -457,7 +458,7 @@ static void a_request_after_goaway_is_refused(void **state)
 
 /* Requests that were on their way when the server said which was the last: their frames do no harm to
  * the others, on which work may be under way. */
-static void what_follows_a_goaway_hurts_nobody(void **state)
+static void frames_after_goaway_do_not_affect_open_streams(void **state)
 {
     (void)state;
     struct pair p;
@@ -469,9 +470,9 @@ static void what_follows_a_goaway_hurts_nobody(void **state)
     h2_session_goaway(p.s.s, H2_NO_ERROR, SLICE_NULL);
     request(&p); /* the client does not know it */
     struct h2_stream *late = p.c.st;
-    move(&p, &p.c);
+    transfer(&p, &p.c);
     h2_stream_reset(late, H2_CANCEL);
-    move(&p, &p.c);
+    transfer(&p, &p.c);
     assert_int_equal(p.s.closes, 0);
     h2_stream_consume(p.s.st, p.s.unconsumed);
     p.s.no_consume = false;
@@ -484,14 +485,14 @@ static void what_follows_a_goaway_hurts_nobody(void **state)
 }
 
 /* Whoever has worked for long enough looks at the rest later, whatever has come meanwhile. */
-static void nothing_is_lost_in_a_rest(void **state)
+static void pausing_loses_no_input(void **state)
 {
     (void)state;
     static const size_t steps[] = {1, 9, 1000, 100000};
     for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
         struct pair p;
         pair_make(&p, steps[i], (struct h2_options){0});
-        p.s.rests = true;
+        p.s.pauses = true;
         p.s.to_send = 100000;
         for (int k = 0; k < 3; k++) {
             p.c.to_send = 0;
@@ -500,7 +501,7 @@ static void nothing_is_lost_in_a_rest(void **state)
         p.c.to_send = 50000;
         request(&p);
         settle(&p);
-        assert_true(steps[i] < 1000 || p.s.rested > 3);
+        assert_true(steps[i] < 1000 || p.s.resumes > 3);
         assert_int_equal(p.s.closes, 4);
         assert_int_equal(p.c.closes, 4);
         assert_int_equal(p.c.data.len, 100000);
@@ -511,29 +512,29 @@ static void nothing_is_lost_in_a_rest(void **state)
 
 /* ---- a peer whose frames are made by hand ---- */
 
-static void take(struct end *e, unsigned type, unsigned id, struct slice payload)
+static void inject_frame(struct endpoint *e, unsigned type, unsigned id, struct slice payload)
 {
     uint8_t head[9] = {0, 0, (uint8_t)payload.len, (uint8_t)type, 0, 0, 0, 0, (uint8_t)id};
     assert_int_equal(h2_session_recv(e->s, slice_make(head, sizeof(head)), 1000), 0);
     assert_int_equal(h2_session_recv(e->s, payload, 1000), 0);
 }
 
-static void take_window(struct end *e, uint32_t window)
+static void inject_initial_window(struct endpoint *e, uint32_t window)
 {
     uint8_t setting[6] = {0, 4};
     store_be32(setting + 2, window);
-    take(e, 4, 0, slice_make(setting, sizeof(setting)));
+    inject_frame(e, 4, 0, slice_make(setting, sizeof(setting)));
 }
 
-static void take_window_more(struct end *e, unsigned id, uint32_t more)
+static void inject_window_update(struct endpoint *e, unsigned id, uint32_t more)
 {
     uint8_t bytes[4];
     store_be32(bytes, more);
-    take(e, 8, id, slice_make(bytes, sizeof(bytes)));
+    inject_frame(e, 8, id, slice_make(bytes, sizeof(bytes)));
 }
 
 /* Bytes of bodies in what it sends now. */
-static size_t body_sent(struct end *e)
+static size_t body_sent(struct endpoint *e)
 {
     struct http_out o;
     struct buf flat = BUF_INIT;
@@ -563,26 +564,26 @@ static void settings_change_the_windows_of_open_streams(void **state)
     request(&p);
     settle(&p);
     assert_int_equal(p.c.data.len, 65535);
-    take_window_more(&p.s, 0, 1000000);
+    inject_window_update(&p.s, 0, 1000000);
     assert_int_equal(body_sent(&p.s), 0);
-    take_window(&p.s, 70000);
+    inject_initial_window(&p.s, 70000);
     assert_int_equal(body_sent(&p.s), 70000 - 65535);
-    take_window(&p.s, 10); /* 69,990 below nothing */
-    take_window_more(&p.s, 1, 69990);
+    inject_initial_window(&p.s, 10); /* 69,990 below nothing */
+    inject_window_update(&p.s, 1, 69990);
     assert_int_equal(body_sent(&p.s), 0);
-    take_window_more(&p.s, 1, 5);
+    inject_window_update(&p.s, 1, 5);
     assert_int_equal(body_sent(&p.s), 5);
-    take_window(&p.s, 100);
-    take_window(&p.s, 9); /* before it could send anything */
+    inject_initial_window(&p.s, 100);
+    inject_initial_window(&p.s, 9); /* before it could send anything */
     assert_int_equal(body_sent(&p.s), 0);
     assert_false(h2_session_wants_write(p.s.s));
-    take_window_more(&p.s, 1, 1);
-    take_window(&p.s, 10);
+    inject_window_update(&p.s, 1, 1);
+    inject_initial_window(&p.s, 10);
     assert_int_equal(body_sent(&p.s), 1);
     pair_free(&p);
 }
 
-static void streams_above_the_bound_are_refused(void **state)
+static void streams_above_the_limit_are_refused(void **state)
 {
     (void)state;
     struct pair p;
@@ -599,7 +600,7 @@ static void streams_above_the_bound_are_refused(void **state)
     pair_free(&p);
 }
 
-static void large_header_lists_are_refused(void **state)
+static void large_header_lists_are_rejected(void **state)
 {
     (void)state;
     struct pair p;
@@ -627,7 +628,7 @@ static void rapid_resets_end_the_connection(void **state)
     for (; i < 2 * H2_RESET_BURST && p.c.goaways == 0; i++) {
         p.c.to_send = 10;
         request(&p);
-        move(&p, &p.c);
+        transfer(&p, &p.c);
         if (p.c.st != NULL) {
             h2_stream_reset(p.c.st, H2_CANCEL);
         }
@@ -638,7 +639,7 @@ static void rapid_resets_end_the_connection(void **state)
     pair_free(&p);
 }
 
-static void pings_and_their_answers_are_told(void **state)
+static void pings_and_acks_are_reported(void **state)
 {
     (void)state;
     struct pair p;
@@ -667,7 +668,7 @@ static void a_ping_flood_is_an_error(void **state)
     pair_free(&p);
 }
 
-static void rubbish_never_hurts(void **state)
+static void survives_corrupt_input(void **state)
 {
     (void)state;
     struct prng r;
@@ -703,23 +704,23 @@ static void rubbish_never_hurts(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(bodies_of_every_size_at_every_split),
-        cmocka_unit_test(equal_headers_are_told_as_such),
+        cmocka_unit_test(transfers_any_size_and_fragmentation),
+        cmocka_unit_test(identical_header_blocks_are_reported),
         cmocka_unit_test(malformed_requests_are_reset),
         cmocka_unit_test(a_stream_that_is_not_consumed_stops_at_its_window),
         cmocka_unit_test(resets_reach_the_other_side),
-        cmocka_unit_test(an_early_answer_ends_the_stream_without_error),
-        cmocka_unit_test(goaway_in_two_steps),
+        cmocka_unit_test(early_response_ends_stream_without_error),
+        cmocka_unit_test(graceful_shutdown_sends_two_goaways),
         cmocka_unit_test(a_request_after_goaway_is_refused),
-        cmocka_unit_test(what_follows_a_goaway_hurts_nobody),
-        cmocka_unit_test(nothing_is_lost_in_a_rest),
+        cmocka_unit_test(frames_after_goaway_do_not_affect_open_streams),
+        cmocka_unit_test(pausing_loses_no_input),
         cmocka_unit_test(settings_change_the_windows_of_open_streams),
-        cmocka_unit_test(streams_above_the_bound_are_refused),
-        cmocka_unit_test(large_header_lists_are_refused),
+        cmocka_unit_test(streams_above_the_limit_are_refused),
+        cmocka_unit_test(large_header_lists_are_rejected),
         cmocka_unit_test(rapid_resets_end_the_connection),
-        cmocka_unit_test(pings_and_their_answers_are_told),
+        cmocka_unit_test(pings_and_acks_are_reported),
         cmocka_unit_test(a_ping_flood_is_an_error),
-        cmocka_unit_test(rubbish_never_hurts),
+        cmocka_unit_test(survives_corrupt_input),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

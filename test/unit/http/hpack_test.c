@@ -16,7 +16,7 @@
 #include "base/prng.h"
 #include "http/hpack.h"
 
-static void say(void *arg, const struct hpack_field *f)
+static void append_field(void *arg, const struct hpack_field *f)
 {
     struct buf *out = arg;
     buf_append_slice(out, f->name);
@@ -51,7 +51,7 @@ static const struct {
          "index.html\n:authority=www.example.com\ncustom-key=custom-value\n",
          164},
 },
-  answers[] = {
+  responses[] = {
       {"488264025885aec3771a4b6196d07abe941054d444a8200595040b8166e082a62d1bff6e919d29ad171863c78f0"
        "b97c8e9ae82ae43d3",
        ":status=302\ncache-control=private\ndate=Mon, 21 Oct 2013 20:13:21 "
@@ -63,16 +63,16 @@ static const struct {
        222},
 };
 
-static void examples_of_the_rfc(void **state)
+static void decodes_rfc_examples(void **state)
 {
     (void)state;
     struct hpack_decoder d;
     hpack_decoder_init(&d);
-    for (size_t i = 0; i < ARRAY_LEN(requests) + ARRAY_LEN(answers); i++) {
+    for (size_t i = 0; i < ARRAY_LEN(requests) + ARRAY_LEN(responses); i++) {
         size_t k = i - ARRAY_LEN(requests);
-        const char *hex = i < ARRAY_LEN(requests) ? requests[i].hex : answers[k].hex;
-        const char *fields = i < ARRAY_LEN(requests) ? requests[i].fields : answers[k].fields;
-        uint32_t size = i < ARRAY_LEN(requests) ? requests[i].table_size : answers[k].table_size;
+        const char *hex = i < ARRAY_LEN(requests) ? requests[i].hex : responses[k].hex;
+        const char *fields = i < ARRAY_LEN(requests) ? requests[i].fields : responses[k].fields;
+        uint32_t size = i < ARRAY_LEN(requests) ? requests[i].table_size : responses[k].table_size;
         struct buf block = BUF_INIT, text = BUF_INIT;
         if (i == ARRAY_LEN(requests)) { /* the answers have a table of 256 bytes */
             hpack_decoder_deinit(&d);
@@ -80,7 +80,7 @@ static void examples_of_the_rfc(void **state)
             unhex("3fe101", &block);
         }
         unhex(hex, &block);
-        assert_int_equal(hpack_decode(&d, buf_slice(&block), say, &text), 0);
+        assert_int_equal(hpack_decode(&d, buf_slice(&block), append_field, &text), 0);
         assert_string_equal(buf_cstr(&text), fields);
         assert_int_equal(d.size, size);
         buf_deinit(&block);
@@ -106,22 +106,22 @@ static void random_fields(struct prng *r, struct h2_header *h, char (*texts)[TEX
     static const char *const names[] = {"x", "y-y", "cookie", ":path", "user-agent", "grpc-status"};
     static const char *const values[] = {"", "0", "/a/b", "a longer value that is there often"};
     for (size_t i = 0; i < FIELDS; i++) {
-        bool is_old = prng_below(r, 3) > 0;
+        bool is_repeated = prng_below(r, 3) > 0;
         h[i].name = slice_cstr(names[prng_below(r, ARRAY_LEN(names))]);
-        h[i].value = is_old ? slice_cstr(values[prng_below(r, ARRAY_LEN(values))])
-                            : random_text(r, texts[i], TEXT);
-        h[i].is_static = is_old;
+        h[i].value = is_repeated ? slice_cstr(values[prng_below(r, ARRAY_LEN(values))])
+                                 : random_text(r, texts[i], TEXT);
+        h[i].is_static = is_repeated;
     }
 }
 
 static void fields_text(const struct h2_header *h, struct buf *out)
 {
     for (size_t i = 0; i < FIELDS; i++) {
-        say(out, &(struct hpack_field){.name = h[i].name, .value = h[i].value});
+        append_field(out, &(struct hpack_field){.name = h[i].name, .value = h[i].value});
     }
 }
 
-static void what_nghttp2_writes(void **state)
+static void decodes_nghttp2_output(void **state)
 {
     (void)state;
     struct prng r;
@@ -149,7 +149,7 @@ static void what_nghttp2_writes(void **state)
         ssize_t n = nghttp2_hd_deflate_hd(ng, block, sizeof(block), nv, FIELDS);
         assert_true(n > 0);
         fields_text(h, &expected);
-        assert_int_equal(hpack_decode(&d, slice_make(block, (size_t)n), say, &text), 0);
+        assert_int_equal(hpack_decode(&d, slice_make(block, (size_t)n), append_field, &text), 0);
         assert_true(slice_equal(buf_slice(&text), buf_slice(&expected)));
         buf_deinit(&expected);
         buf_deinit(&text);
@@ -166,14 +166,14 @@ static void ng_decode(nghttp2_hd_inflater *ng, struct slice in, struct buf *out)
         assert_true(n >= 0);
         in = slice_skip(in, (size_t)n);
         if ((flags & NGHTTP2_HD_INFLATE_EMIT) != 0) {
-            say(out, &(struct hpack_field){.name = slice_make(nv.name, nv.namelen),
-                                           .value = slice_make(nv.value, nv.valuelen)});
+            append_field(out, &(struct hpack_field){.name = slice_make(nv.name, nv.namelen),
+                                                    .value = slice_make(nv.value, nv.valuelen)});
         }
     }
     assert_int_equal(nghttp2_hd_inflate_end_headers(ng), 0);
 }
 
-static void what_nghttp2_reads(void **state)
+static void nghttp2_decodes_our_output(void **state)
 {
     (void)state;
     struct prng r;
@@ -190,7 +190,7 @@ static void what_nghttp2_reads(void **state)
         if (prng_below(&r, 500) == 0) {
             uint32_t size = (uint32_t)prng_below(&r, 2 * HPACK_TABLE_BYTES);
             assert_int_equal(nghttp2_hd_inflate_change_table_size(ng, size), 0);
-            hpack_encoder_bound(&e, size);
+            hpack_encoder_set_table_size(&e, size);
         }
         hpack_encode(&e, &block, h, FIELDS);
         fields_text(h, &expected);
@@ -204,7 +204,7 @@ static void what_nghttp2_reads(void **state)
     hpack_encoder_deinit(&e);
 }
 
-static void what_is_no_block(void **state)
+static void rejects_malformed_blocks(void **state)
 {
     (void)state;
     static const char *const bad[] = {
@@ -224,7 +224,7 @@ static void what_is_no_block(void **state)
         struct buf block = BUF_INIT, text = BUF_INIT;
         hpack_decoder_init(&d);
         unhex(bad[i], &block);
-        assert_int_equal(hpack_decode(&d, buf_slice(&block), say, &text), ERR_MALFORMED);
+        assert_int_equal(hpack_decode(&d, buf_slice(&block), append_field, &text), ERR_MALFORMED);
         hpack_decoder_deinit(&d);
         buf_deinit(&block);
         buf_deinit(&text);
@@ -234,10 +234,10 @@ static void what_is_no_block(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(examples_of_the_rfc),
-        cmocka_unit_test(what_nghttp2_writes),
-        cmocka_unit_test(what_nghttp2_reads),
-        cmocka_unit_test(what_is_no_block),
+        cmocka_unit_test(decodes_rfc_examples),
+        cmocka_unit_test(decodes_nghttp2_output),
+        cmocka_unit_test(nghttp2_decodes_our_output),
+        cmocka_unit_test(rejects_malformed_blocks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-foreach name : ['out', 'h1', 'h2', 'h2_check', 'share']
+foreach name : ['output', 'h1', 'h2', 'h2_check', 'client_quota']
   test('http_' + name, executable('http_' + name + '_test', name + '_test.c',
     include_directories: inc, dependencies: [http_dep, cmocka_dep]), suite: 'unit')
 endforeach

@@ -52,7 +52,7 @@ static enum json_type type_of(ProtobufCType type)
     }
 }
 
-static enum json_card card_of(const ProtobufCFieldDescriptor *f)
+static enum json_cardinality card_of(const ProtobufCFieldDescriptor *f)
 {
     if (f->label == PROTOBUF_C_LABEL_REPEATED) {
         return JSON_REPEATED;
@@ -80,12 +80,12 @@ static void check_field(const ProtobufCFieldDescriptor *d, const struct json_fie
     assert_string_equal(f->name, d->name);
     assert_int_equal(f->number, d->id);
     assert_int_equal(f->type, type_of(d->type));
-    assert_int_equal(f->card, card_of(d));
+    assert_int_equal(f->cardinality, card_of(d));
     if (f->type == JSON_TYPE_ENUM) {
-        check_enum(d->descriptor, json_enum_at((enum json_enum_id)f->ref));
+        check_enum(d->descriptor, json_enum_at((enum json_enum_id)f->type_id));
     } else if (f->type == JSON_TYPE_MESSAGE) {
         const ProtobufCMessageDescriptor *m = d->descriptor;
-        assert_string_equal(json_message_at((enum json_message_id)f->ref)->name, m->name);
+        assert_string_equal(json_message_at((enum json_message_id)f->type_id)->name, m->name);
         check_message(m);
     }
 }
@@ -101,10 +101,10 @@ static void check_message(const ProtobufCMessageDescriptor *d)
     assert_int_equal(m->count, d->n_fields);
     assert_true(m->count <= JSON_FIELDS_MAX);
     for (unsigned i = 0; i < d->n_fields; i++) {
-        assert_ptr_equal(json_field_numbered(m, d->fields[i].id), &m->fields[i]);
+        assert_ptr_equal(json_field_by_number(m, d->fields[i].id), &m->fields[i]);
         check_field(&d->fields[i], &m->fields[i]);
         assert_true(i == 0 || m->fields[i].number > m->fields[i - 1].number);
-        assert_true((m->fields[i].card != JSON_ONEOF) || m->oneof[0] != 0);
+        assert_true((m->fields[i].cardinality != JSON_ONEOF) || m->oneof[0] != 0);
     }
 }
 
@@ -136,7 +136,7 @@ static const ProtobufCMethodDescriptor *method_of(const char *path)
     return NULL;
 }
 
-static void tables_say_what_the_protos_say(void **state)
+static void tables_match_the_proto_files(void **state)
 {
     (void)state;
     for (size_t i = 0; i < json_route_count(); i++) {
@@ -171,7 +171,7 @@ static void every_method_has_a_path(void **state)
     assert_null(json_route_find(SLICE_LIT("")));
 }
 
-static void names_have_two_forms(void **state)
+static void fields_match_snake_and_camel_case(void **state)
 {
     (void)state;
     static const struct {
@@ -195,11 +195,12 @@ static void names_have_two_forms(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         const struct json_field *f =
-            json_field_named(json_message_at(rows[i].id), slice_cstr(rows[i].name));
+            json_field_by_name(json_message_at(rows[i].id), slice_cstr(rows[i].name));
         assert_int_equal(f == NULL ? 0 : f->number, rows[i].number);
     }
     struct buf camel = BUF_INIT;
-    json_field_camel(json_field_numbered(json_message_at(JSON_MSG_RANGE_REQUEST), 13), &camel);
+    json_field_append_camel_name(json_field_by_number(json_message_at(JSON_MSG_RANGE_REQUEST), 13),
+                                 &camel);
     assert_string_equal(buf_cstr(&camel), "maxCreateRevision");
     buf_deinit(&camel);
 }
@@ -207,9 +208,9 @@ static void names_have_two_forms(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(tables_say_what_the_protos_say),
+        cmocka_unit_test(tables_match_the_proto_files),
         cmocka_unit_test(every_method_has_a_path),
-        cmocka_unit_test(names_have_two_forms),
+        cmocka_unit_test(fields_match_snake_and_camel_case),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

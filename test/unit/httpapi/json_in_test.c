@@ -22,7 +22,7 @@ static void hex(const struct buf *b, struct buf *out)
 }
 
 /* want: hex of the message, or "!" and the text. */
-static void check(enum json_form form, enum json_message_id id, const char *in, const char *want)
+static void check(enum json_dialect form, enum json_message_id id, const char *in, const char *want)
 {
     struct buf out = BUF_INIT, why = BUF_INIT, text = BUF_INIT;
     int err = json_to_proto(form, json_message_at(id), slice_cstr(in), &out, &why);
@@ -42,11 +42,11 @@ static void check(enum json_form form, enum json_message_id id, const char *in, 
 
 static void both_forms(enum json_message_id id, const char *in, const char *want)
 {
-    check(JSON_FORM_NEW, id, in, want);
-    check(JSON_FORM_OLD, id, in, want);
+    check(JSON_DIALECT_V2, id, in, want);
+    check(JSON_DIALECT_V1, id, in, want);
 }
 
-static void examples_of_the_specification(void **state)
+static void specification_examples_are_converted(void **state)
 {
     (void)state;
     both_forms(JSON_MSG_PUT_REQUEST, "{\"key\":\"Zm9v\",\"value\":\"YmFy\"}",
@@ -62,14 +62,14 @@ static void examples_of_the_specification(void **state)
     const char *txn = "{\"compare\":[{\"key\":\"Zm9v\",\"target\":\"CREATE\","
                       "\"result\":\"GREATER\"}],"
                       "\"success\":[{\"requestRange\":{\"key\":\"Zm9v\"}}]}";
-    check(JSON_FORM_NEW, JSON_MSG_TXN_REQUEST, txn, "0a091a03666f6f1001080112070a050a03666f6f");
-    check(JSON_FORM_OLD, JSON_MSG_TXN_REQUEST, txn, "0a09080110011a03666f6f12070a050a03666f6f");
+    check(JSON_DIALECT_V2, JSON_MSG_TXN_REQUEST, txn, "0a091a03666f6f1001080112070a050a03666f6f");
+    check(JSON_DIALECT_V1, JSON_MSG_TXN_REQUEST, txn, "0a09080110011a03666f6f12070a050a03666f6f");
     both_forms(JSON_MSG_LEASE_GRANT_REQUEST, "{\"TTL\":60,\"ID\":\"0\",\"ttl\":5}", "083c");
     both_forms(JSON_MSG_WATCH_REQUEST, "{\"progress_request\":{}}", "1a00");
     /* Packed, or one by one. */
     const char *filters = "{\"create_request\":{\"filters\":[\"NODELETE\",0,1]}}";
-    check(JSON_FORM_NEW, JSON_MSG_WATCH_REQUEST, filters, "0a052a03010001");
-    check(JSON_FORM_OLD, JSON_MSG_WATCH_REQUEST, filters, "0a06280128002801");
+    check(JSON_DIALECT_V2, JSON_MSG_WATCH_REQUEST, filters, "0a052a03010001");
+    check(JSON_DIALECT_V1, JSON_MSG_WATCH_REQUEST, filters, "0a06280128002801");
     both_forms(JSON_MSG_MEMBER_ADD_REQUEST, "{\"peerURLs\":[\"a\",\"\"]}", "0a01610a00");
     both_forms(JSON_MSG_COMPARE, "{\"version\":\"0\"}", "2000"); /* of a oneof: there */
     both_forms(JSON_MSG_RANGE_REQUEST, "{\"limit\":-1}", "18ffffffffffffffffff01");
@@ -77,7 +77,7 @@ static void examples_of_the_specification(void **state)
                "");
 }
 
-static void what_the_new_form_refuses(void **state)
+static void new_form_edge_cases_match_etcd(void **state)
 {
     (void)state;
     static const struct {
@@ -132,11 +132,11 @@ static void what_the_new_form_refuses(void **state)
         {JSON_MSG_WATCH_CREATE_REQUEST, "{\"filters\":[\"NOPE\"]}", ""},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        check(JSON_FORM_NEW, rows[i].id, rows[i].in, rows[i].want);
+        check(JSON_DIALECT_V2, rows[i].id, rows[i].in, rows[i].want);
     }
 }
 
-static void what_the_old_form_refuses(void **state)
+static void old_form_edge_cases_match_etcd(void **state)
 {
     (void)state;
     static const struct {
@@ -180,7 +180,7 @@ static void what_the_old_form_refuses(void **state)
         {JSON_MSG_MEMBER_ADD_REQUEST, "{\"peerURLs\":[\"\\ud800\",null]}", "0a03efbfbd0a00"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        check(JSON_FORM_OLD, rows[i].id, rows[i].in, rows[i].want);
+        check(JSON_DIALECT_V1, rows[i].id, rows[i].in, rows[i].want);
     }
 }
 
@@ -195,10 +195,10 @@ static void nest(struct buf *out, int levels)
     }
 }
 
-static void depth_has_a_bound(void **state)
+static void nesting_depth_is_limited(void **state)
 {
     (void)state;
-    static const enum json_form forms[] = {JSON_FORM_OLD, JSON_FORM_NEW};
+    static const enum json_dialect forms[] = {JSON_DIALECT_V1, JSON_DIALECT_V2};
     for (size_t i = 0; i < ARRAY_LEN(forms); i++) {
         struct buf in = BUF_INIT, out = BUF_INIT, why = BUF_INIT;
         const struct json_message *m = json_message_at(JSON_MSG_TXN_REQUEST);
@@ -215,7 +215,7 @@ static void depth_has_a_bound(void **state)
 }
 
 /* The old form scans its text once per level, so a large value may not be nested deeply. */
-static void rescanning_has_a_bound(void **state)
+static void rescanning_is_limited(void **state)
 {
     (void)state;
     static const struct {
@@ -233,7 +233,8 @@ static void rescanning_has_a_bound(void **state)
             buf_append_cstr(&in, "}]}");
         }
         const struct json_message *m = json_message_at(JSON_MSG_TXN_REQUEST);
-        assert_int_equal(json_to_proto(JSON_FORM_OLD, m, buf_slice(&in), &out, &why), cases[i].err);
+        assert_int_equal(json_to_proto(JSON_DIALECT_V1, m, buf_slice(&in), &out, &why),
+                         cases[i].err);
         buf_deinit(&in);
         buf_deinit(&out);
         buf_deinit(&why);
@@ -243,11 +244,11 @@ static void rescanning_has_a_bound(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(examples_of_the_specification),
-        cmocka_unit_test(what_the_new_form_refuses),
-        cmocka_unit_test(what_the_old_form_refuses),
-        cmocka_unit_test(depth_has_a_bound),
-        cmocka_unit_test(rescanning_has_a_bound),
+        cmocka_unit_test(specification_examples_are_converted),
+        cmocka_unit_test(new_form_edge_cases_match_etcd),
+        cmocka_unit_test(old_form_edge_cases_match_etcd),
+        cmocka_unit_test(nesting_depth_is_limited),
+        cmocka_unit_test(rescanning_is_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

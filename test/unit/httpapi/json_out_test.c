@@ -33,7 +33,7 @@ static int transcode(enum json_message_id id, struct slice msg, size_t step, str
     return err;
 }
 
-static void messages_come_back(void **state)
+static void messages_round_trip_in_any_split(void **state)
 {
     (void)state;
     static const struct {
@@ -66,7 +66,7 @@ static void messages_come_back(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct buf msg = BUF_INIT, why = BUF_INIT;
-        assert_int_equal(json_to_proto(JSON_FORM_NEW, json_message_at(rows[i].id),
+        assert_int_equal(json_to_proto(JSON_DIALECT_V2, json_message_at(rows[i].id),
                                        slice_cstr(rows[i].json), &msg, &why),
                          0);
         for (size_t step = 1; step < 40; step++) {
@@ -80,7 +80,7 @@ static void messages_come_back(void **state)
     }
 }
 
-static void unknown_fields_are_left_out(void **state)
+static void unknown_fields_are_skipped(void **state)
 {
     (void)state;
     static const uint8_t msg[] = {
@@ -108,7 +108,7 @@ static void unknown_fields_are_left_out(void **state)
 }
 
 /* Cut or changed at random: an error or something else, never a crash. */
-static void rubbish_is_refused(void **state)
+static void corrupt_input_does_not_crash(void **state)
 {
     (void)state;
     static const char json[] =
@@ -117,7 +117,7 @@ static void rubbish_is_refused(void **state)
     struct buf msg = BUF_INIT, why = BUF_INIT;
     struct prng p;
     prng_init(&p, 7);
-    assert_int_equal(json_to_proto(JSON_FORM_NEW, json_message_at(JSON_MSG_RANGE_RESPONSE),
+    assert_int_equal(json_to_proto(JSON_DIALECT_V2, json_message_at(JSON_MSG_RANGE_RESPONSE),
                                    slice_cstr(json), &msg, &why),
                      0);
     for (size_t len = 0; len < msg.len; len++) {
@@ -137,7 +137,7 @@ static void rubbish_is_refused(void **state)
     buf_deinit(&why);
 }
 
-static void strings_have_two_escapes(void **state)
+static void strings_have_two_escaping_modes(void **state)
 {
     (void)state;
     struct buf a = BUF_INIT, b = BUF_INIT;
@@ -153,10 +153,10 @@ static void strings_have_two_escapes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(messages_come_back),
-        cmocka_unit_test(unknown_fields_are_left_out),
-        cmocka_unit_test(rubbish_is_refused),
-        cmocka_unit_test(strings_have_two_escapes),
+        cmocka_unit_test(messages_round_trip_in_any_split),
+        cmocka_unit_test(unknown_fields_are_skipped),
+        cmocka_unit_test(corrupt_input_does_not_crash),
+        cmocka_unit_test(strings_have_two_escaping_modes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -69,14 +69,14 @@ static void expect(struct json_scan *s, const struct row *r, enum json_scan_resu
 {
     assert_int_equal(got, r->result);
     if (got == JSON_SCAN_VALUE) {
-        struct slice value = slice_make(r->in + s->start, s->at - s->start);
+        struct slice value = slice_make(r->in + s->start, s->offset - s->start);
         assert_true(slice_equal_cstr(value, r->out));
     } else if (got == JSON_SCAN_ERROR) {
-        assert_string_equal(s->why, r->out);
+        assert_string_equal(s->error, r->out);
     }
 }
 
-static void values_and_errors_are_go_s(void **state)
+static void values_and_errors_match_go(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
@@ -88,7 +88,7 @@ static void values_and_errors_are_go_s(void **state)
 }
 
 /* Byte by byte, the end told last: the same. */
-static void pieces_make_no_difference(void **state)
+static void incremental_scan_gives_the_same_result(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
@@ -107,7 +107,7 @@ static void pieces_make_no_difference(void **state)
     }
 }
 
-static void values_follow_each_other(void **state)
+static void consecutive_values_are_scanned(void **state)
 {
     (void)state;
     const char *in = "{\"a\":1}[2] {}";
@@ -117,15 +117,15 @@ static void values_follow_each_other(void **state)
     json_scan_init(&s);
     for (size_t i = 0; i < ARRAY_LEN(want); i++) {
         assert_int_equal(json_scan_next(&s, slice_cstr(in + at), true), JSON_SCAN_VALUE);
-        assert_true(slice_equal_cstr(slice_make(in + at + s.start, s.at - s.start), want[i]));
-        at += s.at;
+        assert_true(slice_equal_cstr(slice_make(in + at + s.start, s.offset - s.start), want[i]));
+        at += s.offset;
         json_scan_reset(&s);
     }
     assert_int_equal(json_scan_next(&s, slice_cstr(in + at), true), JSON_SCAN_EMPTY);
     json_scan_deinit(&s);
 }
 
-static void depth_has_a_bound(void **state)
+static void nesting_depth_is_limited(void **state)
 {
     (void)state;
     static char in[JSON_SCAN_DEPTH_MAX + 2];
@@ -135,11 +135,11 @@ static void depth_has_a_bound(void **state)
     assert_int_equal(json_scan_next(&s, slice_make(in, JSON_SCAN_DEPTH_MAX), false),
                      JSON_SCAN_MORE);
     assert_int_equal(json_scan_next(&s, slice_make(in, sizeof(in)), false), JSON_SCAN_ERROR);
-    assert_string_equal(s.why, "invalid character '[' exceeded max depth");
+    assert_string_equal(s.error, "invalid character '[' exceeded max depth");
     json_scan_deinit(&s);
 }
 
-static void whole_values_have_nothing_behind(void **state)
+static void trailing_data_is_rejected(void **state)
 {
     (void)state;
     static const char *const cases[][2] = {
@@ -153,8 +153,8 @@ static void whole_values_have_nothing_behind(void **state)
         {"abc", "invalid character 'a' looking for beginning of value"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        char why[JSON_SCAN_WHY_MAX];
-        json_scan_whole(slice_cstr(cases[i][0]), why);
+        char why[JSON_SCAN_ERROR_BYTES];
+        json_validate(slice_cstr(cases[i][0]), why);
         assert_string_equal(why, cases[i][1]);
     }
 }
@@ -162,11 +162,11 @@ static void whole_values_have_nothing_behind(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(values_and_errors_are_go_s),
-        cmocka_unit_test(pieces_make_no_difference),
-        cmocka_unit_test(values_follow_each_other),
-        cmocka_unit_test(depth_has_a_bound),
-        cmocka_unit_test(whole_values_have_nothing_behind),
+        cmocka_unit_test(values_and_errors_match_go),
+        cmocka_unit_test(incremental_scan_gives_the_same_result),
+        cmocka_unit_test(consecutive_values_are_scanned),
+        cmocka_unit_test(nesting_depth_is_limited),
+        cmocka_unit_test(trailing_data_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,11 +12,11 @@
 
 #include "httpapi/json_text.h"
 
-static void strict_strings(void **state)
+static void strict_strings_reject_invalid_unicode(void **state)
 {
     (void)state;
     static const struct {
-        const char *raw, *behind, *out, *why;
+        const char *raw, *trailing, *out, *why;
     } rows[] = {
         {"\"\"", "", "", NULL},
         {"\"a\\n\\t\\\"\\\\\\/\\b\\f\\r\"", "", "a\n\t\"\\/\b\f\r", NULL},
@@ -33,8 +33,9 @@ static void strict_strings(void **state)
         bool is_eof = false;
         size_t len = strlen(rows[i].raw);
         buf_append_cstr(&all, rows[i].raw);
-        buf_append_cstr(&all, rows[i].behind);
-        bool ok = json_text_strict(slice_make(all.data, len), buf_slice(&all), &out, &why, &is_eof);
+        buf_append_cstr(&all, rows[i].trailing);
+        bool ok =
+            json_unquote_strict(slice_make(all.data, len), buf_slice(&all), &out, &why, &is_eof);
         assert_int_equal(ok, rows[i].out != NULL);
         assert_string_equal(ok ? buf_cstr(&out) : buf_cstr(&why), ok ? rows[i].out : rows[i].why);
         assert_int_equal(is_eof, !ok && strcmp(rows[i].why, "unexpected EOF") == 0);
@@ -44,7 +45,7 @@ static void strict_strings(void **state)
     }
 }
 
-static void lenient_strings(void **state)
+static void lenient_strings_replace_invalid_unicode(void **state)
 {
     (void)state;
     static const char *const rows[][2] = {
@@ -57,13 +58,13 @@ static void lenient_strings(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct buf out = BUF_INIT;
-        json_text_lenient(slice_cstr(rows[i][0]), &out);
+        json_unquote_lenient(slice_cstr(rows[i][0]), &out);
         assert_string_equal(buf_cstr(&out), rows[i][1]);
         buf_deinit(&out);
     }
 }
 
-static void integers(void **state)
+static void integers_parse_in_every_notation(void **state)
 {
     (void)state;
     static const struct {
@@ -114,7 +115,7 @@ static void integers(void **state)
     assert_false(json_number_int(SLICE_LIT("2147483648"), 32, &v));
 }
 
-static void numbers_at_the_front(void **state)
+static void leading_number_is_measured(void **state)
 {
     (void)state;
     static const struct {
@@ -130,10 +131,10 @@ static void numbers_at_the_front(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(strict_strings),
-        cmocka_unit_test(lenient_strings),
-        cmocka_unit_test(integers),
-        cmocka_unit_test(numbers_at_the_front),
+        cmocka_unit_test(strict_strings_reject_invalid_unicode),
+        cmocka_unit_test(lenient_strings_replace_invalid_unicode),
+        cmocka_unit_test(integers_parse_in_every_notation),
+        cmocka_unit_test(leading_number_is_measured),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

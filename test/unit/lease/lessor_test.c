@@ -50,7 +50,7 @@ static int64_t grant(struct fixture *f, int64_t id, int64_t ttl_s, uint64_t now_
     return out;
 }
 
-static void test_grant(void **state)
+static void test_grant_validates_id_and_ttl(void **state)
 {
     (void)state;
     struct fixture f;
@@ -75,7 +75,7 @@ static void test_grant(void **state)
 }
 
 /* The bytes that etcd writes (storage-formats 2.1). */
-static void test_row(void **state)
+static void test_row_matches_etcd(void **state)
 {
     (void)state;
     struct fixture f;
@@ -111,7 +111,7 @@ static void test_row(void **state)
     teardown(&f);
 }
 
-static void test_expiry(void **state)
+static void test_expiry_and_renewal(void **state)
 {
     (void)state;
     struct fixture f;
@@ -145,7 +145,7 @@ static void test_expiry(void **state)
     lessor_check(f.l);
     struct lease_info info;
     assert_int_equal(lessor_info(f.l, 1, 20001, &info), 0);
-    assert_int_equal(info.left_s, 1);
+    assert_int_equal(info.expires_in_s, 1);
     lessor_demote(f.l);
     assert_int_equal(lessor_expired(f.l, UINT64_MAX - 1, ids, 8), 0);
     assert_int_equal(lessor_next_expiry_ms(f.l), UINT64_MAX);
@@ -184,7 +184,7 @@ static void test_checkpoints(void **state)
     clear_and_renew(&f, 310000, &clears);
     struct lease_info info;
     assert_int_equal(lessor_info(f.l, 2, 310002, &info), 0);
-    assert_int_equal(info.left_s, 1000);
+    assert_int_equal(info.expires_in_s, 1000);
     /* Also one that is not applied yet. */
     assert_int_equal(lessor_checkpoints(f.l, 310002 + LEASE_CHECKPOINT_MS, cp, 4), 1);
     assert_int_equal(lessor_renew(f.l, 2, 700000, &ttl, &clears), 0);
@@ -199,7 +199,7 @@ static void test_checkpoints(void **state)
     lessor_demote(f.l);
     lessor_promote(f.l, 1400000, 1000);
     assert_int_equal(lessor_info(f.l, 2, 1400000, &info), 0);
-    assert_int_equal(info.left_s, 41);
+    assert_int_equal(info.expires_in_s, 41);
     teardown(&f);
 }
 
@@ -216,7 +216,7 @@ static void list(const struct lessor *l, int64_t *ids)
 }
 
 /* From LEASE_REVOKE_RATE leases on, no second gets more than about 3/4 of the rate. */
-static void test_spread(void **state)
+static void test_promote_spreads_expiries(void **state)
 {
     (void)state;
     struct fixture f;
@@ -233,8 +233,8 @@ static void test_spread(void **state)
     for (int i = 0; i < N; i++) {
         struct lease_info info;
         assert_int_equal(lessor_info(f.l, ids[i], 0, &info), 0);
-        assert_in_range(info.left_s, 10, SECONDS - 1); /* never before the TTL */
-        per_s[info.left_s]++;
+        assert_in_range(info.expires_in_s, 10, SECONDS - 1); /* never before the TTL */
+        per_s[info.expires_in_s]++;
     }
     for (int s = 0; s < SECONDS; s++) {
         assert_true(per_s[s] <= LEASE_REVOKE_RATE);
@@ -244,7 +244,7 @@ static void test_spread(void **state)
 }
 
 /* Very many begin in parts, whatever happens to them meanwhile. */
-static void test_many_begin_in_parts(void **state)
+static void test_promote_is_incremental(void **state)
 {
     (void)state;
     struct fixture f;
@@ -262,7 +262,7 @@ static void test_many_begin_in_parts(void **state)
         assert_int_equal(lessor_remove(f.l, i), 0);
     }
     int parts = 1;
-    while (lessor_start_some(f.l)) {
+    while (lessor_promote_step(f.l)) {
         lessor_check(f.l);
         parts++;
     }
@@ -272,9 +272,9 @@ static void test_many_begin_in_parts(void **state)
         int err = lessor_info(f.l, i, 5000, &info);
         assert_int_equal(err, i % 2 == 0 || i == N + 1 ? 0 : ERR_RPC_LEASE_NOT_FOUND);
         if (err == 0 && i < N) {
-            assert_in_range(info.left_s, 98, 98 + N / 750 + 1);
+            assert_in_range(info.expires_in_s, 98, 98 + N / 750 + 1);
         } else if (err == 0) {
-            assert_int_equal(info.left_s, i == N ? 100 : 50);
+            assert_int_equal(info.expires_in_s, i == N ? 100 : 50);
         }
     }
     lessor_demote(f.l);
@@ -282,7 +282,7 @@ static void test_many_begin_in_parts(void **state)
     teardown(&f);
 }
 
-static void test_list(void **state)
+static void test_list_is_sorted_by_expiry(void **state)
 {
     (void)state;
     struct fixture f;
@@ -328,7 +328,7 @@ static void check_keys(struct lessor *l, const bool *has)
     assert_int_equal(count, want);
 }
 
-static void test_keys_random(void **state)
+static void test_attached_keys_match_model(void **state)
 {
     (void)state;
     struct prng p;
@@ -362,7 +362,7 @@ static void test_keys_random(void **state)
 }
 
 /* Whoever copies has what was there, whatever happens to the lease. */
-static void test_copy(void **state)
+static void test_key_copy_is_a_snapshot(void **state)
 {
     (void)state;
     enum { MANY = 5000, LONG = 20000 };
@@ -394,18 +394,23 @@ static void test_copy(void **state)
     }
     assert_true(lease_copy_next(&copy, &key) && key.len == LONG);
     assert_false(lease_copy_next(&copy, &key));
-    lease_copy_end(&copy);
+    lease_copy_release(&copy);
     teardown(&f);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_grant),       cmocka_unit_test(test_row),
-        cmocka_unit_test(test_expiry),      cmocka_unit_test(test_checkpoints),
-        cmocka_unit_test(test_spread),      cmocka_unit_test(test_many_begin_in_parts),
-        cmocka_unit_test(test_spread),      cmocka_unit_test(test_list),
-        cmocka_unit_test(test_keys_random), cmocka_unit_test(test_copy),
+        cmocka_unit_test(test_grant_validates_id_and_ttl),
+        cmocka_unit_test(test_row_matches_etcd),
+        cmocka_unit_test(test_expiry_and_renewal),
+        cmocka_unit_test(test_checkpoints),
+        cmocka_unit_test(test_promote_spreads_expiries),
+        cmocka_unit_test(test_promote_is_incremental),
+        cmocka_unit_test(test_promote_spreads_expiries),
+        cmocka_unit_test(test_list_is_sorted_by_expiry),
+        cmocka_unit_test(test_attached_keys_match_model),
+        cmocka_unit_test(test_key_copy_is_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "membership/bootstrap.h"
-#include "membership/initial.h"
+#include "membership/initial_cluster.h"
 
 static struct membership members(const char *text, const char *token)
 {
@@ -20,7 +20,7 @@ static struct membership members(const char *text, const char *token)
 }
 
 /* The entry of the 280-byte WAL of storage-formats 4.5. */
-static void one_member(void **state)
+static void single_member_entry_matches_etcd(void **state)
 {
     (void)state;
     struct membership ms = members("n1=http://127.0.0.1:21042", "tok1");
@@ -41,7 +41,7 @@ static void one_member(void **state)
     membership_deinit(&ms);
 }
 
-static void restore_of_three(void **state)
+static void restore_adds_all_three_members(void **state)
 {
     (void)state;
     struct membership ms = members("a=http://h:1,b=http://h:2,c=http://h:3", "t");
@@ -63,7 +63,7 @@ static void restore_of_three(void **state)
     membership_deinit(&ms);
 }
 
-static void force_new_cluster(void **state)
+static void force_new_cluster_removes_others(void **state)
 {
     (void)state;
     struct raft_conf_state conf = {.voters = {2, {1, 2}}, .learners = {1, {7}}};
@@ -107,9 +107,9 @@ static void force_new_cluster(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_member),
-        cmocka_unit_test(restore_of_three),
-        cmocka_unit_test(force_new_cluster),
+        cmocka_unit_test(single_member_entry_matches_etcd),
+        cmocka_unit_test(restore_adds_all_three_members),
+        cmocka_unit_test(force_new_cluster_removes_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

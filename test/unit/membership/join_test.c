@@ -9,41 +9,41 @@
 #include "membership/join.h"
 
 /* What the others would answer, by URL; NULL: nobody is there. */
-struct page {
+struct endpoint {
     const char *url; /* with path */
     uint64_t cluster_id;
     const char *body;
 };
 
-struct scene {
-    const struct page *pages; /* ends with a NULL url */
-    struct buf asked;         /* the URLs in order, a blank behind each */
+struct fixture {
+    const struct endpoint *endpoints; /* ends with a NULL url */
+    struct buf requested;             /* the URLs in order, a blank behind each */
     struct buf error;
-    struct strs advertised;
+    struct strv advertised;
     struct join_result result;
 };
 
-static void scene_end(struct scene *s)
+static void fixture_deinit(struct fixture *s)
 {
-    buf_deinit(&s->asked);
+    buf_deinit(&s->requested);
     buf_deinit(&s->error);
-    strs_deinit(&s->advertised);
+    strv_deinit(&s->advertised);
 }
 
-static struct join_reply reply_of(const struct scene *s, const char *url)
+static struct join_response reply_of(const struct fixture *s, const char *url)
 {
-    for (const struct page *p = s->pages; p->url != NULL; p++) {
+    for (const struct endpoint *p = s->endpoints; p->url != NULL; p++) {
         if (strcmp(p->url, url) == 0) {
-            return (struct join_reply){.cluster_id = p->cluster_id, .body = slice_cstr(p->body)};
+            return (struct join_response){.cluster_id = p->cluster_id, .body = slice_cstr(p->body)};
         }
     }
-    return (struct join_reply){.err = ERR_REFUSED};
+    return (struct join_response){.err = ERR_REFUSED};
 }
 
-static int run(struct scene *s, bool is_existing, const char *cluster, const char *name)
+static int run(struct fixture *s, bool is_existing, const char *cluster, const char *name)
 {
     struct join *j;
-    strs_add(&s->advertised, SLICE_LIT("http://h:1"));
+    strv_add(&s->advertised, SLICE_LIT("http://h:1"));
     struct join_options o = {.initial_cluster = cluster,
                              .token = "tok",
                              .name = name,
@@ -55,14 +55,14 @@ static int run(struct scene *s, bool is_existing, const char *cluster, const cha
     if (err != 0) {
         return err;
     }
-    struct join_question q;
-    for (int i = 0; join_question(j, &q); i++) {
+    struct join_request q;
+    for (int i = 0; join_next_request(j, &q); i++) {
         struct buf url = BUF_INIT;
         assert_true(i < 100);
         buf_printf(&url, "%s%s", q.url, q.path);
-        buf_printf(&s->asked, "%s ", buf_cstr(&url));
-        struct join_reply r = reply_of(s, buf_cstr(&url));
-        join_answer(j, &r);
+        buf_printf(&s->requested, "%s ", buf_cstr(&url));
+        struct join_response r = reply_of(s, buf_cstr(&url));
+        join_on_response(j, &r);
         buf_deinit(&url);
     }
     err = join_finish(j, &s->result, &s->error);
@@ -77,112 +77,112 @@ static int run(struct scene *s, bool is_existing, const char *cluster, const cha
         "22", "\"http://h:2\"",                                                                    \
         ",\"name\":\"old2\"") "," MEMBER("33", "\"http://h:3\",\"http://h:33\"", "") "]\n"
 
-static void a_new_cluster(void **state)
+static void new_cluster_is_bootstrapped(void **state)
 {
     (void)state;
-    static const struct page pages[] = {{"http://h:2/members", 0xabc, "null\n"},
-                                        {"http://h:3/members", 0xabc, "[]"},
-                                        {NULL, 0, NULL}};
-    struct scene s = {.pages = pages};
+    static const struct endpoint endpoints[] = {{"http://h:2/members", 0xabc, "null\n"},
+                                                {"http://h:3/members", 0xabc, "[]"},
+                                                {NULL, 0, NULL}};
+    struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, false, CLUSTER, "n1"), 0);
     /* An empty list is an answer too: nobody else is asked. */
-    assert_string_equal(buf_cstr(&s.asked), "http://h:2/members ");
+    assert_string_equal(buf_cstr(&s.requested), "http://h:2/members ");
     assert_int_equal(s.result.members.count, 3);
     assert_int_equal(s.result.remotes.count, 0);
-    assert_int_equal(s.result.level, LEVEL_NEW);
+    assert_int_equal(s.result.compat_version, COMPAT_LATEST);
     assert_true(s.result.cluster_id == membership_cluster_id(&s.result.members));
     assert_true(s.result.member_id == membership_find_name(&s.result.members, "n1")->id);
     join_result_deinit(&s.result);
-    scene_end(&s);
+    fixture_deinit(&s);
 }
 
-static void nobody_is_up_yet(void **state)
+static void unreachable_peers_fail_only_a_join(void **state)
 {
     (void)state;
-    static const struct page pages[] = {{NULL, 0, NULL}};
-    struct scene s = {.pages = pages};
+    static const struct endpoint endpoints[] = {{NULL, 0, NULL}};
+    struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, false, CLUSTER, "n1"), 0);
-    assert_string_equal(buf_cstr(&s.asked),
+    assert_string_equal(buf_cstr(&s.requested),
                         "http://h:2/members http://h:3/members http://h:33/members ");
     join_result_deinit(&s.result);
-    scene_end(&s);
-    s = (struct scene){.pages = pages};
+    fixture_deinit(&s);
+    s = (struct fixture){.endpoints = endpoints};
     assert_int_equal(run(&s, true, CLUSTER, "n1"), ERR_NOT_FOUND);
     assert_string_equal(buf_cstr(&s.error),
                         "cannot fetch cluster info from peer urls: could not retrieve cluster "
                         "information from the given URLs");
-    scene_end(&s);
+    fixture_deinit(&s);
 }
 
-static void a_second_life_is_refused(void **state)
+static void second_bootstrap_is_rejected(void **state)
 {
     (void)state;
     /* The id of n1 by URL and token. */
-    struct strs urls = {0};
+    struct strv urls = {0};
     struct buf body = BUF_INIT, want = BUF_INIT;
-    strs_add(&urls, SLICE_LIT("http://h:1"));
+    strv_add(&urls, SLICE_LIT("http://h:1"));
     uint64_t id = member_id_compute(&urls, "tok", -1);
     buf_printf(&body,
                "[{\"id\":%llu,\"peerURLs\":[\"http://h:1\"],\"clientURLs\":[\"http://c:1\"]}]",
                (unsigned long long)id);
     buf_printf(&want, "member %llx has already been bootstrapped", (unsigned long long)id);
-    const struct page pages[] = {{"http://h:2/members", 0, "null"},
-                                 {"http://h:3/members", 0x1f, buf_cstr(&body)},
-                                 {NULL, 0, NULL}};
-    struct scene s = {.pages = pages};
+    const struct endpoint endpoints[] = {{"http://h:2/members", 0, "null"},
+                                         {"http://h:3/members", 0x1f, buf_cstr(&body)},
+                                         {NULL, 0, NULL}};
+    struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, false, CLUSTER, "n1"), ERR_EXISTS);
     assert_string_equal(buf_cstr(&s.error), buf_cstr(&want));
     /* A bad cluster id is no answer. */
-    assert_string_equal(buf_cstr(&s.asked), "http://h:2/members http://h:3/members ");
-    scene_end(&s);
-    strs_deinit(&urls);
+    assert_string_equal(buf_cstr(&s.requested), "http://h:2/members http://h:3/members ");
+    fixture_deinit(&s);
+    strv_deinit(&urls);
     buf_deinit(&body);
     buf_deinit(&want);
 }
 
-static void a_join(void **state)
+static void join_adopts_ids_and_version(void **state)
 {
     (void)state;
-    static const struct page pages[] = {
+    static const struct endpoint endpoints[] = {
         {"http://h:2/members", 0xf00d, "rubbish"},
         {"http://h:3/members", 0xf00d, THREE},
         {"http://h:2/version", 0, "{\"etcdserver\":\"3.6.14\",\"etcdcluster\":\"3.6.0\"}"},
         {"http://h:33/version", 0, "{\"etcdserver\":\"3.6.1\",\"etcdcluster\":\"3.6.0\"}"},
         {NULL, 0, NULL}};
-    struct scene s = {.pages = pages};
+    struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, true, CLUSTER, "n1"), 0);
-    assert_string_equal(buf_cstr(&s.asked),
+    assert_string_equal(buf_cstr(&s.requested),
                         "http://h:2/members http://h:3/members http://h:2/version "
                         "http://h:3/version http://h:33/version ");
     assert_int_equal(s.result.member_id, 11);
     assert_true(s.result.cluster_id == 0xf00d);
-    assert_int_equal(s.result.level, LEVEL_3_6);
+    assert_int_equal(s.result.compat_version, COMPAT_3_6);
     assert_string_equal(membership_find(&s.result.members, 22)->name, "n2");
     assert_string_equal(membership_find(&s.result.remotes, 22)->name, "old2");
     join_result_deinit(&s.result);
-    scene_end(&s);
+    fixture_deinit(&s);
 }
 
 /* The first who is asked has not heard yet that we were added. */
-static void a_list_that_is_behind(void **state)
+static void stale_member_list_is_skipped(void **state)
 {
     (void)state;
-    static const struct page pages[] = {
+    static const struct endpoint endpoints[] = {
         {"http://h:2/members", 0xf00d,
          "[" MEMBER("22", "\"http://h:2\"", "") "," MEMBER("33", "\"http://h:3\",\"http://h:33\"",
                                                            "") "]"},
         {"http://h:3/members", 0xf00d, THREE},
         {"http://h:2/version", 0, "{\"etcdserver\":\"3.7.1\",\"etcdcluster\":\"3.7.0\"}"},
         {NULL, 0, NULL}};
-    struct scene s = {.pages = pages};
+    struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, true, CLUSTER, "n1"), 0);
     assert_int_equal(s.result.member_id, 11);
     assert_int_equal(s.result.members.count, 3);
     join_result_deinit(&s.result);
-    scene_end(&s);
+    fixture_deinit(&s);
 }
 
-static void joins_that_do_not_fit(void **state)
+static void incompatible_joins_are_rejected(void **state)
 {
     (void)state;
     static const struct {
@@ -219,59 +219,59 @@ static void joins_that_do_not_fit(void **state)
          "membership: too many learner members in cluster"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        const struct page pages[] = {{"http://h:2/members", 0xf00d, rows[i].members},
-                                     {"http://h:2/version", 0, rows[i].version},
-                                     {NULL, 0, NULL}};
-        struct scene s = {.pages = pages};
+        const struct endpoint endpoints[] = {{"http://h:2/members", 0xf00d, rows[i].members},
+                                             {"http://h:2/version", 0, rows[i].version},
+                                             {NULL, 0, NULL}};
+        struct fixture s = {.endpoints = endpoints};
         assert_int_equal(run(&s, true, CLUSTER, "n1"), rows[i].err);
         assert_string_equal(buf_cstr(&s.error), rows[i].text);
-        scene_end(&s);
+        fixture_deinit(&s);
     }
 }
 
 /* Two members of the cluster say they have our URLs: no id can be ours. */
-static void a_lying_list(void **state)
+static void duplicate_peer_urls_are_rejected(void **state)
 {
     (void)state;
-    static const struct page pages[] = {
+    static const struct endpoint endpoints[] = {
         {"http://h:2/members", 1,
          "[" MEMBER("11", "\"http://h:1\"", "") "," MEMBER("22", "\"http://h:1\"", "") "," MEMBER(
              "33", "\"http://h:2\"", "") "]"},
         {NULL, 0, NULL}};
-    struct scene s = {.pages = pages};
+    struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, true, CLUSTER, "n1"), ERR_INVALID);
     assert_non_null(strstr(buf_cstr(&s.error), "error validating peerURLs {ClusterID:1 "));
-    scene_end(&s);
+    fixture_deinit(&s);
 }
 
 static void flags_are_checked_first(void **state)
 {
     (void)state;
-    static const struct page pages[] = {{NULL, 0, NULL}};
-    struct scene s = {.pages = pages};
+    static const struct endpoint endpoints[] = {{NULL, 0, NULL}};
+    struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, true, CLUSTER, "zz"), ERR_INVALID);
     assert_string_equal(buf_cstr(&s.error),
                         "couldn't find local name \"zz\" in the initial cluster configuration");
-    assert_int_equal(s.asked.len, 0);
-    scene_end(&s);
-    s = (struct scene){.pages = pages};
+    assert_int_equal(s.requested.len, 0);
+    fixture_deinit(&s);
+    s = (struct fixture){.endpoints = endpoints};
     assert_int_equal(run(&s, false, "n1=http://h:9", "n1"), ERR_MISMATCH);
-    scene_end(&s);
-    s = (struct scene){.pages = pages};
+    fixture_deinit(&s);
+    s = (struct fixture){.endpoints = endpoints};
     assert_int_equal(run(&s, true, "n1=x", "n1"), ERR_INVALID);
-    scene_end(&s);
+    fixture_deinit(&s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_new_cluster),
-        cmocka_unit_test(nobody_is_up_yet),
-        cmocka_unit_test(a_second_life_is_refused),
-        cmocka_unit_test(a_join),
-        cmocka_unit_test(a_list_that_is_behind),
-        cmocka_unit_test(joins_that_do_not_fit),
-        cmocka_unit_test(a_lying_list),
+        cmocka_unit_test(new_cluster_is_bootstrapped),
+        cmocka_unit_test(unreachable_peers_fail_only_a_join),
+        cmocka_unit_test(second_bootstrap_is_rejected),
+        cmocka_unit_test(join_adopts_ids_and_version),
+        cmocka_unit_test(stale_member_list_is_skipped),
+        cmocka_unit_test(incompatible_joins_are_rejected),
+        cmocka_unit_test(duplicate_peer_urls_are_rejected),
         cmocka_unit_test(flags_are_checked_first),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -47,7 +47,7 @@ static void json_round_trip(void **state)
     buf_deinit(&b);
 }
 
-static void json_of_others(void **state)
+static void json_parsing_follows_go(void **state)
 {
     (void)state;
     struct member m;
@@ -83,16 +83,16 @@ static void json_of_others(void **state)
     member_deinit(&m);
 }
 
-static void add_url(struct strs *s, const char *url)
+static void add_url(struct strv *s, const char *url)
 {
-    strs_add(s, slice_cstr(url));
+    strv_add(s, slice_cstr(url));
 }
 
 /* peer-protocol 1.4, storage-formats 2.3 */
-static void ids(void **state)
+static void ids_match_etcd(void **state)
 {
     (void)state;
-    struct strs u = {NULL, 0};
+    struct strv u = {NULL, 0};
     struct membership ms;
     membership_init(&ms);
     static const char *const urls[] = {"http://127.0.0.1:22011", "http://127.0.0.1:22012",
@@ -114,10 +114,10 @@ static void ids(void **state)
     add_url(&u, "http://127.0.0.1:22071");
     assert_true(member_id_compute(&u, "etcd-cluster", -1) == UINT64_C(0xa3dff437dbf31831));
     assert_string_equal(u.items[0], "http://127.0.0.1:22072"); /* not sorted in place */
-    strs_deinit(&u);
+    strv_deinit(&u);
     add_url(&u, "http://127.0.0.1:22014");
     assert_true(member_id_compute(&u, "", 1795500237) == UINT64_C(0x7be5de77762d70da));
-    strs_deinit(&u);
+    strv_deinit(&u);
     add_url(&u, "http://127.0.0.1:21042");
     struct member m;
     member_init(&m);
@@ -126,7 +126,7 @@ static void ids(void **state)
     (void)membership_add(&ms, &m);
     assert_true(membership_cluster_id(&ms) == UINT64_C(0x3beec5db022e5356));
     membership_deinit(&ms);
-    strs_deinit(&u);
+    strv_deinit(&u);
 }
 
 static int check(struct membership *ms, enum raft_conf_change_type type, uint64_t id,
@@ -150,7 +150,7 @@ static enum member_effect apply(struct membership *ms, enum raft_conf_change_typ
 }
 
 /* The table of peer-protocol 4.7, row by row. */
-static void conf_changes(void **state)
+static void conf_changes_are_validated(void **state)
 {
     (void)state;
     struct membership ms;
@@ -204,13 +204,13 @@ static void conf_changes(void **state)
     membership_deinit(&ms);
 }
 
-static void attributes_and_load(void **state)
+static void members_are_stored_and_loaded(void **state)
 {
     (void)state;
     struct fakedb *db = fakedb_create(SCHEMA_BUCKET_NAMES, SCHEMA_BUCKET_COUNT);
     struct membership ms;
     membership_init(&ms);
-    struct strs urls = {NULL, 0};
+    struct strv urls = {NULL, 0};
     add_url(&urls, "http://c:1");
     (void)apply(&ms, RAFT_CONF_ADD_NODE, UINT64_MAX,
                 "{\"id\":18446744073709551615,\"peerURLs\":[\"http://a:1\"]}");
@@ -247,7 +247,7 @@ static void attributes_and_load(void **state)
     schema_boot_deinit(&boot);
     membership_deinit(&back);
     membership_deinit(&ms);
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     fakedb_destroy(db);
 }
 
@@ -267,7 +267,7 @@ static void fill(struct membership *ms, unsigned started, unsigned unstarted, un
     }
 }
 
-static void guards(void **state)
+static void strict_reconfig_checks(void **state)
 {
     (void)state;
     static const struct {
@@ -293,11 +293,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(json_round_trip),
-        cmocka_unit_test(json_of_others),
-        cmocka_unit_test(ids),
-        cmocka_unit_test(conf_changes),
-        cmocka_unit_test(attributes_and_load),
-        cmocka_unit_test(guards),
+        cmocka_unit_test(json_parsing_follows_go),
+        cmocka_unit_test(ids_match_etcd),
+        cmocka_unit_test(conf_changes_are_validated),
+        cmocka_unit_test(members_are_stored_and_loaded),
+        cmocka_unit_test(strict_reconfig_checks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -32,7 +32,7 @@ static void members_round_trip(void **state)
     buf_deinit(&out);
 }
 
-static void members_from_outside(void **state)
+static void member_list_is_validated(void **state)
 {
     (void)state;
     struct membership ms;
@@ -72,7 +72,7 @@ static void members_from_outside(void **state)
     buf_deinit(&many);
 }
 
-static void versions(void **state)
+static void versions_round_trip(void **state)
 {
     (void)state;
     const struct semver none = {0}, v36 = {3, 6, 0};
@@ -109,22 +109,23 @@ static void versions(void **state)
     buf_deinit(&out);
 }
 
-static void hashkv(void **state)
+static void hashkv_bodies(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
     struct member_hash got;
     /* As 3.7.1 and 3.5.33 answer. */
     assert_int_equal(
-        member_hash_answer(200,
-                           SLICE_LIT("{\"header\":{\"revision\":9},\"hash\":1084519789,"
-                                     "\"compact_revision\":-1,\"hash_revision\":8}"),
-                           &got),
+        member_hash_response_parse(200,
+                                   SLICE_LIT("{\"header\":{\"revision\":9},\"hash\":1084519789,"
+                                             "\"compact_revision\":-1,\"hash_revision\":8}"),
+                                   &got),
         0);
     assert_true(got.rev == 9 && got.hash == 1084519789 && got.compact_rev == -1 &&
                 got.hash_rev == 8);
-    assert_int_equal(
-        member_hash_answer(200, SLICE_LIT("{\"header\":{\"revision\":3},\"hash\":7}"), &got), 0);
+    assert_int_equal(member_hash_response_parse(
+                         200, SLICE_LIT("{\"header\":{\"revision\":3},\"hash\":7}"), &got),
+                     0);
     assert_true(got.rev == 3 && got.hash == 7 && got.compact_rev == 0 && got.hash_rev == 0);
     member_hash_request_json(&out, 12);
     assert_string_equal(buf_cstr(&out), "{\"revision\":12}");
@@ -134,7 +135,7 @@ static void hashkv(void **state)
     buf_deinit(&out);
 }
 
-static void hashkv_refusals(void **state)
+static void hashkv_errors(void **state)
 {
     (void)state;
     struct member_hash got;
@@ -145,7 +146,7 @@ static void hashkv_refusals(void **state)
     } rows[] = {
         {400, "mvcc: required revision has been compacted\n", ERR_RPC_COMPACTED},
         {400, "mvcc: required revision is a future revision\n", ERR_RPC_FUTURE_REV},
-        {400, MEMBER_HASH_BY_PROGRESS "\n", ERR_AGAIN},
+        {400, MEMBER_HASH_NOT_COMPARABLE "\n", ERR_AGAIN},
         {400, "error reading body\n", ERR_MALFORMED},
         {412, "cluster ID mismatch\n", ERR_RPC_CLUSTER_ID_MISMATCH},
         {404, "404 page not found\n", ERR_MALFORMED},
@@ -156,12 +157,12 @@ static void hashkv_refusals(void **state)
         {200, "{\"header\":{\"revision\":-2},\"hash\":1}", ERR_MALFORMED},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        assert_int_equal(member_hash_answer(rows[i].status, slice_cstr(rows[i].body), &got),
+        assert_int_equal(member_hash_response_parse(rows[i].status, slice_cstr(rows[i].body), &got),
                          rows[i].err);
     }
 }
 
-static void promotion(void **state)
+static void promote_responses(void **state)
 {
     (void)state;
     struct membership ms;
@@ -180,10 +181,11 @@ static void promotion(void **state)
         {200, "x", ERR_AGAIN},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        assert_int_equal(member_promote_answer(rows[i].status, slice_cstr(rows[i].body), &ms),
-                         rows[i].err);
+        assert_int_equal(
+            member_promote_response_parse(rows[i].status, slice_cstr(rows[i].body), &ms),
+            rows[i].err);
     }
-    assert_int_equal(member_promote_answer(200, slice_cstr(list_text), &ms), 0);
+    assert_int_equal(member_promote_response_parse(200, slice_cstr(list_text), &ms), 0);
     assert_int_equal(ms.count, 2);
     membership_deinit(&ms);
 }
@@ -191,9 +193,9 @@ static void promotion(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(members_round_trip), cmocka_unit_test(members_from_outside),
-        cmocka_unit_test(versions),           cmocka_unit_test(hashkv),
-        cmocka_unit_test(hashkv_refusals),    cmocka_unit_test(promotion),
+        cmocka_unit_test(members_round_trip),  cmocka_unit_test(member_list_is_validated),
+        cmocka_unit_test(versions_round_trip), cmocka_unit_test(hashkv_bodies),
+        cmocka_unit_test(hashkv_errors),       cmocka_unit_test(promote_responses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,11 +21,11 @@ static struct membership make(unsigned count, unsigned removed)
         struct member m;
         member_init(&m);
         m.id = prng_next(&p) >> prng_below(&p, 40);
-        strs_add(&m.peer_urls, SLICE_LIT("http://127.0.0.1:1"));
+        strv_add(&m.peer_urls, SLICE_LIT("http://127.0.0.1:1"));
         if (i % 2 == 0) {
             mem_free(m.name);
             m.name = mem_strdup("n\"<1>");
-            strs_add(&m.client_urls, SLICE_LIT("http://127.0.0.1:2"));
+            strv_add(&m.client_urls, SLICE_LIT("http://127.0.0.1:2"));
         }
         m.is_learner = i % 3 == 2;
         (void)membership_add(&ms, &m);
@@ -76,7 +76,7 @@ static void round_trip(void **state)
     }
 }
 
-static void exact_text(void **state)
+static void encoding_matches_golden(void **state)
 {
     (void)state;
     struct membership ms;
@@ -85,7 +85,7 @@ static void exact_text(void **state)
     membership_init(&ms);
     member_init(&m);
     m.id = 0x1f;
-    strs_add(&m.peer_urls, SLICE_LIT("http://h:1"));
+    strv_add(&m.peer_urls, SLICE_LIT("http://h:1"));
     (void)membership_add(&ms, &m);
     v2store_encode(&b, &ms, (struct semver){3, 5, 0});
     static const char want[] =
@@ -113,7 +113,7 @@ static int decode(const char *text, struct v2store *out)
     return v2store_decode(slice_cstr(text), out);
 }
 
-static void minimal_and_foreign(void **state)
+static void minimal_input_is_accepted(void **state)
 {
     (void)state;
     struct v2store s;
@@ -179,7 +179,7 @@ static void user_data_in_an_entry(void **state)
 #define MEMBER(children)                                                                           \
     "{\"Root\":{\"Children\":{\"0\":{\"Children\":{\"members\":{\"Children\":{" children "}}}}}}}"
 
-static void damaged(void **state)
+static void corrupt_input_is_rejected(void **state)
 {
     (void)state;
     static const char *const bad[] = {
@@ -208,9 +208,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(round_trip),
-        cmocka_unit_test(exact_text),
-        cmocka_unit_test(minimal_and_foreign),
-        cmocka_unit_test(damaged),
+        cmocka_unit_test(encoding_matches_golden),
+        cmocka_unit_test(minimal_input_is_accepted),
+        cmocka_unit_test(corrupt_input_is_rejected),
         cmocka_unit_test(user_data_in_a_snapshot),
         cmocka_unit_test(user_data_in_an_entry),
     };

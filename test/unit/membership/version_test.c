@@ -27,11 +27,11 @@ static void assert_version(struct semver got, const char *want)
 }
 
 /* "3.6.14/3.6.0": server and cluster version; "" is a member that did not answer. */
-static size_t answers_of(const char *const *rows, struct member_answer *out)
+static size_t parse_responses(const char *const *rows, struct member_version_info *out)
 {
     size_t n = 0;
     for (; rows[n] != NULL; n++) {
-        out[n] = (struct member_answer){.id = n + 1, .is_known = rows[n][0] != '\0'};
+        out[n] = (struct member_version_info){.id = n + 1, .is_known = rows[n][0] != '\0'};
         const char *slash = strchr(rows[n], '/');
         if (slash != NULL) {
             memcpy(out[n].versions.server, rows[n], (size_t)(slash - rows[n]));
@@ -41,7 +41,7 @@ static size_t answers_of(const char *const *rows, struct member_answer *out)
     return n;
 }
 
-static void targets(void **state)
+static void downgrade_target_is_validated(void **state)
 {
     (void)state;
     static const char *const good[] = {"3.6", "3.6.0", "3.6.14", "3.6.0-rc.1"};
@@ -71,31 +71,31 @@ static void targets(void **state)
                      ERR_RPC_DOWNGRADE_INVALID); /* checked first, as in etcd */
 }
 
-static void join_levels(void **state)
+static void join_selects_compat_version(void **state)
 {
     (void)state;
     static const struct {
         const char *rows[4];
         int err;
-        enum level want;
+        enum compat_version want;
     } cases[] = {
-        {{"3.6.14/3.6.0", "3.6.14/3.6.0", NULL}, 0, LEVEL_3_6},
-        {{"3.6.14/3.5.0", "3.5.33/3.5.0", NULL}, 0, LEVEL_3_5},
-        {{"3.7.1/3.7.0", "", NULL}, 0, LEVEL_3_7},
-        {{"3.6.14/3.0.0", "3.5.33/3.0.0", NULL}, 0, LEVEL_3_5}, /* undecided: what it will be */
-        {{"3.5.30/3.0.0", "3.7.1/3.0.0", NULL}, 0, LEVEL_3_7},  /* by a mistake of Cairn 0.1.0 */
-        {{"x/3.0.0", NULL}, 0, LEVEL_3_5},
-        {{"3.6.14/not_decided", "3.6.14/3.6.0", NULL}, 0, LEVEL_3_6},
-        {{"3.4.30/3.4.0", NULL}, 0, LEVEL_3_5},
+        {{"3.6.14/3.6.0", "3.6.14/3.6.0", NULL}, 0, COMPAT_3_6},
+        {{"3.6.14/3.5.0", "3.5.33/3.5.0", NULL}, 0, COMPAT_3_5},
+        {{"3.7.1/3.7.0", "", NULL}, 0, COMPAT_3_7},
+        {{"3.6.14/3.0.0", "3.5.33/3.0.0", NULL}, 0, COMPAT_3_5}, /* undecided: what it will be */
+        {{"3.5.30/3.0.0", "3.7.1/3.0.0", NULL}, 0, COMPAT_3_7},  /* by a mistake of Cairn 0.1.0 */
+        {{"x/3.0.0", NULL}, 0, COMPAT_3_5},
+        {{"3.6.14/not_decided", "3.6.14/3.6.0", NULL}, 0, COMPAT_3_6},
+        {{"3.4.30/3.4.0", NULL}, 0, COMPAT_3_5},
         {{"3.8.0/3.8.0", NULL}, ERR_VERSION, 0},
         {{"2.3.8/2.3.0", NULL}, ERR_VERSION, 0},
         {{"", "", NULL}, ERR_VERSION, 0},
         {{"3.6.14/not_decided", NULL}, ERR_VERSION, 0},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        struct member_answer a[4];
-        enum level got = 0;
-        size_t n = answers_of(cases[i].rows, a);
+        struct member_version_info a[4];
+        enum compat_version got = 0;
+        size_t n = parse_responses(cases[i].rows, a);
         assert_int_equal(version_join_level(a, n, &got), cases[i].err);
         assert_int_equal(got, cases[i].want);
     }
@@ -104,8 +104,8 @@ static void join_levels(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(targets),
-        cmocka_unit_test(join_levels),
+        cmocka_unit_test(downgrade_target_is_validated),
+        cmocka_unit_test(join_selects_compat_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

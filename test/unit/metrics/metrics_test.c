@@ -17,7 +17,7 @@
 
 enum { LINE_BYTES = 1024 };
 
-static void read_page(struct buf *out)
+static void read_scrape(struct buf *out)
 {
     FILE *f = fopen(TEST_DATA "/etcd_3.7.1.txt", "r");
     assert_non_null(f);
@@ -124,13 +124,13 @@ static void show_difference(const char *got, const char *want)
     }
 }
 
-static void test_same_page(void **state)
+static void test_output_matches_etcd(void **state)
 {
     (void)state;
     struct metrics *m = metrics_create();
     struct buf want = BUF_INIT, got = BUF_INIT;
     char line[LINE_BYTES];
-    read_page(&want);
+    read_scrape(&want);
     for (const char *p = buf_cstr(&want); *p != 0; p += strcspn(p, "\n") + 1) {
         (void)snprintf(line, sizeof(line), "%.*s", (int)strcspn(p, "\n"), p);
         if (line[0] != '#') {
@@ -149,7 +149,7 @@ static void test_same_page(void **state)
 }
 
 /* A fresh registry shows what etcd shows before the first request, with zeros. */
-static void test_zero_series(void **state)
+static void test_initial_series_are_zero(void **state)
 {
     (void)state;
     struct metrics *m = metrics_create();
@@ -157,7 +157,7 @@ static void test_zero_series(void **state)
     struct buf got = BUF_INIT;
     metrics_grpc_init(m, "etcdserverpb.KV", "Range", "unary", true, &method);
     metrics_write(m, &got);
-    const char *page = buf_cstr(&got);
+    const char *text = buf_cstr(&got);
     static const char *const lines[] = {
         "\netcd_server_has_leader 0\n",
         "\netcd_disk_wal_fsync_duration_seconds_bucket{le=\"8.192\"} 0\n",
@@ -171,15 +171,15 @@ static void test_zero_series(void **state)
         "\netcd_debugging_lease_ttl_total_bucket{le=\"8.388608e+06\"} 0\n",
     };
     for (size_t i = 0; i < ARRAY_LEN(lines); i++) {
-        assert_non_null(strstr(page, lines[i]));
+        assert_non_null(strstr(text, lines[i]));
     }
-    assert_null(strstr(page, "etcd_network_peer_sent_bytes_total"));
+    assert_null(strstr(text, "etcd_network_peer_sent_bytes_total"));
     assert_non_null(method.handling_seconds);
     buf_deinit(&got);
     metrics_destroy(m);
 }
 
-static void test_observe(void **state)
+static void test_observe_selects_bucket(void **state)
 {
     (void)state;
     struct metrics *m = metrics_create();
@@ -198,7 +198,7 @@ static void test_observe(void **state)
     metrics_destroy(m);
 }
 
-static void test_labels(void **state)
+static void test_labels_are_escaped_and_sorted(void **state)
 {
     (void)state;
     struct metrics *m = metrics_create();
@@ -223,7 +223,7 @@ static void test_labels(void **state)
     metrics_destroy(m);
 }
 
-static void test_series_bound(void **state)
+static void test_series_count_is_limited(void **state)
 {
     (void)state;
     struct metrics *m = metrics_create();
@@ -250,7 +250,7 @@ static void collect(void *arg, struct metrics *m)
     metrics_set(m, METRIC_PROCESS_OPEN_FDS, (*(int *)arg)++);
 }
 
-static void test_collectors(void **state)
+static void test_collectors_run_on_each_scrape(void **state)
 {
     (void)state;
     struct metrics *m = metrics_create();
@@ -266,7 +266,7 @@ static void test_collectors(void **state)
 }
 
 /* The page is in order of name because the table is; labels are in order of name too. */
-static void test_table(void **state)
+static void test_table_is_sorted(void **state)
 {
     (void)state;
     for (int id = 0; id < METRIC_COUNT; id++) {
@@ -285,10 +285,13 @@ static void test_table(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_same_page),    cmocka_unit_test(test_zero_series),
-        cmocka_unit_test(test_observe),      cmocka_unit_test(test_labels),
-        cmocka_unit_test(test_series_bound), cmocka_unit_test(test_collectors),
-        cmocka_unit_test(test_table),
+        cmocka_unit_test(test_output_matches_etcd),
+        cmocka_unit_test(test_initial_series_are_zero),
+        cmocka_unit_test(test_observe_selects_bucket),
+        cmocka_unit_test(test_labels_are_escaped_and_sorted),
+        cmocka_unit_test(test_series_count_is_limited),
+        cmocka_unit_test(test_collectors_run_on_each_scrape),
+        cmocka_unit_test(test_table_is_sorted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -39,7 +39,7 @@ static void check_reads(struct world *w, int64_t from)
         assert_int_equal(wire_range_resp_decode(buf_slice(&out), &w->arena, &resp), 0);
         assert_int_equal(resp.kv_count, n);
         for (size_t i = 0; i < n; i++) {
-            assert_true(kv_is(&resp.kvs[i], found[i]));
+            assert_true(kv_equals_change(&resp.kvs[i], found[i]));
         }
         buf_deinit(&out);
     }
@@ -50,7 +50,7 @@ static int64_t pick(struct world *w)
     return w->compacted + 1 + (int64_t)prng_below(&w->prng, (uint64_t)(w->rev - w->compacted));
 }
 
-static void test_random(void **state)
+static void test_random_matches_model(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
@@ -105,7 +105,7 @@ static void test_restart_in_the_middle(void **state)
         assert_true(has_row(&w, "finishedCompactRev"));
         assert_int_equal(fake_backend_record_count(w.backend), records_wanted(&w, c));
         struct mvcc_hash_value cached[MVCC_HASHES_MAX];
-        assert_int_equal(mvcc_hash_cached(w.store, cached), 0);
+        assert_int_equal(mvcc_hash_list_cached(w.store, cached), 0);
         world_check(&w);
         world_deinit(&w);
     }
@@ -139,7 +139,7 @@ static void check_history(const struct world *w)
 
 /* Nothing above mvcc_history_rev is gone, whatever is under way, and a compaction that has not
  * begun to remove does not count. */
-static void test_history(void **state)
+static void test_history_rev_is_safe(void **state)
 {
     (void)state;
     struct world w;
@@ -172,7 +172,7 @@ static void test_history(void **state)
     }
 }
 
-static void test_hot_key(void **state)
+static void test_hot_key_takes_many_steps(void **state)
 {
     (void)state;
     struct world w;
@@ -200,11 +200,11 @@ static void test_hot_key(void **state)
 }
 
 /* Records removed by one step that may have so many bytes of leaves written anew. */
-static size_t removed_for(int64_t revs_a_leaf, uint64_t *bytes)
+static size_t removed_for(int64_t revs_per_leaf, uint64_t *bytes)
 {
     struct world w;
     world_init(&w, 1);
-    fake_backend_leaf_set(w.backend, revs_a_leaf);
+    fake_backend_leaf_set(w.backend, revs_per_leaf);
     struct wire_put_req put = {.key = SLICE_LIT("hot"), .value = SLICE_LIT("v")};
     for (int i = 0; i < 3000; i++) {
         assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
@@ -218,7 +218,7 @@ static size_t removed_for(int64_t revs_a_leaf, uint64_t *bytes)
 
 /* What counts is how many leaves lose something: how far apart revisions are says nothing where most records
  * are gone already. */
-static void test_leaves(void **state)
+static void test_budget_counts_leaves(void **state)
 {
     (void)state;
     uint64_t bytes = MVCC_LEAF_BYTES - 1;
@@ -234,25 +234,25 @@ static void test_leaves(void **state)
 }
 
 /* They cost the file nothing to write, but it reads them. */
-static void test_large_records(void **state)
+static void test_large_records_limit_a_step(void **state)
 {
     (void)state;
-    enum { VALUE = 1 << 20, MOST = MVCC_STEP_BYTES / VALUE };
+    enum { VALUE = 1 << 20, RECORDS_PER_STEP = MVCC_STEP_BYTES / VALUE };
     struct world w;
     world_init(&w, 1);
     uint8_t *value = mem_zalloc(VALUE);
     struct wire_put_req put = {.key = SLICE_LIT("k"), .value = slice_make(value, VALUE)};
-    for (int i = 0; i < 3 * MOST; i++) {
+    for (int i = 0; i < 3 * RECORDS_PER_STEP; i++) {
         assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
     }
-    assert_int_equal(mvcc_compact(w.store, 3 * MOST), 0);
+    assert_int_equal(mvcc_compact(w.store, 3 * RECORDS_PER_STEP), 0);
     mvcc_compact_hash_skip(w.store);
-    assert_int_equal(mvcc_compact_step(w.store, 1000, NULL), MOST);
+    assert_int_equal(mvcc_compact_step(w.store, 1000, NULL), RECORDS_PER_STEP);
     mem_free(value);
     world_deinit(&w);
 }
 
-static void test_pins(void **state)
+static void test_pins_delay_removal(void **state)
 {
     (void)state;
     struct world w;
@@ -270,7 +270,7 @@ static void test_pins(void **state)
     assert_int_equal(mvcc_compact(w.store, 6), 0);
     assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_HASH);
     mvcc_compact_hash_skip(w.store);
-    assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_HELD);
+    assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_BLOCKED);
     assert_int_equal(mvcc_compact_step(w.store, 100, NULL), 0);
     mvcc_pin_remove(&old);
     assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_RUN);
@@ -281,7 +281,7 @@ static void test_pins(void **state)
     world_deinit(&w);
 }
 
-static void test_bounds(void **state)
+static void test_revision_bounds(void **state)
 {
     (void)state;
     struct world w;
@@ -300,10 +300,14 @@ static void test_bounds(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random),  cmocka_unit_test(test_restart_in_the_middle),
-        cmocka_unit_test(test_hot_key), cmocka_unit_test(test_pins),
-        cmocka_unit_test(test_leaves),  cmocka_unit_test(test_bounds),
-        cmocka_unit_test(test_history), cmocka_unit_test(test_large_records),
+        cmocka_unit_test(test_random_matches_model),
+        cmocka_unit_test(test_restart_in_the_middle),
+        cmocka_unit_test(test_hot_key_takes_many_steps),
+        cmocka_unit_test(test_pins_delay_removal),
+        cmocka_unit_test(test_budget_counts_leaves),
+        cmocka_unit_test(test_revision_bounds),
+        cmocka_unit_test(test_history_rev_is_safe),
+        cmocka_unit_test(test_large_records_limit_a_step),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,7 +30,7 @@ static void expect(struct world *w, int64_t rev, uint32_t hash, int64_t compact_
     assert_int_equal(v.rev, rev == 0 ? mvcc_rev(w->store) : rev);
 }
 
-static void test_vector(void **state)
+static void test_hashes_match_vector(void **state)
 {
     (void)state;
     struct world w;
@@ -70,7 +70,7 @@ static void test_vector(void **state)
 
 /* Where no key lives there are two hashes, the compaction's own and the other one; both are those
  * of etcd 3.5.33 and 3.7.1.  Members must not compare them. */
-static void test_vector_of_nothing(void **state)
+static void test_vector_without_live_keys(void **state)
 {
     (void)state;
     struct world w;
@@ -84,21 +84,21 @@ static void test_vector_of_nothing(void **state)
     put(&w, "a", "3");
     w.rev = 8;
     expect(&w, 5, 1785112597u, -1);
-    assert_false(world_hash(&w, 5).is_by_progress); /* nothing was ever removed */
+    assert_false(world_hash(&w, 5).depends_on_compaction); /* nothing was ever removed */
     world_compact(&w, 3);
     expect(&w, 4, 3397199720u, 3);
     expect(&w, 5, 1785112597u, 3);
     expect(&w, 7, 3399429178u, 3);
-    assert_false(world_hash(&w, 4).is_by_progress);
-    assert_true(world_hash(&w, 5).is_by_progress);
+    assert_false(world_hash(&w, 4).depends_on_compaction);
+    assert_true(world_hash(&w, 5).depends_on_compaction);
     world_compact(&w, 5);
     expect(&w, 5, 1579692566u, 3);
     expect(&w, 7, 2397368493u, 5);
-    assert_true(world_hash(&w, 5).is_by_progress);
+    assert_true(world_hash(&w, 5).depends_on_compaction);
     world_compact(&w, 7);
     expect(&w, 7, 2397368493u, 5);
     expect(&w, 8, 1133977154u, 7);
-    assert_false(world_hash(&w, 8).is_by_progress);
+    assert_false(world_hash(&w, 8).depends_on_compaction);
     world_deinit(&w);
 }
 
@@ -127,9 +127,9 @@ static uint32_t naive_hash(const struct world *w, int64_t rev, int64_t compact_r
         const struct change *c = &w->changes[i];
         /* What a compaction removed is not there: not visible at compact_rev and not above it, but
          * for a tombstone exactly there. */
-        bool is_there = c->main > compact_rev || is_kept(w, c, compact_rev) ||
-                        (c->main == compact_rev && c->is_delete);
-        if (!is_there || c->main > rev || (c->main == compact_rev && c->is_delete) ||
+        bool is_stored = c->main > compact_rev || is_kept(w, c, compact_rev) ||
+                         (c->main == compact_rev && c->is_delete);
+        if (!is_stored || c->main > rev || (c->main == compact_rev && c->is_delete) ||
             (c->main <= compact_rev && !is_keep_empty && !is_kept(w, c, rev))) {
             continue;
         }
@@ -145,7 +145,7 @@ static uint32_t naive_hash(const struct world *w, int64_t rev, int64_t compact_r
     return crc;
 }
 
-static void test_random(void **state)
+static void test_random_matches_model(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 25; seed++) {
@@ -176,7 +176,7 @@ static void test_random(void **state)
 }
 
 /* The same HashKV before, during and after the physical part; held while it is prepared. */
-static void test_during_compaction(void **state)
+static void test_hash_is_stable_during_compaction(void **state)
 {
     (void)state;
     struct world w;
@@ -196,19 +196,19 @@ static void test_during_compaction(void **state)
         struct mvcc_hash *h;
         assert_int_equal(world_hash(&w, w.rev).hash, want);
         assert_int_equal(mvcc_hash_begin(w.store, 0, &v, &h), 0);
-        assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_HELD);
+        assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_BLOCKED);
         assert_int_equal(mvcc_compact_step(w.store, 5, NULL), 0);
         mvcc_hash_end(h, false);
         (void)mvcc_compact_step(w.store, 5, NULL);
     }
     assert_int_equal(world_hash(&w, w.rev).hash, want);
     struct mvcc_hash_value cached[MVCC_HASHES_MAX];
-    assert_int_equal(mvcc_hash_cached(w.store, cached), 0);
+    assert_int_equal(mvcc_hash_list_cached(w.store, cached), 0);
     world_deinit(&w);
 }
 
 /* The same when no key is left at the end. */
-static void test_nothing_lives(void **state)
+static void test_hash_is_stable_without_live_keys(void **state)
 {
     (void)state;
     struct world w;
@@ -247,7 +247,7 @@ static void test_queued_compaction(void **state)
     world_deinit(&w);
 }
 
-static void test_cache(void **state)
+static void test_compaction_hashes_are_cached(void **state)
 {
     (void)state;
     struct world w;
@@ -261,7 +261,7 @@ static void test_cache(void **state)
         world_compact(&w, w.rev);
     }
     struct mvcc_hash_value cached[MVCC_HASHES_MAX];
-    assert_int_equal(mvcc_hash_cached(w.store, cached), MVCC_HASHES_MAX);
+    assert_int_equal(mvcc_hash_list_cached(w.store, cached), MVCC_HASHES_MAX);
     assert_int_equal(cached[0].rev, 7);
     assert_int_equal(cached[9].rev, 16);
     assert_int_equal(cached[9].compact_rev, 15);
@@ -274,7 +274,7 @@ static void test_cache(void **state)
     mvcc_compact_hash_skip(w.store);
     world_compact_finish(&w, 10);
     assert_int_equal(mvcc_compact_finished_rev(w.store), 18);
-    assert_int_equal(mvcc_hash_cached(w.store, cached), MVCC_HASHES_MAX);
+    assert_int_equal(mvcc_hash_list_cached(w.store, cached), MVCC_HASHES_MAX);
     assert_int_equal(cached[9].rev, 18);
     assert_int_equal(cached[9].compact_rev, 17);
     assert_false(mvcc_compact_hash_is_pending(w.store, 18));
@@ -284,12 +284,12 @@ static void test_cache(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_vector),
-        cmocka_unit_test(test_vector_of_nothing),
-        cmocka_unit_test(test_random),
-        cmocka_unit_test(test_during_compaction),
-        cmocka_unit_test(test_nothing_lives),
-        cmocka_unit_test(test_cache),
+        cmocka_unit_test(test_hashes_match_vector),
+        cmocka_unit_test(test_vector_without_live_keys),
+        cmocka_unit_test(test_random_matches_model),
+        cmocka_unit_test(test_hash_is_stable_during_compaction),
+        cmocka_unit_test(test_hash_is_stable_without_live_keys),
+        cmocka_unit_test(test_compaction_hashes_are_cached),
         cmocka_unit_test(test_queued_compaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,7 +9,7 @@
 
 #include "lib/memfs.h"
 #include "mvcc/index_file.h"
-#include "mvcc/store.h"
+#include "mvcc/internal.h"
 
 enum { KEYS = 3000, BLOCK = 2000 };
 
@@ -43,10 +43,10 @@ static void compact(struct world *w, int64_t rev)
     world_compact_finish(w, KEYS);
 }
 
-static struct bolt_index file_write(struct world *w, struct memfs *fs, unsigned changes_between)
+static struct bolt_index_ref file_write(struct world *w, struct memfs *fs, unsigned changes_between)
 {
     struct mvcc_index_file *f = mvcc_index_file_begin(w->store, &fs->disk, "/member/cairn", ID);
-    struct bolt_index index = mvcc_index_file_name(f);
+    struct bolt_index_ref index = mvcc_index_file_id(f);
     while (!mvcc_index_file_is_done(f)) {
         if (mvcc_index_file_pack(f, w->store, BLOCK)) {
             assert_int_equal(mvcc_index_file_write(f), 0);
@@ -58,7 +58,7 @@ static struct bolt_index file_write(struct world *w, struct memfs *fs, unsigned 
 }
 
 /* As a start does: what a compaction dropped is dropped, later records are read. */
-static void expect_store(struct world *w, struct keyindex *x, const struct bolt_index *index)
+static void expect_store(struct world *w, struct keyindex *x, const struct bolt_index_ref *index)
 {
     struct fake_source all;
     struct mvcc_source src = fake_source_of(&all, w->backend);
@@ -68,9 +68,9 @@ static void expect_store(struct world *w, struct keyindex *x, const struct bolt_
     int64_t last_main = index->rev;
     keyindex_compact(x, mvcc_compact_finished_rev(w->store));
     for (struct fake_source next = all; rev.main <= index->rev;) {
-        struct mvcc_source look = {src.next, &next};
+        struct mvcc_source peek = {src.next, &next};
         all = next;
-        if (look.next(look.arg, &key, &value) != 0) {
+        if (peek.next(peek.arg, &key, &value) != 0) {
             break;
         }
         assert_int_equal(backend_rev_decode(key, &rev), 0);
@@ -80,7 +80,7 @@ static void expect_store(struct world *w, struct keyindex *x, const struct bolt_
     assert_true(keyindex_equal(x, &w->store->index, -1));
 }
 
-static void test_file_and_records(void **state)
+static void test_file_plus_newer_records_equal_index(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
@@ -93,7 +93,7 @@ static void test_file_and_records(void **state)
         if (seed % 2 == 0) {
             compact(&w, mvcc_rev(w.store) - 100);
         }
-        struct bolt_index index = file_write(&w, fs, seed < 4 ? 40 : 0);
+        struct bolt_index_ref index = file_write(&w, fs, seed < 4 ? 40 : 0);
         changes(&w, 500);
         if (seed % 3 == 0) {
             compact(&w, index.rev); /* X1 */
@@ -124,7 +124,7 @@ static void test_long_histories(void **state)
         assert_int_equal(mvcc_apply_put(w.store, &req, NULL, NULL), 0);
     }
     struct mvcc_index_file *f = mvcc_index_file_begin(w.store, &fs->disk, "/member/cairn", ID);
-    struct bolt_index index = mvcc_index_file_name(f);
+    struct bolt_index_ref index = mvcc_index_file_id(f);
     unsigned waits = 0;
     while (!mvcc_index_file_is_done(f)) {
         if (mvcc_index_file_pack(f, w.store, BLOCK)) {
@@ -148,12 +148,12 @@ static void test_long_histories(void **state)
     memfs_destroy(fs);
 }
 
-static struct memfs_node *the_file(struct memfs *fs)
+static struct memfs_node *find_index_file(struct memfs *fs)
 {
     return memfs_find(fs, "/member/cairn/index-6669667465656e206c65747465727300");
 }
 
-static void test_damage(void **state)
+static void test_corrupt_file_is_rejected(void **state)
 {
     (void)state;
     struct world w;
@@ -162,8 +162,8 @@ static void test_damage(void **state)
     world_init(&w, 9);
     keyindex_init(&x);
     changes(&w, 300);
-    struct bolt_index index = file_write(&w, fs, 0);
-    struct buf *bytes = &the_file(fs)->bytes;
+    struct bolt_index_ref index = file_write(&w, fs, 0);
+    struct buf *bytes = &find_index_file(fs)->bytes;
     for (size_t i = 0; i < bytes->len; i++) {
         bytes->data[i] ^= 0x10;
         assert_int_not_equal(mvcc_index_file_load(&fs->disk, "/member/cairn", &index, &x), 0);
@@ -175,22 +175,22 @@ static void test_damage(void **state)
         assert_int_not_equal(mvcc_index_file_load(&fs->disk, "/member/cairn", &index, &x), 0);
     }
     bytes->len = len;
-    struct bolt_index other = index;
+    struct bolt_index_ref other = index;
     other.rev++;
     assert_int_equal(mvcc_index_file_load(&fs->disk, "/member/cairn", &other, &x), ERR_VERSION);
     other.id[3]++;
     assert_int_equal(mvcc_index_file_load(&fs->disk, "/member/cairn", &other, &x), ERR_NOT_FOUND);
-    mvcc_index_file_sweep(&fs->disk, "/member/cairn", &index);
+    mvcc_index_file_prune(&fs->disk, "/member/cairn", &index);
     assert_int_equal(mvcc_index_file_load(&fs->disk, "/member/cairn", &index, &x), 0);
-    mvcc_index_file_sweep(&fs->disk, "/member/cairn", &other);
-    assert_null(the_file(fs));
+    mvcc_index_file_prune(&fs->disk, "/member/cairn", &other);
+    assert_null(find_index_file(fs));
     keyindex_deinit(&x);
     world_deinit(&w);
     memfs_destroy(fs);
 }
 
 /* Whatever fails, there is no file, and the next one is written as if nothing had been. */
-static void test_failures(void **state)
+static void test_write_error_leaves_no_file(void **state)
 {
     (void)state;
     static const enum memfs_op ops[] = {MEMFS_OPEN, MEMFS_WRITE, MEMFS_SYNC, MEMFS_RENAME};
@@ -210,10 +210,10 @@ static void test_failures(void **state)
             err = mvcc_index_file_write(f);
         }
         assert_int_equal(err, ERR_NO_SPACE);
-        assert_null(the_file(fs));
+        assert_null(find_index_file(fs));
         mvcc_index_file_end(f);
     }
-    struct bolt_index index = file_write(&w, fs, 0);
+    struct bolt_index_ref index = file_write(&w, fs, 0);
     assert_int_equal(mvcc_index_file_load(&fs->disk, "/member/cairn", &index, &x), 0);
     keyindex_deinit(&x);
     world_deinit(&w);
@@ -223,10 +223,10 @@ static void test_failures(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_file_and_records),
+        cmocka_unit_test(test_file_plus_newer_records_equal_index),
         cmocka_unit_test(test_long_histories),
-        cmocka_unit_test(test_damage),
-        cmocka_unit_test(test_failures),
+        cmocka_unit_test(test_corrupt_file_is_rejected),
+        cmocka_unit_test(test_write_error_leaves_no_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

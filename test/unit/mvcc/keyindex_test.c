@@ -66,7 +66,7 @@ static void tombstone(struct fixture *f, int i, int64_t sub)
     struct model_rev rev = {f->rev, sub, (uint32_t)key.len + 2, 0};
     struct keyindex_pos pos;
     keyindex_find(&f->x, key, &pos);
-    assert_true(pos.is_known);
+    assert_true(pos.is_found);
     keyindex_tombstone(&f->x, &pos, rev.main, rev.sub, rev.len);
     model_tombstone(&f->keys[i], rev);
 }
@@ -94,7 +94,7 @@ static void step(struct fixture *f)
 static void check_get(struct fixture *f, int i, int64_t at)
 {
     char name[32];
-    struct keyrec_state got;
+    struct keystate got;
     struct model_state want;
     bool has = model_get(&f->keys[i], at, &want);
     assert_int_equal(keyindex_get(&f->x, key_name(i, name), at, &got), has);
@@ -115,7 +115,7 @@ static void check_range(struct fixture *f, int from, int to, int64_t at)
     struct keyindex_iter it;
     keyindex_iter_init(&it, &f->x, r.key, r.end, r.is_open_end, at);
     struct keyview key;
-    struct keyrec_state got;
+    struct keystate got;
     struct keysum sum = {0, 0};
     for (int i = from; i < to; i++) {
         struct model_state want;
@@ -145,7 +145,7 @@ static void check_lease(struct fixture *f, int i)
     keyindex_find(&f->x, key_name(i, name), &pos);
     if (model_get(&f->keys[i], f->rev, &want)) {
         assert_int_equal(pos.view.lease, want.lease);
-    } else if (pos.is_known) {
+    } else if (pos.is_found) {
         assert_int_equal(pos.view.lease, 0);
     }
 }
@@ -178,11 +178,11 @@ static void check_keep(struct fixture *f, int64_t at)
         bool has = model_keep(&f->keys[i], at, &want);
         struct keyrev got;
         bool any = false;
-        if (!pos.is_known) {
+        if (!pos.is_found) {
             assert_false(has);
             continue;
         }
-        assert_int_equal(keyview_keep(&pos.view, at, &got, &any), has);
+        assert_int_equal(keyview_keep_rev(&pos.view, at, &got, &any), has);
         if (has) {
             assert_int_equal(got.main, want.main);
             assert_int_equal(keyrev_sub(&got), want.sub);
@@ -254,7 +254,7 @@ static size_t rows_collect(const struct fixture *f, struct row *rows)
     return n;
 }
 
-static void test_restore_equals(void **state)
+static void test_restore_rebuilds_same_index(void **state)
 {
     (void)state;
     struct row *rows = mem_alloc(sizeof(*rows) * 4096);
@@ -280,8 +280,8 @@ static void test_restore_equals(void **state)
                 continue;
             }
             const struct model_gen *g = &f.keys[rows[r].key].gen[rows[r].gen];
-            struct keyrec_state s = {v->main, v->sub, g->create_rev,
-                                     g->version - (g->count - rows[r].idx - 1), v->len};
+            struct keystate s = {v->main, v->sub, g->create_rev,
+                                 g->version - (g->count - rows[r].idx - 1), v->len};
             assert_int_equal(keyindex_restore_put(&y, key, &s, v->lease), KEYINDEX_RESTORED);
         }
         keyindex_check(&y);
@@ -292,21 +292,21 @@ static void test_restore_equals(void **state)
     mem_free(rows);
 }
 
-static void test_restore_damaged(void **state)
+static void test_restore_rejects_bad_records(void **state)
 {
     (void)state;
     struct keyindex x;
     keyindex_init(&x);
     struct slice k = SLICE_LIT("k");
-    struct keyrec_state s = {5, 0, 9, 1, 10};
-    assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_BROKEN); /* created after */
+    struct keystate s = {5, 0, 9, 1, 10};
+    assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_INVALID); /* created after */
     s.create_rev = 2;
     assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_RESTORED);
-    assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_BROKEN); /* same revision */
-    assert_int_equal(keyindex_restore_tombstone(&x, k, 4, 0, 3), KEYINDEX_BROKEN);
+    assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_INVALID); /* same revision */
+    assert_int_equal(keyindex_restore_tombstone(&x, k, 4, 0, 3), KEYINDEX_INVALID);
     assert_int_equal(keyindex_restore_tombstone(&x, k, 6, 0, 3), KEYINDEX_RESTORED);
     assert_int_equal(keyindex_restore_tombstone(&x, k, 7, 0, 3), KEYINDEX_IGNORED);
-    struct keyrec_state marker = {1000, 0, 0, 0, 0};
+    struct keystate marker = {1000, 0, 0, 0, 0};
     assert_int_equal(keyindex_restore_put(&x, SLICE_NULL, &marker, 0), KEYINDEX_RESTORED);
     keyindex_check(&x);
     keyindex_deinit(&x);
@@ -316,8 +316,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_histories),
-        cmocka_unit_test(test_restore_equals),
-        cmocka_unit_test(test_restore_damaged),
+        cmocka_unit_test(test_restore_rebuilds_same_index),
+        cmocka_unit_test(test_restore_rejects_bad_records),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

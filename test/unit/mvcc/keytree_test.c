@@ -46,7 +46,7 @@ static bool tree_remove(struct keyindex *x, struct slice key)
 {
     struct keyindex_pos pos;
     keyindex_find(x, key, &pos);
-    if (!pos.is_known) {
+    if (!pos.is_found) {
         return false;
     }
     assert_false(keyindex_drop(x, &pos, pos.view.count));
@@ -84,7 +84,7 @@ static void run_orders(uint64_t seed, bool is_shuffled, uint32_t n)
         }
     }
     keyindex_check(&x);
-    struct keyrec_state s;
+    struct keystate s;
     for (uint32_t i = 0; i < n; i++) {
         assert_true(keyindex_get(&x, key_of(i, b), KEYINDEX_NEWEST, &s));
     }
@@ -106,7 +106,7 @@ static void run_orders(uint64_t seed, bool is_shuffled, uint32_t n)
     mem_free(order);
 }
 
-static void test_orders(void **state)
+static void test_insert_and_remove_in_any_order(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed < 4; seed++) {
@@ -117,12 +117,12 @@ static void test_orders(void **state)
 }
 
 /* Names that no leaf packs, and such that share more than a leaf says. */
-static void test_long_names(void **state)
+static void test_long_keys(void **state)
 {
     (void)state;
     enum { LONG = 700, KEYS = 600 };
     struct keyindex x;
-    struct keyrec_state s;
+    struct keystate s;
     char b[LONG + 16];
     keyindex_init(&x);
     memset(b, 'n', sizeof(b));
@@ -190,7 +190,7 @@ static void test_memory_per_key(void **state)
     }
     double t1 = now_s();
     size_t used = memory_used() - before;
-    struct keyrec_state s;
+    struct keystate s;
     shuffle(order, n, &p);
     double t2 = now_s();
     for (uint32_t i = 0; i < n; i++) {
@@ -212,8 +212,8 @@ static void test_memory_per_key(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_orders),
-        cmocka_unit_test(test_long_names),
+        cmocka_unit_test(test_insert_and_remove_in_any_order),
+        cmocka_unit_test(test_long_keys),
         cmocka_unit_test(test_memory_per_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

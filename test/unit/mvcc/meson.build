@@ -3,20 +3,20 @@ mvcc_test_sources = files('index_model.c', 'store_model.c', 'txn_parse.c',
   meson.project_source_root() / 'test/lib/fake_backend.c')
 mvcc_test_lib = static_library('mvcc_test', mvcc_test_sources,
   include_directories: [inc, include_directories('../..')], dependencies: [mvcc_dep])
-foreach name : ['keyindex', 'keytree', 'store', 'plan', 'hash', 'txn_check', 'txn', 'compact', 'garbage',
-    'packed', 'revset', 'watch', 'weight']
+foreach name : ['keyindex', 'keytree', 'store', 'plan', 'hash', 'txn_check', 'txn', 'compact', 'removal_queue',
+    'packed', 'revset', 'watch', 'prefix_stats']
   test('mvcc_' + name, executable('mvcc_' + name + '_test', name + '_test.c',
     objects: mvcc_test_lib.extract_all_objects(recursive: false),
     include_directories: include_directories('../..'),
     dependencies: [mvcc_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit')
 endforeach
-test('mvcc_index_file', executable('mvcc_index_file_test', 'index_file_test.c',
+test('mvcc_index_file', executable('mvcc_index_db_read_test', 'index_file_test.c',
   meson.project_source_root() / 'test/lib/memfs.c',
   objects: mvcc_test_lib.extract_all_objects(recursive: false),
   include_directories: [include_directories('../..'), include_directories('../../lib')],
   dependencies: [mvcc_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit')
-test('mvcc_file', executable('mvcc_file_test', 'file_test.c',
+test('mvcc_file', executable('mvcc_db_read_test', 'db_read_test.c',
   meson.project_source_root() / 'test/lib/memfs.c',
   include_directories: [include_directories('../..'), include_directories('../../lib')],
   dependencies: [mvcc_dep, os_dep, cmocka_dep]),

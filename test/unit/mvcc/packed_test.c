@@ -13,23 +13,24 @@
 #include "base/prng.h"
 #include "mvcc/packed.h"
 
-enum { NAME = 7, ENTRY = NAME + PACKED_FIELDS_MAX + PACKED_SPARE };
+enum { NAME = 7, ENTRY = NAME + PACKED_FIELDS_MAX + PACKED_PADDING };
 
 /* Small numbers and large ones alike. */
-static int64_t some(struct prng *p, unsigned bits)
+static int64_t random_number(struct prng *p, unsigned bits)
 {
     return (int64_t)(prng_next(p) >> (64 - bits) >> prng_below(p, bits));
 }
 
 static void view_random(struct prng *p, struct keyview *v)
 {
-    int64_t main = some(p, 54);
-    struct keyrec_state first = {main, some(p, 31), 0, 1 + some(p, 31), (uint32_t)some(p, 32)};
+    int64_t main = random_number(p, 54);
+    struct keystate first = {main, random_number(p, 31), 0, 1 + random_number(p, 31),
+                             (uint32_t)random_number(p, 32)};
     first.create_rev = (int64_t)prng_below(p, (uint64_t)main + 1);
-    keyview_init(v, SLICE_LIT("a key"), &first, prng_chance(p, 1, 2) ? some(p, 63) : 0);
+    keyview_init(v, SLICE_LIT("a key"), &first, prng_chance(p, 1, 2) ? random_number(p, 63) : 0);
     for (uint64_t more = prng_below(p, KEYVIEW_REVS_MAX); more > 0; more--) {
-        main += 1 + some(p, 40);
-        keyview_put(v, main, some(p, 31), (uint32_t)some(p, 32), v->lease);
+        main += 1 + random_number(p, 40);
+        keyview_put(v, main, random_number(p, 31), (uint32_t)random_number(p, 32), v->lease);
     }
 }
 
@@ -53,15 +54,15 @@ static void test_round_trip(void **state)
     for (int i = 0; i < 20000; i++) {
         uint8_t entry[ENTRY];
         struct keyview v;
-        struct keyview back = {.head = SLICE_NULL, .tail = SLICE_NULL};
+        struct keyview back = {.prefix = SLICE_NULL, .suffix = SLICE_NULL};
         view_random(&p, &v);
         assert_true(packed_fits(&v));
         size_t len = entry_make(&v, entry);
         assert_ptr_equal(packed_decode(entry + len, &back), entry + NAME);
         assert_true(is_same(&v, &back));
         assert_int_equal(packed_fields_bytes(entry + len), len - NAME);
-        assert_int_equal(packed_len(entry + len), keyview_last(&v)->len);
-        assert_false(packed_is_record(entry + len));
+        assert_int_equal(packed_record_len(entry + len), keyview_last(&v)->len);
+        assert_false(packed_is_pointer(entry + len));
         assert_true(packed_is_valid(slice_make(entry, len), 0));
         assert_true(packed_is_valid(slice_make(entry, len), PACKED_KEY_MAX - NAME));
         assert_false(packed_is_valid(slice_make(entry, len), PACKED_KEY_MAX));
@@ -70,7 +71,7 @@ static void test_round_trip(void **state)
 }
 
 /* A changed byte makes no entry, or another one that comes back as it is. */
-static void test_damage(void **state)
+static void test_bit_flips_are_safe(void **state)
 {
     struct prng p;
     (void)state;
@@ -85,9 +86,9 @@ static void test_damage(void **state)
         if (!packed_is_valid(slice_make(entry, len), 0)) {
             continue;
         }
-        struct keyview back = {.head = SLICE_NULL, .tail = SLICE_NULL};
+        struct keyview back = {.prefix = SLICE_NULL, .suffix = SLICE_NULL};
         const uint8_t *fields = packed_decode(entry + len, &back);
-        struct keyview twice = {.head = SLICE_NULL, .tail = SLICE_NULL};
+        struct keyview twice = {.prefix = SLICE_NULL, .suffix = SLICE_NULL};
         assert_in_range(fields - entry, 0, len);
         assert_true(packed_fits(&back));
         (void)packed_decode(again + packed_encode(&back, again), &twice);
@@ -95,14 +96,14 @@ static void test_damage(void **state)
     }
 }
 
-static void test_what_does_not_fit(void **state)
+static void test_unpackable_histories(void **state)
 {
     (void)state;
     struct keyview v;
-    struct keyrec_state s = {INT64_MAX - 1, 0, INT64_MAX - 2, 1, 10};
+    struct keystate s = {INT64_MAX - 1, 0, INT64_MAX - 2, 1, 10};
     keyview_init(&v, SLICE_LIT("k"), &s, 0);
     assert_false(packed_fits(&v));
-    s = (struct keyrec_state){9, 0, 1, INT64_C(1) << 33, 10};
+    s = (struct keystate){9, 0, 1, INT64_C(1) << 33, 10};
     keyview_init(&v, SLICE_LIT("k"), &s, 0);
     assert_false(packed_fits(&v));
     s.version = 1;
@@ -110,15 +111,15 @@ static void test_what_does_not_fit(void **state)
     assert_true(packed_fits(&v));
     keyview_tombstone(&v, 10, 0, 3);
     assert_false(packed_fits(&v));
-    keyrec_destroy(v.rec);
+    keyhistory_destroy(v.history);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_round_trip),
-        cmocka_unit_test(test_damage),
-        cmocka_unit_test(test_what_does_not_fit),
+        cmocka_unit_test(test_bit_flips_are_safe),
+        cmocka_unit_test(test_unpackable_histories),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -104,7 +104,7 @@ static bool kv_matches(const struct world *w, const struct wire_range_req *r,
             w->level->rules->keys_only_keeps_lease || r->sort_target == WIRE_SORT_VALUE;
         cut.lease = keeps_lease ? cut.lease : 0;
     }
-    return kv_is(kv, &cut);
+    return kv_equals_change(kv, &cut);
 }
 
 static void check_response(struct world *w, const struct wire_range_req *r, struct slice body,
@@ -160,16 +160,16 @@ static struct wire_range_req random_req(struct world *w, int *from, int *to)
     return r;
 }
 
-static void run(uint64_t seed, unsigned cold)
+static void run(uint64_t seed, unsigned uncached)
 {
     struct world w;
-    world_init_level(&w, seed, LEVEL_3_5 + seed % 3);
+    world_init_level(&w, seed, COMPAT_3_5 + seed % 3);
     for (int n = 0; n < 80; n++) {
         world_random_step(&w);
         if (n == 50) {
             world_compact(&w, w.rev - 6);
         }
-        fake_backend_cold_set(w.backend, cold, w.rev - 3, seed);
+        fake_backend_uncached_set(w.backend, uncached, w.rev - 3, seed);
         for (int q = 0; q < 12 && n > 20; q++) {
             int from;
             int to;
@@ -215,7 +215,7 @@ static void first_key_is(struct world *w, const struct wire_range_req *r, const 
     buf_deinit(&body);
 }
 
-static void test_quirk(void **state)
+static void test_limit_precedes_sort_without_order(void **state)
 {
     (void)state;
     struct world w;
@@ -266,37 +266,41 @@ static void test_validate(void **state)
 {
     (void)state;
     struct wire_range_req r = {0};
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), false), ERR_RPC_EMPTY_KEY);
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), false),
+                     ERR_RPC_EMPTY_KEY);
     r.key = SLICE_LIT("a");
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), false), 0);
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), false), 0);
     r.sort_order = 3;
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), false),
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), false),
                      ERR_RPC_INVALID_SORT_OPTION);
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_3_6), false),
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_3_6), false),
                      ERR_RPC_INVALID_SORT_OPTION);
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_3_5), false), 0);
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_3_5), false), 0);
     r.sort_target = 5; /* ends 3.5 */
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_3_5), false),
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_3_5), false),
                      ERR_RPC_INVALID_SORT_OPTION);
     r.sort_target = 0;
     r.sort_order = -1;
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), false),
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), false),
                      ERR_RPC_INVALID_SORT_OPTION);
     r.sort_order = 0;
     r.sort_target = 5;
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), true),
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), true),
                      ERR_RPC_INVALID_SORT_OPTION);
     r.sort_target = WIRE_SORT_MOD;
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), true), 0);
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), true), 0);
     r.sort_order = WIRE_SORT_ASCEND;
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), true), ERR_RPC_STREAM_SORT);
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), true),
+                     ERR_RPC_STREAM_SORT);
     r.sort_target = WIRE_SORT_KEY;
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), true), 0);
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), true), 0);
     r.sort_order = WIRE_SORT_DESCEND;
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), true), ERR_RPC_STREAM_SORT);
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), true),
+                     ERR_RPC_STREAM_SORT);
     r.sort_order = 0;
     r.max_create_revision = 1;
-    assert_int_equal(mvcc_range_validate(&r, level_rules(LEVEL_NEW), true), ERR_RPC_STREAM_FILTERS);
+    assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_LATEST), true),
+                     ERR_RPC_STREAM_FILTERS);
     struct wire_put_req p = {.key = SLICE_NULL};
     assert_int_equal(mvcc_put_validate(&p), ERR_RPC_EMPTY_KEY);
     p = (struct wire_put_req){.key = SLICE_LIT("a"), .value = SLICE_LIT("v"), .ignore_value = true};
@@ -354,7 +358,7 @@ static void test_lazy_loading(void **state)
             r.min_mod_revision = 2; /* passes all, but no shortcut */
         }
         struct buf body = BUF_INIT;
-        fake_backend_cold_set(w.backend, variant % 3 == 1 ? 30 : 0, INT64_MAX, 3);
+        fake_backend_uncached_set(w.backend, variant % 3 == 1 ? 30 : 0, INT64_MAX, 3);
         assert_int_equal(world_range(&w, &r, 1 << 16, &body), 0);
         check_many(&w, buf_slice(&body), r.limit != 0 ? 3000 : MANY);
         buf_deinit(&body);
@@ -390,7 +394,7 @@ static void test_plan_across_changes(void **state)
         }
         assert_int_equal(mvcc_compact_step(w.store, 100, NULL), 0);
         assert_int_equal(mvcc_compact_state(w.store),
-                         i >= 20 ? MVCC_COMPACT_HELD : MVCC_COMPACT_IDLE);
+                         i >= 20 ? MVCC_COMPACT_BLOCKED : MVCC_COMPACT_IDLE);
     }
     assert_int_equal(err, 0);
     check_many(&w, buf_slice(&body), MANY);
@@ -430,7 +434,7 @@ static size_t stream(struct world *w, struct wire_range_req *r, uint64_t request
     return chunks;
 }
 
-static void test_stream(void **state)
+static void test_stream_chunks_cover_the_range(void **state)
 {
     (void)state;
     struct world w;
@@ -462,7 +466,7 @@ static void test_stream(void **state)
 
 /* With a target and no order the chunks together are what Range answers (etcd's tests ask for it;
  * its own server sorts each chunk alone, which loses keys from the eleventh on). */
-static void test_stream_sorted(void **state)
+static void test_sorted_stream_equals_range(void **state)
 {
     (void)state;
     struct world w;
@@ -488,10 +492,14 @@ static void test_stream_sorted(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_ranges),   cmocka_unit_test(test_quirk),
-        cmocka_unit_test(test_revision_errors), cmocka_unit_test(test_validate),
-        cmocka_unit_test(test_lazy_loading),    cmocka_unit_test(test_plan_across_changes),
-        cmocka_unit_test(test_stream),          cmocka_unit_test(test_stream_sorted),
+        cmocka_unit_test(test_random_ranges),
+        cmocka_unit_test(test_limit_precedes_sort_without_order),
+        cmocka_unit_test(test_revision_errors),
+        cmocka_unit_test(test_validate),
+        cmocka_unit_test(test_lazy_loading),
+        cmocka_unit_test(test_plan_across_changes),
+        cmocka_unit_test(test_stream_chunks_cover_the_range),
+        cmocka_unit_test(test_sorted_stream_equals_range),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,23 +17,23 @@
 enum { MAINS = 20000, SUBS = 3, ALL = MAINS * SUBS };
 
 /* One in `asked` is asked for: a hash does not ask for what is missing in a file. */
-static void round_trip(struct prng *prng, size_t count, uint64_t asked)
+static void round_trip(struct prng *prng, size_t count, uint64_t stride_max)
 {
-    struct revset s = {.open = NULL};
+    struct revset s = {.unsorted = NULL};
     bool *has = mem_zalloc(ALL * sizeof(*has));
     for (size_t i = 0; i < count; i++) {
         int64_t at = (int64_t)prng_below(prng, ALL);
         has[at] = true;
         revset_add(&s, at / SUBS, at % SUBS);
     }
-    for (int64_t at = 0; at < ALL; at += 1 + (int64_t)prng_below(prng, asked)) {
+    for (int64_t at = 0; at < ALL; at += 1 + (int64_t)prng_below(prng, stride_max)) {
         assert_int_equal(revset_has(&s, at / SUBS, at % SUBS), has[at]);
     }
     revset_deinit(&s);
     mem_free(has);
 }
 
-static void test_members(void **state)
+static void test_lookups_match_model(void **state)
 {
     (void)state;
     static const size_t counts[] = {0, 1, 100, REVSET_RUN - 1, REVSET_RUN, REVSET_RUN + 1, ALL};
@@ -45,10 +45,10 @@ static void test_members(void **state)
     }
 }
 
-static void test_edges(void **state)
+static void test_extreme_revisions(void **state)
 {
     (void)state;
-    struct revset s = {.open = NULL};
+    struct revset s = {.unsorted = NULL};
     revset_add(&s, INT64_MAX, INT64_MAX);
     revset_add(&s, 0, 0);
     assert_false(revset_has(&s, -1, 0));
@@ -58,10 +58,10 @@ static void test_edges(void **state)
     revset_deinit(&s);
 }
 
-static void test_thrown_away(void **state)
+static void test_reuse_after_deinit(void **state)
 {
     (void)state;
-    struct revset s = {.open = NULL};
+    struct revset s = {.unsorted = NULL};
     for (int64_t i = 0; i < ALL; i++) {
         revset_add(&s, i, 0);
     }
@@ -75,9 +75,9 @@ static void test_thrown_away(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_members),
-        cmocka_unit_test(test_edges),
-        cmocka_unit_test(test_thrown_away),
+        cmocka_unit_test(test_lookups_match_model),
+        cmocka_unit_test(test_extreme_revisions),
+        cmocka_unit_test(test_reuse_after_deinit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,7 +13,7 @@ static void on_event(void *arg, const struct mvcc_event *e)
     struct wire_kv kv;
     w->events++;
     if (w->hub != NULL) {
-        watch_hub_event(w->hub, e);
+        watchable_on_event(w->hub, e);
     }
     assert_int_equal(wire_kv_decode(e->stored, &kv), 0);
     assert_true(slice_equal(kv.key, e->key));
@@ -36,7 +36,7 @@ static void store_open(struct world *w)
     struct mvcc_options mo = {.backend = w->backend,
                               .lessor = w->lessor,
                               .bucket_meta = FAKE_META,
-                              .level = w->level,
+                              .compat = w->level,
                               .write_keys = 1, /* whatever deletes two does so in steps */
                               .on_event = on_event,
                               .on_event_arg = w};
@@ -46,12 +46,12 @@ static void store_open(struct world *w)
 
 void world_init(struct world *w, uint64_t seed)
 {
-    world_init_level(w, seed, LEVEL_NEW);
+    world_init_level(w, seed, COMPAT_LATEST);
 }
 
-void world_init_level(struct world *w, uint64_t seed, enum level level)
+void world_init_level(struct world *w, uint64_t seed, enum compat_version level)
 {
-    *w = (struct world){.level = level_fixed(level), .rev = 1, .compacted = -1};
+    *w = (struct world){.level = compat_fixed(level), .rev = 1, .compacted = -1};
     prng_init(&w->prng, seed);
     arena_init(&w->arena, 0);
     w->backend = fake_backend_create();
@@ -126,7 +126,7 @@ size_t model_range(const struct world *w, int from, int to, int64_t rev,
     return n;
 }
 
-bool kv_is(const struct wire_kv *kv, const struct change *c)
+bool kv_equals_change(const struct wire_kv *kv, const struct change *c)
 {
     return slice_equal(kv->key, world_key(c->key)) && slice_equal_cstr(kv->value, c->value) &&
            kv->create_revision == c->create_rev && kv->mod_revision == c->main &&
@@ -152,9 +152,9 @@ void world_fetch(struct world *w)
 }
 
 /* Nobody sees a write that is not over. */
-static bool is_half(struct world *w, int err)
+static bool check_partial_write(struct world *w, int err)
 {
-    assert_int_equal(err == ERR_AGAIN, mvcc_is_half_written(w->store));
+    assert_int_equal(err == ERR_AGAIN, mvcc_write_is_suspended(w->store));
     if (err != ERR_AGAIN) {
         return false;
     }
@@ -169,9 +169,9 @@ static bool is_half(struct world *w, int err)
                 (size_t)plan.count == model_range(w, 0, WORLD_KEYS, rev, found));
     mvcc_plan_end(&plan);
     mvcc_check(w->store);
-    w->steps++;
-    if (w->between != NULL) {
-        w->between(w);
+    w->partial_writes++;
+    if (w->on_write_step != NULL) {
+        w->on_write_step(w);
     }
     return true;
 }
@@ -201,14 +201,14 @@ int world_delete(struct world *w, const struct wire_delete_req *req)
     buf_clear(&w->body);
     do {
         err = mvcc_apply_delete(w->store, req, w->values, &w->body);
-    } while (is_half(w, err));
+    } while (check_partial_write(w, err));
     mvcc_values_clear(w->values);
     return err;
 }
 
 /* The same in steps of a few keys, which must come to the same. */
-static void txn_in_steps(struct world *w, const struct wire_txn_req *req, int want_err,
-                         int64_t want_rev)
+static void check_incremental_txn(struct world *w, const struct wire_txn_req *req, int want_err,
+                                  int64_t want_rev)
 {
     struct buf body = BUF_INIT;
     struct mvcc_txn_read *t = mvcc_txn_read_begin(w->store, req, &body);
@@ -237,10 +237,10 @@ int world_txn(struct world *w, const struct wire_txn_req *req, int64_t *out_rev)
     buf_clear(&w->body);
     do {
         err = mvcc_apply_txn(w->store, req, w->values, &w->body, out_rev);
-    } while (is_half(w, err));
+    } while (check_partial_write(w, err));
     mvcc_values_clear(w->values);
     if (mvcc_txn_is_read_only(req)) {
-        txn_in_steps(w, req, err, *out_rev);
+        check_incremental_txn(w, req, err, *out_rev);
     }
     return err;
 }
@@ -277,7 +277,7 @@ static void random_put(struct world *w)
     struct wire_put_resp resp;
     assert_int_equal(wire_put_resp_decode(buf_slice(&w->body), &resp), 0);
     assert_int_equal(resp.has_prev_kv, req.prev_kv && old != NULL);
-    assert_true(!resp.has_prev_kv || kv_is(&resp.prev_kv, &before));
+    assert_true(!resp.has_prev_kv || kv_equals_change(&resp.prev_kv, &before));
     int64_t sub = 0;
     model_add(w, ++w->rev, &sub, key, false, req.ignore_value ? before.value : value,
               req.ignore_lease ? before.lease : req.lease);
@@ -309,7 +309,7 @@ static void random_delete(struct world *w)
     assert_int_equal(resp.deleted, n);
     assert_int_equal(resp.prev_kv_count, req.prev_kv ? n : 0);
     for (size_t i = 0; i < resp.prev_kv_count; i++) {
-        assert_true(kv_is(&resp.prev_kvs[i], found[i]));
+        assert_true(kv_equals_change(&resp.prev_kvs[i], found[i]));
     }
     int64_t sub = 0;
     int keys[WORLD_KEYS];
@@ -347,7 +347,7 @@ static void random_lease(struct world *w)
     int err;
     do {
         err = mvcc_apply_lease_revoke(w->store, id);
-    } while (is_half(w, err));
+    } while (check_partial_write(w, err));
     assert_int_equal(err, 0);
     for (size_t i = 0; i < n; i++) {
         model_add(w, main, &sub, keys[i], true, "", 0);
@@ -467,13 +467,13 @@ void world_compact(struct world *w, int64_t rev)
 
 static void slice_append(struct world *w, struct mvcc_plan *plan, struct buf *out)
 {
-    struct mvcc_slice *slice;
-    assert_int_equal(mvcc_plan_slice(plan, 1 + prng_below(&w->prng, 300), &slice), 0);
+    struct mvcc_fragment *slice;
+    assert_int_equal(mvcc_plan_fragment(plan, 1 + prng_below(&w->prng, 300), &slice), 0);
     struct backend_view *v = backend_view_pin(w->backend);
-    assert_int_equal(mvcc_slice_read(slice, v), 0);
+    assert_int_equal(mvcc_fragment_read(slice, v), 0);
     backend_view_unpin(v);
-    buf_append_slice(out, mvcc_slice_bytes(slice));
-    mvcc_slice_destroy(slice);
+    buf_append_slice(out, mvcc_fragment_bytes(slice));
+    mvcc_fragment_destroy(slice);
 }
 
 int world_plan(struct world *w, const struct wire_range_req *req, struct mvcc_plan *plan)

@@ -20,7 +20,7 @@
 #include "mvcc/mvcc.h"
 #include "mvcc/txn.h"
 #include "mvcc/watch.h"
-#include "schema/level.h"
+#include "schema/compat_version.h"
 #include "wire/response.h"
 
 enum { WORLD_KEYS = 32, WORLD_VALUE_MAX = 40 };
@@ -36,7 +36,7 @@ struct change {
 struct world {
     struct backend *backend;
     struct lessor *lessor;
-    const struct level_now *level;
+    const struct compat_state *level;
     struct mvcc_store *store;
     struct mvcc_values *values;
     struct prng prng;
@@ -46,16 +46,16 @@ struct world {
     int64_t rev;
     int64_t compacted;
     size_t events;
-    struct watch_hub *hub;            /* hears of the changes, or NULL */
-    void (*between)(struct world *w); /* the steps of a write, or NULL */
-    size_t steps;                     /* writes were in them so often */
+    struct watchable_store *hub;            /* hears of the changes, or NULL */
+    void (*on_write_step)(struct world *w); /* the steps of a write, or NULL */
+    size_t partial_writes;                  /* writes were in them so often */
     size_t fetches;
     struct buf body;
     struct arena arena;
 };
 
 void world_init(struct world *w, uint64_t seed);
-void world_init_level(struct world *w, uint64_t seed, enum level level);
+void world_init_level(struct world *w, uint64_t seed, enum compat_version level);
 void world_deinit(struct world *w);
 struct slice world_key(int i); /* ascending with i, static */
 
@@ -67,7 +67,7 @@ void model_add(struct world *w, int64_t main, int64_t *sub, int key, bool is_del
 /* Keys [from, to) at rev, in order; returns the count. */
 size_t model_range(const struct world *w, int from, int to, int64_t rev,
                    const struct change *out[WORLD_KEYS]);
-bool kv_is(const struct wire_kv *kv, const struct change *c);
+bool kv_equals_change(const struct wire_kv *kv, const struct change *c);
 
 /* ---- steps ---- */
 

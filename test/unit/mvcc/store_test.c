@@ -17,17 +17,17 @@ static void check_state(struct world *w)
         assert_int_equal(wire_range_resp_decode(buf_slice(&out), &w->arena, &resp), 0);
         const struct change *c = model_at(w, i, w->rev);
         assert_int_equal(resp.kv_count, c != NULL ? 1 : 0);
-        assert_true(c == NULL || kv_is(&resp.kvs[0], c));
+        assert_true(c == NULL || kv_equals_change(&resp.kvs[0], c));
         buf_deinit(&out);
     }
 }
 
 /* Known keys, unknown ones and none: a look ahead finds what it finds, and changes nothing. */
-static void warm(struct world *w)
+static void prefetch_random_keys(struct world *w)
 {
-    char names[MVCC_WARM_MAX][8];
-    struct slice keys[MVCC_WARM_MAX];
-    size_t count = prng_below(&w->prng, MVCC_WARM_MAX + 1);
+    char names[MVCC_PREFETCH_KEYS_MAX][8];
+    struct slice keys[MVCC_PREFETCH_KEYS_MAX];
+    size_t count = prng_below(&w->prng, MVCC_PREFETCH_KEYS_MAX + 1);
     for (size_t i = 0; i < count; i++) {
         struct slice known = world_key((int)prng_below(&w->prng, WORLD_KEYS));
         size_t len = prng_below(&w->prng, known.len + 2);
@@ -35,16 +35,16 @@ static void warm(struct world *w)
         memcpy(names[i], known.data, known.len < sizeof(names[i]) ? known.len : sizeof(names[i]));
         keys[i] = slice_make(names[i], len < sizeof(names[i]) ? len : sizeof(names[i]));
     }
-    mvcc_warm(w->store, keys, count);
+    mvcc_prefetch_index(w->store, keys, count);
 }
 
-static void run(uint64_t seed, unsigned cold)
+static void run(uint64_t seed, unsigned uncached)
 {
     struct world w;
     world_init(&w, seed);
     for (int n = 0; n < 150; n++) {
-        fake_backend_cold_set(w.backend, cold, w.rev - 5, seed);
-        warm(&w);
+        fake_backend_uncached_set(w.backend, uncached, w.rev - 5, seed);
+        prefetch_random_keys(&w);
         world_random_step(&w);
         if (n % 20 == 19) {
             world_check(&w);
@@ -60,11 +60,11 @@ static void run(uint64_t seed, unsigned cold)
             check_state(&w);
         }
     }
-    assert_true(cold == 0 || w.fetches > 0);
+    assert_true(uncached == 0 || w.fetches > 0);
     world_deinit(&w);
 }
 
-static void test_random_warm(void **state)
+static void test_random_cached(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
@@ -72,7 +72,7 @@ static void test_random_warm(void **state)
     }
 }
 
-static void test_random_cold(void **state)
+static void test_random_uncached(void **state)
 {
     (void)state;
     for (uint64_t seed = 50; seed <= 65; seed++) {
@@ -82,14 +82,14 @@ static void test_random_cold(void **state)
 }
 
 /* A write that meets a cold value without a prefetch changes nothing. */
-static void test_cold_write_has_no_effect(void **state)
+static void test_cache_miss_has_no_effect(void **state)
 {
     (void)state;
     struct world w;
     world_init(&w, 1);
     struct wire_put_req put = {.key = world_key(1), .value = SLICE_LIT("a")};
     assert_int_equal(world_put(&w, &put), 0);
-    fake_backend_cold_set(w.backend, 100, 2, 0);
+    fake_backend_uncached_set(w.backend, 100, 2, 0);
     put.prev_kv = true;
     struct buf body = BUF_INIT;
     assert_int_equal(mvcc_apply_put(w.store, &put, NULL, &body), ERR_COLD);
@@ -105,7 +105,7 @@ static void test_cold_write_has_no_effect(void **state)
 
 /* Keys that name a lease that does not exist (a damaged lease bucket): kept, logged by the caller,
  * attached again when such a lease is granted and the key is put. */
-static void test_stray_lease(void **state)
+static void test_key_with_missing_lease(void **state)
 {
     (void)state;
     struct world w;
@@ -136,7 +136,7 @@ struct list_source {
     size_t at;
     uint8_t key[BACKEND_TOMBSTONE_BYTES];
     uint8_t value[256];
-    bool is_cut;
+    bool is_truncated;
 };
 
 static int list_next(void *arg, struct slice *key, struct slice *value)
@@ -147,17 +147,17 @@ static int list_next(void *arg, struct slice *key, struct slice *value)
     }
     *key = slice_make(l->key, backend_rev_encode(l->revs[l->at], l->key));
     wire_kv_encode(&l->kvs[l->at], l->value);
-    *value = slice_make(l->value, wire_kv_size(&l->kvs[l->at]) - (l->is_cut ? 1 : 0));
+    *value = slice_make(l->value, wire_kv_size(&l->kvs[l->at]) - (l->is_truncated ? 1 : 0));
     l->at++;
     return 0;
 }
 
 static int restore_list(const struct backend_rev *revs, const struct wire_kv *kvs, size_t n,
-                        bool is_cut, int64_t finished, int64_t scheduled, int64_t *out_rev)
+                        bool is_truncated, int64_t finished, int64_t scheduled, int64_t *out_rev)
 {
     struct world w;
     world_init(&w, 1);
-    struct list_source l = {.revs = revs, .kvs = kvs, .count = n, .is_cut = is_cut};
+    struct list_source l = {.revs = revs, .kvs = kvs, .count = n, .is_truncated = is_truncated};
     struct mvcc_source src = {list_next, &l};
     int err = mvcc_restore(w.store, &src, finished, scheduled);
     *out_rev = mvcc_rev(w.store);
@@ -196,10 +196,10 @@ static void test_restore_rules(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_warm),
-        cmocka_unit_test(test_random_cold),
-        cmocka_unit_test(test_cold_write_has_no_effect),
-        cmocka_unit_test(test_stray_lease),
+        cmocka_unit_test(test_random_cached),
+        cmocka_unit_test(test_random_uncached),
+        cmocka_unit_test(test_cache_miss_has_no_effect),
+        cmocka_unit_test(test_key_with_missing_lease),
         cmocka_unit_test(test_restore_rules),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

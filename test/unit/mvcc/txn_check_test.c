@@ -12,7 +12,7 @@
 #include "base/err.h"
 #include "base/prng.h"
 #include "mvcc/txn.h"
-#include "schema/level.h"
+#include "schema/compat_version.h"
 #include "txn_parse.h"
 
 enum { DUP = ERR_RPC_DUPLICATE_KEY, MANY = ERR_RPC_TOO_MANY_OPS, EMPTY = ERR_RPC_EMPTY_KEY };
@@ -90,7 +90,7 @@ static const struct row rows[] = {
     {"t[t[t[pa|]|]|]", "", 3, MANY},
 };
 
-static void test_table(void **state)
+static void test_validation_table(void **state)
 {
     (void)state;
     struct arena a;
@@ -98,7 +98,7 @@ static void test_table(void **state)
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         arena_reset(&a);
         struct wire_txn_req *t = txn_make(&a, rows[i].success, rows[i].failure);
-        int err = mvcc_txn_validate(t, level_rules(LEVEL_NEW), rows[i].ops_max, &a);
+        int err = mvcc_txn_validate(t, compat_rules(COMPAT_LATEST), rows[i].ops_max, &a);
         if (err != rows[i].err) {
             fail_msg("row %zu: %s / %s: %s", i, rows[i].success, rows[i].failure, err_name(err));
         }
@@ -106,7 +106,7 @@ static void test_table(void **state)
     arena_deinit(&a);
 }
 
-static void test_compares(void **state)
+static void test_compare_validation(void **state)
 {
     (void)state;
     struct arena a;
@@ -115,15 +115,16 @@ static void test_compares(void **state)
     struct wire_txn_req *t = txn_make(&a, "e", "");
     t->compares = c;
     t->compare_count = 2;
-    assert_int_equal(mvcc_txn_validate(t, level_rules(LEVEL_NEW), 2, &a), ERR_RPC_KEY_NOT_FOUND);
+    assert_int_equal(mvcc_txn_validate(t, compat_rules(COMPAT_LATEST), 2, &a),
+                     ERR_RPC_KEY_NOT_FOUND);
     t->compare_count = 3;
-    assert_int_equal(mvcc_txn_validate(t, level_rules(LEVEL_NEW), 3, &a),
+    assert_int_equal(mvcc_txn_validate(t, compat_rules(COMPAT_LATEST), 3, &a),
                      EMPTY); /* compares before ops */
-    assert_int_equal(mvcc_txn_validate(t, level_rules(LEVEL_NEW), 2, &a), MANY);
+    assert_int_equal(mvcc_txn_validate(t, compat_rules(COMPAT_LATEST), 2, &a), MANY);
     arena_deinit(&a);
 }
 
-static void test_kinds(void **state)
+static void test_read_only_and_serializable(void **state)
 {
     (void)state;
     struct arena a;
@@ -171,14 +172,14 @@ static void dels_add(struct sets *s, const struct sets *from)
     }
 }
 
-static bool intervals(struct arena *a, const struct wire_op *ops, size_t n, struct sets *s);
+static bool check_intervals(struct arena *a, const struct wire_op *ops, size_t n, struct sets *s);
 
 static bool nested(struct arena *a, const struct wire_txn_req *t, struct sets *s)
 {
     struct sets *yes = arena_zalloc(a, sizeof(*yes));
     struct sets *no = arena_zalloc(a, sizeof(*no));
-    if (!intervals(a, t->success, t->success_count, yes) ||
-        !intervals(a, t->failure, t->failure_count, no)) {
+    if (!check_intervals(a, t->success, t->success_count, yes) ||
+        !check_intervals(a, t->failure, t->failure_count, no)) {
         return false;
     }
     for (int k = 0; k < 256; k++) {
@@ -200,7 +201,7 @@ static bool nested(struct arena *a, const struct wire_txn_req *t, struct sets *s
     return true;
 }
 
-static bool intervals(struct arena *a, const struct wire_op *ops, size_t n, struct sets *s)
+static bool check_intervals(struct arena *a, const struct wire_op *ops, size_t n, struct sets *s)
 {
     for (size_t i = 0; i < n; i++) {
         if (ops[i].kind == WIRE_OP_DELETE) {
@@ -255,7 +256,7 @@ static void random_ops(struct arena *a, struct prng *p, int depth, struct wire_o
     }
 }
 
-static void test_random(void **state)
+static void test_random_matches_model(void **state)
 {
     (void)state;
     struct arena a;
@@ -269,8 +270,8 @@ static void test_random(void **state)
         struct wire_txn_req t = {0};
         random_ops(&a, &p, i % 4, &t.success, &t.success_count);
         struct sets *s = arena_zalloc(&a, sizeof(*s));
-        bool is_valid = intervals(&a, t.success, t.success_count, s);
-        assert_int_equal(mvcc_txn_validate(&t, level_rules(LEVEL_NEW), 128, &a),
+        bool is_valid = check_intervals(&a, t.success, t.success_count, s);
+        assert_int_equal(mvcc_txn_validate(&t, compat_rules(COMPAT_LATEST), 128, &a),
                          is_valid ? 0 : DUP);
         valid += is_valid ? 1 : 0;
         invalid += is_valid ? 0 : 1;
@@ -282,10 +283,10 @@ static void test_random(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_table),
-        cmocka_unit_test(test_compares),
-        cmocka_unit_test(test_kinds),
-        cmocka_unit_test(test_random),
+        cmocka_unit_test(test_validation_table),
+        cmocka_unit_test(test_compare_validation),
+        cmocka_unit_test(test_read_only_and_serializable),
+        cmocka_unit_test(test_random_matches_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

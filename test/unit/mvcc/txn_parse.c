@@ -5,13 +5,13 @@
 
 enum { OPS_MAX = 200 };
 
-static struct slice key_take(const char **p)
+static struct slice parse_key(const char **p)
 {
     const char *at = (*p)++;
     return *at == '_' ? SLICE_NULL : slice_make(at, 1);
 }
 
-static struct slice end_take(const char **p)
+static struct slice parse_range_end(const char **p)
 {
     if (**p != '-') {
         return SLICE_NULL;
@@ -21,31 +21,31 @@ static struct slice end_take(const char **p)
     return *at == '0' ? slice_make("", 1) : slice_make(at, 1);
 }
 
-static void put_take(struct wire_op *op, char how, const char **p)
+static void parse_put(struct wire_op *op, char letter, const char **p)
 {
     op->kind = WIRE_OP_PUT;
-    op->put.key = key_take(p);
-    op->put.ignore_value = how == 'i';
-    op->put.value = how == 'i' ? SLICE_NULL : SLICE_LIT("value");
-    op->put.lease = how == 'l' ? *(*p)++ - '0' : 0;
+    op->put.key = parse_key(p);
+    op->put.ignore_value = letter == 'i';
+    op->put.value = letter == 'i' ? SLICE_NULL : SLICE_LIT("value");
+    op->put.lease = letter == 'l' ? *(*p)++ - '0' : 0;
 }
 
-static void op_take(struct arena *a, struct wire_op *op, const char **p)
+static void parse_op(struct arena *a, struct wire_op *op, const char **p)
 {
     *op = (struct wire_op){0};
-    char how = *(*p)++;
-    switch (how) {
+    char letter = *(*p)++;
+    switch (letter) {
     case 'p':
     case 'i':
-    case 'l': put_take(op, how, p); break;
+    case 'l': parse_put(op, letter, p); break;
     case 'r':
         op->kind = WIRE_OP_RANGE;
-        op->range.key = key_take(p);
+        op->range.key = parse_key(p);
         break;
     case 'd':
         op->kind = WIRE_OP_DELETE;
-        op->del.key = key_take(p);
-        op->del.range_end = end_take(p);
+        op->del.key = parse_key(p);
+        op->del.range_end = parse_range_end(p);
         break;
     case 't':
         op->kind = WIRE_OP_TXN;
@@ -56,7 +56,7 @@ static void op_take(struct arena *a, struct wire_op *op, const char **p)
         op->txn->failure = txn_parse(a, p, &op->txn->failure_count);
         ensure(*(*p)++ == ']');
         break;
-    default: ensure(how == 'e'); break;
+    default: ensure(letter == 'e'); break;
     }
 }
 
@@ -70,7 +70,7 @@ struct wire_op *txn_parse(struct arena *a, const char **text, size_t *out_count)
             continue;
         }
         ensure(n < OPS_MAX);
-        op_take(a, &ops[n++], text);
+        parse_op(a, &ops[n++], text);
     }
     *out_count = n;
     return ops;

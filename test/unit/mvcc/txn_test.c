@@ -95,8 +95,8 @@ static void test_compares(void **state)
     put(&w, "a", "v1", 0);
     put(&w, "a", "v2", 7);
     put(&w, "b", "w", 0);
-    for (int cold = 0; cold <= 100; cold += 50) {
-        fake_backend_cold_set(w.backend, (unsigned)cold, 100, 1);
+    for (int uncached = 0; uncached <= 100; uncached += 50) {
+        fake_backend_uncached_set(w.backend, (unsigned)uncached, 100, 1);
         for (size_t i = 0; i < ARRAY_LEN(compare_rows); i++) {
             const struct compare_row *r = &compare_rows[i];
             struct wire_compare c = {r->result, r->target, slice_cstr(r->key),  slice_cstr(r->end),
@@ -165,16 +165,16 @@ static void test_precheck(void **state)
 }
 
 /* Which error comes first: op by op from 3.6 on; the lease of a put first from 3.7 on. */
-static void test_precheck_levels(void **state)
+static void test_precheck_order_by_version(void **state)
 {
     (void)state;
     static const struct {
-        enum level level;
+        enum compat_version level;
         int range_then_put, key_and_lease;
     } rows[] = {
-        {LEVEL_3_5, ERR_RPC_KEY_NOT_FOUND, ERR_RPC_KEY_NOT_FOUND},
-        {LEVEL_3_6, ERR_RPC_FUTURE_REV, ERR_RPC_KEY_NOT_FOUND},
-        {LEVEL_3_7, ERR_RPC_FUTURE_REV, ERR_RPC_LEASE_NOT_FOUND},
+        {COMPAT_3_5, ERR_RPC_KEY_NOT_FOUND, ERR_RPC_KEY_NOT_FOUND},
+        {COMPAT_3_6, ERR_RPC_FUTURE_REV, ERR_RPC_KEY_NOT_FOUND},
+        {COMPAT_3_7, ERR_RPC_FUTURE_REV, ERR_RPC_LEASE_NOT_FOUND},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct world w;
@@ -204,11 +204,11 @@ static void test_keys_only_lease(void **state)
 {
     (void)state;
     struct world w;
-    world_init_level(&w, 1, LEVEL_3_6);
+    world_init_level(&w, 1, COMPAT_3_6);
     int64_t ttl_s;
     assert_int_equal(lessor_grant(w.lessor, 7, 100, 0, &ttl_s), 0);
     put(&w, "a", "1", 7);
-    fake_backend_cold_set(w.backend, 100, 1000, 1);
+    fake_backend_uncached_set(w.backend, 100, 1000, 1);
     struct wire_op ops[] = {
         {.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("a")}},
         {.kind = WIRE_OP_RANGE, .range = {.key = SLICE_LIT("a"), .revision = 2, .keys_only = true}},
@@ -246,7 +246,7 @@ static uint64_t work_of(const struct world *w, const struct wire_txn_req *t, boo
 }
 
 /* No form of a request may hide a walk over many keys from the estimate. */
-static void test_cost(void **state)
+static void test_cost_covers_all_scans(void **state)
 {
     (void)state;
     enum { KEYS = 5000 };
@@ -300,7 +300,7 @@ static void test_cost(void **state)
 }
 
 /* Who proposes knows how long the answer will be, as far as the index tells. */
-static void test_answer_bytes(void **state)
+static void test_response_size_estimate(void **state)
 {
     (void)state;
     struct world w;
@@ -309,38 +309,38 @@ static void test_answer_bytes(void **state)
     put(&w, "a/2", "two and more", 0);
     struct wire_delete_req del = {
         .key = SLICE_LIT("a/"), .range_end = SLICE_LIT("a0"), .prev_kv = true};
-    uint64_t all = mvcc_delete_answer_bytes(w.store, &del);
+    uint64_t all = mvcc_delete_response_bytes(w.store, &del);
     struct wire_op ops[] = {
         {.kind = WIRE_OP_RANGE, .range = {.key = del.key, .range_end = del.range_end}},
         {.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("a/1"), .prev_kv = true}},
         {.kind = WIRE_OP_DELETE, .del = del},
         {.kind = WIRE_OP_RANGE, .range = {.key = del.key, .range_end = del.range_end}},
     };
-    struct wire_compare there = {
+    struct wire_compare exists = {
         .key = SLICE_LIT("a/1"), .target = WIRE_COMPARE_VERSION, .operand_field = 4, .number = 1};
     struct wire_compare value = {.key = SLICE_LIT("a/1"), .target = WIRE_COMPARE_VALUE};
     struct wire_txn_req t = {.success = ops, .success_count = ARRAY_LEN(ops)};
-    uint64_t one = mvcc_put_answer_bytes(w.store, &ops[1].put);
+    uint64_t one = mvcc_put_response_bytes(w.store, &ops[1].put);
     assert_true(one > 10 && all > one + 10);
-    assert_int_equal(mvcc_txn_answer_bytes(w.store, &t), 2 * all + one);
-    t.compares = &there;
+    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 2 * all + one);
+    t.compares = &exists;
     t.compare_count = 1;
-    assert_int_equal(mvcc_txn_answer_bytes(w.store, &t), 2 * all + one);
-    there.number = 7;
-    assert_int_equal(mvcc_txn_answer_bytes(w.store, &t), 0);
+    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 2 * all + one);
+    exists.number = 7;
+    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
     t.compares = &value; /* nobody reads values for that */
-    assert_int_equal(mvcc_txn_answer_bytes(w.store, &t), 0);
+    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
     ops[0].range.limit = 1;
     ops[1].put.prev_kv = ops[2].del.prev_kv = false;
     t.compare_count = 0;
-    assert_int_equal(mvcc_txn_answer_bytes(w.store, &t), 0);
+    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
     /* And it is what comes. */
     assert_int_equal(world_delete(&w, &del), 0);
     assert_int_equal(w.body.len, all + 2); /* the count */
     world_deinit(&w);
 }
 
-static void test_nobody_waits(void **state)
+static void test_apply_without_response(void **state)
 {
     (void)state;
     struct world w;
@@ -348,7 +348,7 @@ static void test_nobody_waits(void **state)
     arena_init(&a, 0);
     world_init(&w, 1);
     put(&w, "a", "1", 0);
-    fake_backend_cold_set(w.backend, 100, 2, 1);
+    fake_backend_uncached_set(w.backend, 100, 2, 1);
     struct wire_txn_req *t = txn_make(&a, "ra da pb t[rb|]", "");
     t->success[1].del.prev_kv = true;
     int64_t rev;
@@ -622,12 +622,12 @@ static void random_op(struct world *w, struct arena *a, struct wire_op *op, int 
     }
 }
 
-static void one_random(struct world *w, struct arena *a, unsigned *ran, unsigned *refused)
+static void one_random(struct world *w, struct arena *a, unsigned *ran, unsigned *rejected)
 {
     arena_reset(a);
     arena_reset(&w->arena);
     struct wire_txn_req *t = random_txn(w, a, 2);
-    if (mvcc_txn_validate(t, level_rules(LEVEL_NEW), 128, a) != 0) {
+    if (mvcc_txn_validate(t, compat_rules(COMPAT_LATEST), 128, a) != 0) {
         return;
     }
     struct expect e = {.w = w, .before = w->rev};
@@ -640,7 +640,7 @@ static void one_random(struct world *w, struct arena *a, unsigned *ran, unsigned
     if (want != 0) {
         assert_int_equal(mvcc_rev(w->store), w->rev);
         assert_int_equal(w->events, events);
-        (*refused)++;
+        (*rejected)++;
         return;
     }
     struct wire_txn_resp resp = {0};
@@ -657,26 +657,26 @@ static void one_random(struct world *w, struct arena *a, unsigned *ran, unsigned
     (*ran)++;
 }
 
-static void test_random(void **state)
+static void test_random_matches_model(void **state)
 {
     (void)state;
     struct arena a;
     arena_init(&a, 1 << 16);
     unsigned ran = 0;
-    unsigned refused = 0;
+    unsigned rejected = 0;
     for (uint64_t seed = 1; seed <= 24; seed++) {
         struct world w;
-        world_init_level(&w, seed, LEVEL_3_5 + seed % 3);
+        world_init_level(&w, seed, COMPAT_3_5 + seed % 3);
         for (int n = 0; n < 120; n++) {
-            fake_backend_cold_set(w.backend, (unsigned)(seed % 4) * 33, w.rev - 4, seed);
-            one_random(&w, &a, &ran, &refused);
+            fake_backend_uncached_set(w.backend, (unsigned)(seed % 4) * 33, w.rev - 4, seed);
+            one_random(&w, &a, &ran, &rejected);
             if (n % 40 == 39) {
                 world_check(&w);
             }
         }
         world_deinit(&w);
     }
-    assert_true(ran > 800 && refused > 50);
+    assert_true(ran > 800 && rejected > 50);
     arena_deinit(&a);
 }
 
@@ -685,13 +685,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_compares),
         cmocka_unit_test(test_precheck),
-        cmocka_unit_test(test_precheck_levels),
+        cmocka_unit_test(test_precheck_order_by_version),
         cmocka_unit_test(test_keys_only_lease),
         cmocka_unit_test(test_ignore_value_of_deleted),
-        cmocka_unit_test(test_answer_bytes),
-        cmocka_unit_test(test_cost),
-        cmocka_unit_test(test_nobody_waits),
-        cmocka_unit_test(test_random),
+        cmocka_unit_test(test_response_size_estimate),
+        cmocka_unit_test(test_cost_covers_all_scans),
+        cmocka_unit_test(test_apply_without_response),
+        cmocka_unit_test(test_random_matches_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

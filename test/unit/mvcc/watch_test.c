@@ -5,10 +5,10 @@
  */
 #include "store_model.h"
 
-#include "mvcc/watch_hub.h"
+#include "mvcc/watch_internal.h"
 #include "wire/watch.h"
 
-enum { STREAMS = 4, WATCHERS = 24, STEPS = 1500, TURNS_MAX = 10000 };
+enum { STREAMS = 4, WATCHERS = 24, STEPS = 1500, ITERATIONS_MAX = 10000 };
 
 struct test_stream {
     struct watch_stream s;
@@ -23,7 +23,7 @@ struct test_watcher {
     size_t at; /* next change of the model to look at */
     int64_t last_rev;
     int64_t compacted; /* 0: no */
-    bool is_in;
+    bool is_registered;
 };
 
 struct test_hub {
@@ -32,7 +32,7 @@ struct test_hub {
     struct test_watcher watchers[WATCHERS];
     struct watch_job *job; /* run, not done */
     size_t delivered;
-    size_t behind_seen;
+    size_t unsynced_seen;
     size_t prevs;
     size_t compacted;
     struct arena arena;
@@ -66,7 +66,7 @@ static void expect_prev(const struct test_watcher *w, const struct change *c,
     }
     assert_true(e->has_prev_kv || c->main - 1 < t->world.compacted);
     if (e->has_prev_kv) {
-        assert_true(kv_is(&e->prev_kv, old));
+        assert_true(kv_equals_change(&e->prev_kv, old));
         t->prevs++;
     }
 }
@@ -82,7 +82,7 @@ static void expect_event(struct test_watcher *w, const struct wire_event *e)
         assert_int_equal(e->kv.mod_revision, c->main);
         assert_int_equal(e->kv.version, 0);
     } else {
-        assert_true(kv_is(&e->kv, c));
+        assert_true(kv_equals_change(&e->kv, c));
     }
     expect_prev(w, c, e);
     w->at++;
@@ -133,8 +133,8 @@ static void setup(struct test_hub *th, uint64_t seed)
     memset(th, 0, sizeof(*th));
     world_init(&th->world, seed);
     arena_init(&th->arena, 0);
-    th->world.hub = watch_hub_create();
-    watch_hub_attach(th->world.hub, th->world.store);
+    th->world.hub = watchable_create();
+    watchable_attach(th->world.hub, th->world.store);
     for (int i = 0; i < STREAMS; i++) {
         watch_stream_init(&th->streams[i].s, &ops);
     }
@@ -143,18 +143,18 @@ static void setup(struct test_hub *th, uint64_t seed)
 static void watcher_close(struct test_watcher *w)
 {
     watcher_remove(t->world.hub, &w->w);
-    w->is_in = false;
+    w->is_registered = false;
 }
 
 static void teardown(void)
 {
     for (int i = 0; i < WATCHERS; i++) {
-        if (t->watchers[i].is_in) {
+        if (t->watchers[i].is_registered) {
             watcher_close(&t->watchers[i]);
         }
     }
-    watch_hub_check(t->world.hub);
-    watch_hub_destroy(t->world.hub);
+    watchable_check(t->world.hub);
+    watchable_destroy(t->world.hub);
     world_deinit(&t->world);
     arena_deinit(&t->arena);
 }
@@ -163,11 +163,11 @@ static void watcher_open(struct test_watcher *w, struct test_stream *s, int from
                          int64_t start)
 {
     const struct watcher as = w->w;
-    *w = (struct test_watcher){.from = from, .to = to, .is_in = true};
+    *w = (struct test_watcher){.from = from, .to = to, .is_registered = true};
     w->w.wants_prev = as.wants_prev;
     w->w.no_put = as.no_put;
     w->w.no_delete = as.no_delete;
-    w->w.takes_blocks = as.takes_blocks;
+    w->w.accepts_blocks = as.accepts_blocks;
     w->start = start == 0 ? t->world.rev + 1 : start;
     struct slice key = world_key(from);
     struct slice end = to == from + 1     ? SLICE_NULL
@@ -179,22 +179,22 @@ static void watcher_open(struct test_watcher *w, struct test_stream *s, int from
 static void job_end(void)
 {
     if (t->job != NULL) {
-        watch_hub_job_done(t->world.hub, t->job);
+        watchable_job_done(t->world.hub, t->job);
         t->job = NULL;
     }
 }
 
-static void turn(void)
+static void run_iteration(void)
 {
-    watch_hub_flush(t->world.hub);
-    int err = watch_hub_catch_up(t->world.hub);
+    watchable_flush(t->world.hub);
+    int err = watchable_catch_up(t->world.hub);
     assert_true(err == 0 || err == ERR_AGAIN);
-    struct watch_job *j = watch_hub_job(t->world.hub);
+    struct watch_job *j = watchable_start_job(t->world.hub);
     if (j != NULL) {
         watch_job_run(j);
         t->job = j;
     }
-    t->behind_seen += watch_hub_behind(t->world.hub);
+    t->unsynced_seen += watchable_unsynced_count(t->world.hub);
 }
 
 static void drain(void)
@@ -204,14 +204,15 @@ static void drain(void)
         watch_stream_unblock(t->world.hub, &t->streams[i].s);
     }
     fake_backend_view_set(t->world.backend, t->world.rev); /* large revisions are read from there */
-    for (int i = 0; i < TURNS_MAX && (i == 0 || watch_hub_behind(t->world.hub) > 0); i++) {
-        turn();
+    for (int i = 0; i < ITERATIONS_MAX && (i == 0 || watchable_unsynced_count(t->world.hub) > 0);
+         i++) {
+        run_iteration();
         job_end();
     }
-    assert_int_equal(watch_hub_behind(t->world.hub), 0);
+    assert_int_equal(watchable_unsynced_count(t->world.hub), 0);
     for (int i = 0; i < WATCHERS; i++) {
         struct test_watcher *w = &t->watchers[i];
-        if (w->is_in && w->compacted == 0) {
+        if (w->is_registered && w->compacted == 0) {
             assert_null(next_of(w));
         }
     }
@@ -227,7 +228,7 @@ static uint64_t pick(uint64_t below)
 static void random_watcher(void)
 {
     struct test_watcher *w = &t->watchers[pick(WATCHERS)];
-    if (w->is_in) {
+    if (w->is_registered) {
         if (pick(4) == 0) {
             watcher_close(w);
         }
@@ -238,7 +239,7 @@ static void random_watcher(void)
     w->w.wants_prev = pick(2) == 0;
     w->w.no_put = pick(8) == 0;
     w->w.no_delete = pick(8) == 0;
-    w->w.takes_blocks = pick(2) == 0;
+    w->w.accepts_blocks = pick(2) == 0;
     int64_t start = pick(3) == 0 ? 0 : 1 + (int64_t)pick((uint64_t)t->world.rev + 20);
     watcher_open(w, &t->streams[pick(STREAMS)], from, to, start);
 }
@@ -253,14 +254,14 @@ static void random_stream(void)
 }
 
 /* Watchers come and go while a write is half there. */
-static void between(struct world *w)
+static void on_write_step(struct world *w)
 {
     assert_ptr_equal(w, &t->world);
     switch (pick(4)) {
     case 0: random_watcher(); break;
     case 1: random_stream(); break;
     case 2: job_end(); break;
-    default: turn(); break;
+    default: run_iteration(); break;
     }
 }
 
@@ -268,7 +269,7 @@ static void random_file(void)
 {
     int64_t to = t->world.rev - (int64_t)pick(10);
     fake_backend_view_set(t->world.backend, to);
-    fake_backend_cold_set(t->world.backend, (unsigned)pick(100), to, pick(1000));
+    fake_backend_uncached_set(t->world.backend, (unsigned)pick(100), to, pick(1000));
 }
 
 static void random_step(void)
@@ -281,31 +282,31 @@ static void random_step(void)
     } else if (r < 66) {
         random_stream();
     } else if (r < 70) {
-        turn();
+        run_iteration();
         random_file();
     } else if (r < 71 && t->world.rev > t->world.compacted + 60) {
         job_end();
         world_compact(&t->world, t->world.rev - 20 - (int64_t)pick(40));
     } else if (r < 72) {
-        watch_hub_check(t->world.hub);
+        watchable_check(t->world.hub);
     } else if (r < 85) {
         job_end();
     } else {
-        turn();
+        run_iteration();
     }
 }
 
-static void test_random(void **state)
+static void test_random_matches_model(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct test_hub th;
         setup(&th, seed);
-        th.world.between = between;
-        th.world.hub->blocks_from = 1 + pick(3);
+        th.world.on_write_step = on_write_step;
+        th.world.hub->blocks_min_events = 1 + pick(3);
         if (seed % 2 == 0) { /* too many at once, most of the time */
-            th.world.hub->looks_max = 1 + pick(40);
-            th.world.hub->ready_max = 1 + pick(8);
+            th.world.hub->visits_max = 1 + pick(40);
+            th.world.hub->active_max = 1 + pick(8);
         }
         for (int i = 0; i < STEPS; i++) {
             random_step();
@@ -315,13 +316,13 @@ static void test_random(void **state)
             if (i % 700 == 699) {
                 /* As a snapshot installed: another store goes on. */
                 world_restart(&th.world);
-                watch_hub_attach(th.world.hub, th.world.store);
+                watchable_attach(th.world.hub, th.world.store);
             }
         }
         job_end();
         drain();
-        assert_true(th.delivered > 0 && th.behind_seen > 0 && th.prevs > 0);
-        assert_true(th.world.steps > 0);
+        assert_true(th.delivered > 0 && th.unsynced_seen > 0 && th.prevs > 0);
+        assert_true(th.world.partial_writes > 0);
         teardown();
     }
 }
@@ -340,7 +341,7 @@ static void put(const char *key, const char *value)
     model_add(&t->world, ++t->world.rev, &sub, k, false, value, 0);
 }
 
-static void test_live(void **state)
+static void test_synced_watchers(void **state)
 {
     (void)state;
     struct test_hub th;
@@ -350,19 +351,19 @@ static void test_live(void **state)
     assert_true(watcher_is_synced(th.world.hub, &th.watchers[0].w));
     assert_false(watcher_is_synced(th.world.hub, &th.watchers[1].w));
     put("k00", "a");
-    turn();
+    run_iteration();
     assert_int_equal(th.delivered, 1);
     put("k00", "b");
     put("k04", "c");
-    turn();
+    run_iteration();
     assert_int_equal(th.delivered, 1 + 1 + 2);
     assert_true(watcher_is_synced(th.world.hub, &th.watchers[1].w));
-    assert_int_equal(watch_hub_rev(th.world.hub), th.world.rev);
+    assert_int_equal(watchable_rev(th.world.hub), th.world.rev);
     drain();
     teardown();
 }
 
-static void test_slow(void **state)
+static void test_slow_watcher_catches_up(void **state)
 {
     (void)state;
     struct test_hub th;
@@ -373,22 +374,22 @@ static void test_slow(void **state)
     for (int i = 0; i < 2500; i++) {
         put("k00", i % 2 == 0 ? "x" : "y");
         if (i % 100 == 0) {
-            turn();
+            run_iteration();
         }
     }
-    turn();
+    run_iteration();
     assert_int_equal(th.delivered, 0);
-    assert_int_equal(watch_hub_behind(th.world.hub), 1);
+    assert_int_equal(watchable_unsynced_count(th.world.hub), 1);
     /* Most of it is in the file and cold, and is read in several chunks. */
     fake_backend_view_set(th.world.backend, 2400);
-    fake_backend_cold_set(th.world.backend, 100, 2400, 0);
+    fake_backend_uncached_set(th.world.backend, 100, 2400, 0);
     drain();
     assert_int_equal(th.delivered, 2500);
     assert_int_equal(th.prevs, 2499);
     teardown();
 }
 
-static void test_compacted(void **state)
+static void test_compacted_watcher_is_canceled(void **state)
 {
     (void)state;
     struct test_hub th;
@@ -399,54 +400,54 @@ static void test_compacted(void **state)
     world_compact(&th.world, 6);
     watcher_open(&th.watchers[0], &th.streams[0], 0, 1, 5);
     watcher_open(&th.watchers[1], &th.streams[0], 0, 1, 6);
-    turn();
+    run_iteration();
     assert_int_equal(th.compacted, 1);
     assert_int_equal(th.watchers[0].compacted, 6);
     drain();
     assert_int_equal(th.delivered, 6);
-    assert_int_equal(watch_hub_count(th.world.hub), 1);
+    assert_int_equal(watchable_watcher_count(th.world.hub), 1);
     teardown();
 }
 
 /* However many are concerned, a flush looks at few of them; each gets what is his, once. */
-static void test_crowd(void **state)
+static void test_flush_work_is_bounded(void **state)
 {
     (void)state;
-    enum { CROWD = 20000, LOOKS = 500 };
+    enum { WATCHER_COUNT = 20000, VISITS = 500 };
     struct test_hub th;
     setup(&th, 1);
-    struct test_watcher *crowd = mem_alloc_array(CROWD, sizeof(*crowd));
-    memset(crowd, 0, CROWD * sizeof(*crowd));
-    th.world.hub->looks_max = LOOKS;
-    for (int i = 0; i < CROWD; i++) {
-        watcher_open(&crowd[i], &th.streams[0], 0, 1, 0);
+    struct test_watcher *many = mem_alloc_array(WATCHER_COUNT, sizeof(*many));
+    memset(many, 0, WATCHER_COUNT * sizeof(*many));
+    th.world.hub->visits_max = VISITS;
+    for (int i = 0; i < WATCHER_COUNT; i++) {
+        watcher_open(&many[i], &th.streams[0], 0, 1, 0);
     }
     watcher_open(&th.watchers[0], &th.streams[1], 0, 1, 0);
     put("k00", "a");
-    turn();
-    assert_true(th.world.hub->looks <= LOOKS + 2);
-    assert_true(watch_hub_behind(th.world.hub) >= CROWD + 1 - th.delivered);
+    run_iteration();
+    assert_true(th.world.hub->visits <= VISITS + 2);
+    assert_true(watchable_unsynced_count(th.world.hub) >= WATCHER_COUNT + 1 - th.delivered);
     for (int i = 0; i < 3; i++) {
-        turn(); /* who has few does not wait for the others */
+        run_iteration(); /* who has few does not wait for the others */
     }
     assert_int_equal(th.watchers[0].last_rev, th.world.rev);
-    assert_true(th.delivered < CROWD / 2);
+    assert_true(th.delivered < WATCHER_COUNT / 2);
     put("k00", "b");
-    for (int i = 0; i < TURNS_MAX && watch_hub_behind(th.world.hub) > 0; i++) {
-        turn();
+    for (int i = 0; i < ITERATIONS_MAX && watchable_unsynced_count(th.world.hub) > 0; i++) {
+        run_iteration();
         job_end();
-        assert_true(th.world.hub->looks <= LOOKS + 2);
+        assert_true(th.world.hub->visits <= VISITS + 2);
     }
-    assert_int_equal(th.delivered, 2 * (CROWD + 1));
-    for (int i = 0; i < CROWD; i++) {
-        watcher_close(&crowd[i]);
+    assert_int_equal(th.delivered, 2 * (WATCHER_COUNT + 1));
+    for (int i = 0; i < WATCHER_COUNT; i++) {
+        watcher_close(&many[i]);
     }
-    mem_free(crowd);
+    mem_free(many);
     teardown();
 }
 
 /* Whoever watches much and reads nothing does not make changes dearer for the others. */
-static void test_who_is_behind_costs_a_change_nothing(void **state)
+static void test_unsynced_watchers_do_not_slow_writes(void **state)
 {
     (void)state;
     struct test_hub th;
@@ -456,19 +457,19 @@ static void test_who_is_behind_costs_a_change_nothing(void **state)
         watcher_open(&th.watchers[i], &th.streams[0], 0, 1 + i % WORLD_KEYS, 0);
     }
     put("k00", "a");
-    turn();
-    assert_int_equal(watch_hub_behind(th.world.hub), WATCHERS - 1);
+    run_iteration();
+    assert_int_equal(watchable_unsynced_count(th.world.hub), WATCHERS - 1);
     watcher_open(&th.watchers[0], &th.streams[1], 0, 1, 0);
     put("k00", "b");
-    watch_hub_flush(th.world.hub);
-    assert_int_equal(th.world.hub->looks, 1);
+    watchable_flush(th.world.hub);
+    assert_int_equal(th.world.hub->visits, 1);
     assert_int_equal(th.delivered, 1);
     drain();
     teardown();
 }
 
 /* Who is a little behind does not wait for those who begin with the first revision. */
-static void test_nobody_waits_for_history(void **state)
+static void test_short_catch_up_is_not_starved(void **state)
 {
     (void)state;
     struct test_hub th;
@@ -480,7 +481,7 @@ static void test_nobody_waits_for_history(void **state)
     int next = 1;
     for (int i = 0; i < 4 && th.watchers[0].last_rev == 0; i++) {
         watcher_open(&th.watchers[next++], &th.streams[1], 0, 1, 1); /* and always another one */
-        turn();
+        run_iteration();
         job_end();
     }
     assert_int_equal(th.watchers[0].last_rev, th.world.rev);
@@ -492,13 +493,13 @@ static void test_nobody_waits_for_history(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_live),
-        cmocka_unit_test(test_slow),
-        cmocka_unit_test(test_compacted),
-        cmocka_unit_test(test_crowd),
-        cmocka_unit_test(test_who_is_behind_costs_a_change_nothing),
-        cmocka_unit_test(test_nobody_waits_for_history),
-        cmocka_unit_test(test_random),
+        cmocka_unit_test(test_synced_watchers),
+        cmocka_unit_test(test_slow_watcher_catches_up),
+        cmocka_unit_test(test_compacted_watcher_is_canceled),
+        cmocka_unit_test(test_flush_work_is_bounded),
+        cmocka_unit_test(test_unsynced_watchers_do_not_slow_writes),
+        cmocka_unit_test(test_short_catch_up_is_not_starved),
+        cmocka_unit_test(test_random_matches_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -103,7 +103,7 @@ static void toy_reject(struct net_tls *t, const char *why)
 }
 
 static const struct net_tls_ops toy_ops = {.feed = toy_feed,
-                                           .seal = toy_seal,
+                                           .encrypt = toy_seal,
                                            .shutdown = toy_shutdown,
                                            .is_ready = toy_ready,
                                            .alpn = toy_alpn,
@@ -130,7 +130,7 @@ static void echo(struct grpc_call *call, struct slice msg)
     grpc_call_finish_unary(call, msg);
 }
 
-static void who(struct grpc_call *call, struct slice msg)
+static void peer_identity(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
     const char *name = grpc_call_peer_common_name(call);
@@ -153,7 +153,7 @@ static void on_cancel(struct grpc_call *call, int err)
 
 static const struct grpc_method methods[] = {
     {"t.S", "Echo", GRPC_KIND_UNARY, .on_message = echo},
-    {"t.S", "Who", GRPC_KIND_UNARY, .on_message = who},
+    {"t.S", "Who", GRPC_KIND_UNARY, .on_message = peer_identity},
     {"t.S", "Hold", GRPC_KIND_UNARY, .on_message = hold_call, .on_cancel = on_cancel},
 };
 
@@ -232,7 +232,7 @@ void bed_make(struct bed *b, const struct net_tls_factory *tls, bool has_plain, 
     b->grpc = grpc_server_create(&b->f->env, &go);
     grpc_server_add(b->grpc, methods, ARRAY_LEN(methods), b);
     struct net_server_options ro = {
-        .env = &b->f->env, .grpc = b->grpc, .share = {.connections_max = 3, .memory_max = 8 << 20}};
+        .env = &b->f->env, .grpc = b->grpc, .quota = {.connections_max = 3, .memory_max = 8 << 20}};
     b->net = net_server_create(&ro);
     handlers[0] = (struct net_http_handler){"/hello", true, h_hello, NULL, NULL, NULL, NULL, b};
     handlers[1] =
@@ -279,7 +279,7 @@ void bed_free(struct bed *b)
     fake_env_destroy(b->f);
 }
 
-void talk(struct bed *b, const char *in, const char *want, bool closes)
+void expect_exchange(struct bed *b, const char *in, const char *want, bool closes)
 {
     static const size_t chunks[] = {1, 3, 17, 65536};
     for (size_t i = 0; i < ARRAY_LEN(chunks); i++) {

@@ -34,6 +34,6 @@ void bed_plain(struct bed *b);
 void bed_free(struct bed *b);
 void bed_on_stopped(void *arg);
 /* Sends in, in pieces of several sizes, and compares what comes back. */
-void talk(struct bed *b, const char *in, const char *want, bool closes);
+void expect_exchange(struct bed *b, const char *in, const char *want, bool closes);
 
 #endif

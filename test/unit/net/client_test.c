@@ -127,7 +127,7 @@ static void a_channel_makes_calls(void **state)
     }
 }
 
-static void a_turn_is_one_write(void **state)
+static void writes_of_one_iteration_are_batched(void **state)
 {
     (void)state;
     enum { N = 50 };
@@ -151,7 +151,7 @@ static void a_turn_is_one_write(void **state)
     bed_free(&b);
 }
 
-static void a_refused_connection(void **state)
+static void refused_connection_fails_calls(void **state)
 {
     (void)state;
     struct bed b;
@@ -172,7 +172,7 @@ static void a_refused_connection(void **state)
     bed_free(&b);
 }
 
-static void destroying_from_inside_on_done(void **state)
+static void channel_can_be_destroyed_in_on_done(void **state)
 {
     (void)state;
     for (int how = 0; how < 2; how++) {
@@ -193,7 +193,7 @@ static void destroying_from_inside_on_done(void **state)
     }
 }
 
-static void keepalive_and_the_end_of_grace(void **state)
+static void call_survives_until_grace_period_ends(void **state)
 {
     (void)state;
     struct bed b;
@@ -217,7 +217,7 @@ static void keepalive_and_the_end_of_grace(void **state)
     bed_free(&b);
 }
 
-static void keepalive_finds_a_dead_server(void **state)
+static void keepalive_detects_dead_server(void **state)
 {
     (void)state;
     struct bed b;
@@ -266,7 +266,7 @@ static void stopping_waits_for_calls(void **state)
 
 /* ---- TLS ---- */
 
-static void calls_over_tls(void **state)
+static void calls_work_over_tls(void **state)
 {
     (void)state;
     struct toy_conf server = {true, "h2"};
@@ -301,14 +301,14 @@ static void calls_over_tls(void **state)
     }
 }
 
-static void plain_text_on_a_tls_port(void **state)
+static void tls_port_rejects_plaintext(void **state)
 {
     (void)state;
     struct toy_conf server = {true, "h2"};
     struct net_tls_factory sf = {toy_create, &server};
     struct bed b;
     bed_make(&b, &sf, false, NET_ACCEPT_GRPC | NET_ACCEPT_HTTP);
-    talk(&b, "GET /hello HTTP/1.1\r\nHost: h\r\n\r\n", "ALERT", true);
+    expect_exchange(&b, "GET /hello HTTP/1.1\r\nHost: h\r\n\r\n", "ALERT", true);
     bed_free(&b);
 }
 
@@ -350,7 +350,7 @@ static void hc_down(void *arg, int err)
 static const struct net_http_client_events hc_events = {NULL,   hc_response, hc_body,
                                                         hc_end, NULL,        hc_down};
 
-static void http_client_requests(void **state)
+static void http_client_sends_requests(void **state)
 {
     (void)state;
     for (int destroys = 0; destroys < 2; destroys++) {
@@ -381,7 +381,7 @@ static void http_client_requests(void **state)
     }
 }
 
-static void http_client_that_cannot_connect(void **state)
+static void http_client_reports_connect_failure(void **state)
 {
     (void)state;
     struct bed b;
@@ -402,16 +402,16 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_channel_makes_calls),
-        cmocka_unit_test(a_turn_is_one_write),
-        cmocka_unit_test(a_refused_connection),
-        cmocka_unit_test(destroying_from_inside_on_done),
-        cmocka_unit_test(keepalive_and_the_end_of_grace),
-        cmocka_unit_test(keepalive_finds_a_dead_server),
+        cmocka_unit_test(writes_of_one_iteration_are_batched),
+        cmocka_unit_test(refused_connection_fails_calls),
+        cmocka_unit_test(channel_can_be_destroyed_in_on_done),
+        cmocka_unit_test(call_survives_until_grace_period_ends),
+        cmocka_unit_test(keepalive_detects_dead_server),
         cmocka_unit_test(stopping_waits_for_calls),
-        cmocka_unit_test(calls_over_tls),
-        cmocka_unit_test(plain_text_on_a_tls_port),
-        cmocka_unit_test(http_client_requests),
-        cmocka_unit_test(http_client_that_cannot_connect),
+        cmocka_unit_test(calls_work_over_tls),
+        cmocka_unit_test(tls_port_rejects_plaintext),
+        cmocka_unit_test(http_client_sends_requests),
+        cmocka_unit_test(http_client_reports_connect_failure),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

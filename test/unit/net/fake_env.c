@@ -15,7 +15,7 @@ struct fake_conn {
     bool is_paused;
     bool owes_drain;
     bool peer_closed; /* eof to be told after in is empty */
-    bool eof_told;
+    bool eof_reported;
     bool is_connecting;
     bool is_closing;
     bool is_failed;
@@ -44,9 +44,9 @@ static const struct env_clock_ops clock_ops = {clock_mono, clock_wall};
 
 /* ---- exec ---- */
 
-static void exec_submit(struct env_exec *e, enum env_lane lane, struct env_job *job)
+static void exec_submit(struct env_exec *e, enum env_thread worker, struct env_job *job)
 {
-    list_push_back(&container_of(e, struct fake_env, exec)->jobs[lane], &job->node);
+    list_push_back(&container_of(e, struct fake_env, exec)->jobs[worker], &job->node);
 }
 
 static void timer_stop(struct env_exec *e, struct env_timer *t)
@@ -62,7 +62,7 @@ static void timer_start(struct env_exec *e, struct env_timer *t, uint64_t delay_
 {
     struct fake_env *f = container_of(e, struct fake_env, exec);
     timer_stop(e, t);
-    t->heap.at = f->now_ms + delay_ms; /* no heap here: the time itself */
+    t->heap.position = f->now_ms + delay_ms; /* no heap here: the time itself */
     t->is_active = true;
     list_push_back(&f->timers, &t->node);
 }
@@ -79,14 +79,14 @@ static const struct env_exec_ops exec_ops = {exec_submit, timer_start, timer_sto
 
 /* ---- net ---- */
 
-static struct fake_conn *of(struct env_conn *c)
+static struct fake_conn *fake_conn_of(struct env_conn *c)
 {
     return container_of(c, struct fake_conn, conn);
 }
 
 static void conn_write(struct env_conn *conn, const struct slice *parts, size_t count)
 {
-    struct fake_conn *c = of(conn);
+    struct fake_conn *c = fake_conn_of(conn);
     c->f->writes++;
     for (size_t i = 0; i < count; i++) {
         if (c->peer != NULL) {
@@ -98,7 +98,7 @@ static void conn_write(struct env_conn *conn, const struct slice *parts, size_t 
 
 static size_t conn_queued(struct env_conn *conn)
 {
-    struct fake_conn *c = of(conn);
+    struct fake_conn *c = fake_conn_of(conn);
     if (c->peer == NULL || c->peer->in.len <= c->f->window) {
         return 0;
     }
@@ -107,18 +107,18 @@ static size_t conn_queued(struct env_conn *conn)
 
 static void conn_pause(struct env_conn *conn)
 {
-    of(conn)->is_paused = true;
+    fake_conn_of(conn)->is_paused = true;
 }
 
 static void conn_resume(struct env_conn *conn)
 {
-    of(conn)->is_paused = false;
+    fake_conn_of(conn)->is_paused = false;
 }
 
 static void conn_close(struct env_conn *conn, uint64_t flush_ms)
 {
     (void)flush_ms;
-    of(conn)->is_closing = true;
+    fake_conn_of(conn)->is_closing = true;
 }
 
 static const char *conn_peer(struct env_conn *conn)
@@ -193,7 +193,7 @@ static const struct env_net_ops net_ops = {net_listen, net_connect};
 
 /* ---- running ---- */
 
-static void conn_die(struct fake_conn *c, int err)
+static void conn_destroy(struct fake_conn *c, int err)
 {
     if (c->peer != NULL) {
         c->peer->peer_closed = true;
@@ -213,7 +213,7 @@ static bool conn_connect(struct fake_conn *c)
     struct fake_env *f = c->f;
     c->is_connecting = false;
     if (f->refuse_connect || f->listener == NULL || f->listener->is_closed) {
-        conn_die(c, ERR_REFUSED);
+        conn_destroy(c, ERR_REFUSED);
         return true;
     }
     struct fake_conn *server = conn_make(f);
@@ -227,7 +227,7 @@ static bool conn_connect(struct fake_conn *c)
 static bool conn_step(struct fake_conn *c)
 {
     if (c->is_closing) {
-        conn_die(c, 0);
+        conn_destroy(c, 0);
         return true;
     }
     if (c->is_connecting) {
@@ -250,17 +250,17 @@ static bool conn_step(struct fake_conn *c)
         c->conn.events->on_drain(c->conn.arg);
         return true;
     }
-    if (c->peer_closed && !c->eof_told && c->in.len == 0 && !c->is_paused) {
-        c->eof_told = true;
+    if (c->peer_closed && !c->eof_reported && c->in.len == 0 && !c->is_paused) {
+        c->eof_reported = true;
         c->conn.events->on_eof(c->conn.arg);
         return true;
     }
     return false;
 }
 
-bool fake_env_job(struct fake_env *f, enum env_lane lane)
+bool fake_env_run_job(struct fake_env *f, enum env_thread worker)
 {
-    struct list_node *n = list_first(&f->jobs[lane]);
+    struct list_node *n = list_first(&f->jobs[worker]);
     if (n == NULL) {
         return false;
     }
@@ -274,15 +274,15 @@ bool fake_env_job(struct fake_env *f, enum env_lane lane)
 static bool jobs_run(struct fake_env *f)
 {
     bool did = false;
-    for (int lane = 0; lane < ENV_LANE_COUNT; lane++) {
-        while (!f->holds_lane[lane] && fake_env_job(f, (enum env_lane)lane)) {
+    for (int worker = 0; worker < ENV_THREAD_COUNT; worker++) {
+        while (!f->is_worker_held[worker] && fake_env_run_job(f, (enum env_thread)worker)) {
             did = true;
         }
     }
     return did;
 }
 
-bool fake_env_turn(struct fake_env *f)
+bool fake_env_run_once(struct fake_env *f)
 {
     bool did = false;
     LIST_FOREACH (&f->conns, n) {
@@ -303,7 +303,7 @@ bool fake_env_turn(struct fake_env *f)
 
 void fake_env_settle(struct fake_env *f)
 {
-    for (uint64_t i = 0; fake_env_turn(f); i++) {
+    for (uint64_t i = 0; fake_env_run_once(f); i++) {
         ensure(i < 50000000);
     }
 }
@@ -313,7 +313,7 @@ static struct env_timer *timer_next(struct fake_env *f)
     struct env_timer *best = NULL;
     LIST_FOREACH (&f->timers, n) {
         struct env_timer *t = LIST_ENTRY(n, struct env_timer, node);
-        if (best == NULL || t->heap.at < best->heap.at) {
+        if (best == NULL || t->heap.position < best->heap.position) {
             best = t;
         }
     }
@@ -326,11 +326,11 @@ void fake_env_advance(struct fake_env *f, uint64_t ms)
     fake_env_settle(f);
     for (;;) {
         struct env_timer *t = timer_next(f);
-        if (t == NULL || t->heap.at > end) {
+        if (t == NULL || t->heap.position > end) {
             break;
         }
-        if (t->heap.at > f->now_ms) {
-            f->now_ms = t->heap.at;
+        if (t->heap.position > f->now_ms) {
+            f->now_ms = t->heap.position;
         }
         timer_stop(&f->exec, t);
         t->fire(t);
@@ -350,8 +350,8 @@ struct fake_env *fake_env_create(void)
     f->chunk = 65536;
     f->window = 1 << 20;
     list_init(&f->timers);
-    for (int lane = 0; lane < ENV_LANE_COUNT; lane++) {
-        list_init(&f->jobs[lane]);
+    for (int worker = 0; worker < ENV_THREAD_COUNT; worker++) {
+        list_init(&f->jobs[worker]);
     }
     list_init(&f->conns);
     return f;

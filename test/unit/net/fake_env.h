@@ -19,7 +19,7 @@ struct fake_env {
     struct env_net net;
     uint64_t now_ms;
     struct list timers;
-    struct list jobs[ENV_LANE_COUNT];
+    struct list jobs[ENV_THREAD_COUNT];
     struct {
         void (*fn)(void *arg);
         void *arg;
@@ -30,17 +30,17 @@ struct fake_env {
     size_t chunk;
     size_t window;
     bool refuse_connect;
-    bool holds_lane[ENV_LANE_COUNT]; /* its jobs wait */
-    bool is_frozen;                  /* data and ends of input do not arrive */
-    uint64_t writes;                 /* calls of conn->write */
+    bool is_worker_held[ENV_THREAD_COUNT]; /* its jobs wait */
+    bool is_frozen;                        /* data and ends of input do not arrive */
+    uint64_t writes;                       /* calls of conn->write */
 };
 
 struct fake_env *fake_env_create(void);
 void fake_env_destroy(struct fake_env *f);
 /* One turn: delivers what can be delivered, then the deferred calls.  False: nothing happened. */
-bool fake_env_turn(struct fake_env *f);
+bool fake_env_run_once(struct fake_env *f);
 /* Does the next job of a lane, held or not.  False: there is none. */
-bool fake_env_job(struct fake_env *f, enum env_lane lane);
+bool fake_env_run_job(struct fake_env *f, enum env_thread worker);
 /* Turns until nothing happens. */
 void fake_env_settle(struct fake_env *f);
 /* Moves the clock, firing timers in order, settling after each. */

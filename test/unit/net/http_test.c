@@ -16,47 +16,49 @@
 
 /* ---- HTTP/1 ---- */
 
-#define TAIL "Date: Mon, 02 Jan 2006 15:04:05 GMT\r\n"
+#define DATE_HEADER "Date: Mon, 02 Jan 2006 15:04:05 GMT\r\n"
 
-static void pages(void **state)
+static void routes_requests_to_handlers(void **state)
 {
     (void)state;
     struct bed b;
     bed_plain(&b);
-    talk(&b, "GET /hello?a=b&q=x%20y+z HTTP/1.1\r\nHost: h\r\n\r\n",
-         "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: *\r\nContent-Type: text/plain\r\n" TAIL
-         "Content-Length: 17\r\n\r\nGET q=x y z body=",
-         false);
-    talk(&b, "POST /hello HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc",
-         "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: *\r\nContent-Type: text/plain\r\n" TAIL
-         "Content-Length: 17\r\n\r\nPOST q=- body=abc",
-         false);
-    talk(&b, "GET http://h/nope HTTP/1.1\r\nHost: h\r\n\r\n",
-         "HTTP/1.1 404 Not Found\r\nAccess-Control-Allow-Origin: *\r\nContent-Type: text/plain; "
-         "charset=utf-8\r\nX-Content-Type-Options: nosniff\r\n" TAIL
-         "Content-Length: 19\r\n\r\n404 page not found\n",
-         false);
-    talk(&b, "OPTIONS /any HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n",
-         "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: *\r\n" TAIL
-         "Content-Length: 0\r\nConnection: close\r\n\r\n",
-         true);
+    expect_exchange(&b, "GET /hello?a=b&q=x%20y+z HTTP/1.1\r\nHost: h\r\n\r\n",
+                    "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: *\r\nContent-Type: "
+                    "text/plain\r\n" DATE_HEADER "Content-Length: 17\r\n\r\nGET q=x y z body=",
+                    false);
+    expect_exchange(&b, "POST /hello HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc",
+                    "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: *\r\nContent-Type: "
+                    "text/plain\r\n" DATE_HEADER "Content-Length: 17\r\n\r\nPOST q=- body=abc",
+                    false);
+    expect_exchange(
+        &b, "GET http://h/nope HTTP/1.1\r\nHost: h\r\n\r\n",
+        "HTTP/1.1 404 Not Found\r\nAccess-Control-Allow-Origin: *\r\nContent-Type: text/plain; "
+        "charset=utf-8\r\nX-Content-Type-Options: nosniff\r\n" DATE_HEADER
+        "Content-Length: 19\r\n\r\n404 page not found\n",
+        false);
+    expect_exchange(&b, "OPTIONS /any HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n",
+                    "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: *\r\n" DATE_HEADER
+                    "Content-Length: 0\r\nConnection: close\r\n\r\n",
+                    true);
     bed_free(&b);
 }
 
-static void rubbish_is_closed_without_a_byte(void **state)
+static void garbage_is_closed_without_response(void **state)
 {
     (void)state;
     struct bed b;
     bed_plain(&b);
-    talk(&b, "hello there\n", "", true);
-    talk(&b, "\x16\x03\x01 not here\r\n", "", true);
-    talk(&b, "GET /x HTTP/2.0\r\n\r\n", "", true);
-    talk(&b, " HTTP/1.1\r\n\r\n", "", true);
-    talk(&b, "PRI * HTTP/1.1\r\nHost: x\r\n\r\n", /* looks like the preface for long */
-         "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: "
-         "close\r\n\r\n400 Bad Request",
-         true);
-    talk(&b, "GET /partial", "", false); /* waits */
+    expect_exchange(&b, "hello there\n", "", true);
+    expect_exchange(&b, "\x16\x03\x01 not here\r\n", "", true);
+    expect_exchange(&b, "GET /x HTTP/2.0\r\n\r\n", "", true);
+    expect_exchange(&b, " HTTP/1.1\r\n\r\n", "", true);
+    expect_exchange(
+        &b, "PRI * HTTP/1.1\r\nHost: x\r\n\r\n", /* looks like the preface for long */
+        "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: "
+        "close\r\n\r\n400 Bad Request",
+        true);
+    expect_exchange(&b, "GET /partial", "", false); /* waits */
     bed_free(&b);
 }
 
@@ -79,7 +81,7 @@ static void the_header_timeout_closes(void **state)
     }
     struct fake_client c;
     fake_client_open(&c, b.f); /* says nothing at all */
-    fake_env_advance(b.f, LIMIT_SILENT_MS - 1);
+    fake_env_advance(b.f, LIMIT_FIRST_BYTE_MS - 1);
     assert_false(c.is_eof);
     fake_env_advance(b.f, 2);
     assert_true(c.is_eof);
@@ -97,7 +99,7 @@ static void the_header_timeout_closes(void **state)
     bed_free(&b);
 }
 
-static void half_a_body_has_its_time(void **state)
+static void stalled_body_times_out(void **state)
 {
     (void)state;
     struct bed b;
@@ -106,7 +108,7 @@ static void half_a_body_has_its_time(void **state)
     fake_client_open(&c, b.f);
     fake_client_send(&c,
                      SLICE_LIT("POST /hello HTTP/1.1\r\nHost: h\r\nContent-Length: 20000\r\n\r\n"));
-    static const uint8_t part[LIMIT_REQUEST_PACE_BYTES];
+    static const uint8_t part[LIMIT_REQUEST_PROGRESS_BYTES];
     for (int i = 0; i < 3; i++) {
         fake_env_advance(b.f, LIMIT_REQUEST_STALL_MS - 1);
         assert_false(c.is_eof);
@@ -123,7 +125,7 @@ static void half_a_body_has_its_time(void **state)
 }
 
 /* The bed's server takes three connections. */
-static void connections_above_the_bound_are_closed(void **state)
+static void connections_above_the_limit_are_closed(void **state)
 {
     (void)state;
     struct bed b;
@@ -144,7 +146,7 @@ static void connections_above_the_bound_are_closed(void **state)
 }
 
 /* Workers close idle ones among their own: two of them share the three places. */
-static void idle_connections_make_room(void **state)
+static void idle_connections_are_evicted(void **state)
 {
     (void)state;
     struct bed b;
@@ -173,7 +175,7 @@ static void idle_connections_make_room(void **state)
     bed_free(&b);
 }
 
-static void a_streamed_answer(void **state)
+static void streams_a_response(void **state)
 {
     (void)state;
     struct bed b;
@@ -200,7 +202,7 @@ static void a_streamed_answer(void **state)
     bed_free(&b);
 }
 
-static void a_client_that_goes_is_noticed(void **state)
+static void disconnect_is_reported_to_handler(void **state)
 {
     (void)state;
     static const char *const reqs[] = {"GET /hold/x HTTP/1.1\r\nHost: h\r\n\r\n",
@@ -249,7 +251,7 @@ static void a_slow_reader_stops_the_writer(void **state)
 }
 
 /* The bed's server holds a megabyte for all. */
-static void who_reads_nothing_gives_way(void **state)
+static void client_that_does_not_read_is_evicted(void **state)
 {
     (void)state;
     struct bed b;
@@ -268,7 +270,7 @@ static void who_reads_nothing_gives_way(void **state)
     fake_client_send(&other, SLICE_LIT("GET /hello HTTP/1.1\r\nHost: h\r\n\r\n"));
     assert_non_null(strstr(buf_cstr(&other.got), "HTTP/1.1 200 OK"));
     assert_int_equal(b.gone, 0); /* it may be slow */
-    fake_env_advance(b.f, LIMIT_UNSENT_STALL_MS + LIMIT_FLUSH_TURN_MS);
+    fake_env_advance(b.f, LIMIT_UNSENT_STALL_MS + LIMIT_FLUSH_MS_PER_ITER);
     fake_client_send(&other, SLICE_LIT("GET /hello HTTP/1.1\r\nHost: h\r\n\r\n"));
     assert_int_equal(b.gone, 1);
     assert_false(other.is_eof);
@@ -278,7 +280,7 @@ static void who_reads_nothing_gives_way(void **state)
     bed_free(&b);
 }
 
-static void too_large_a_body(void **state)
+static void oversized_body_is_rejected(void **state)
 {
     (void)state;
     struct bed b;
@@ -302,14 +304,14 @@ static void split_ports_accept_one_kind(void **state)
     (void)state;
     struct bed b;
     bed_make(&b, NULL, true, NET_ACCEPT_GRPC);
-    talk(&b, "GET /hello HTTP/1.1\r\nHost: h\r\n\r\n", "", true);
+    expect_exchange(&b, "GET /hello HTTP/1.1\r\nHost: h\r\n\r\n", "", true);
     bed_free(&b);
     bed_make(&b, NULL, true, NET_ACCEPT_HTTP);
-    talk(&b, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "", true);
+    expect_exchange(&b, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "", true);
     bed_free(&b);
 }
 
-static void an_upgrade_gives_raw_bytes(void **state)
+static void upgrade_switches_to_raw_bytes(void **state)
 {
     (void)state;
     struct bed b;
@@ -335,7 +337,7 @@ static void an_upgrade_gives_raw_bytes(void **state)
     bed_free(&b);
 }
 
-static void queries(void **state)
+static void parses_query_strings(void **state)
 {
     (void)state;
     struct buf v = BUF_INIT;
@@ -459,8 +461,8 @@ static const struct {
 };
 
 /* Streamed. */
-static void answer_the_held_one(struct bed *b, struct fake_client *c, struct h2_session *h2,
-                                struct buf *log)
+static void respond_to_held_request(struct bed *b, struct fake_client *c, struct h2_session *h2,
+                                    struct buf *log)
 {
     assert_non_null(b->held);
     assert_string_equal(buf_cstr(&b->body), "abc");
@@ -477,7 +479,7 @@ static void answer_the_held_one(struct bed *b, struct fake_client *c, struct h2_
     assert_non_null(strstr(buf_cstr(log), "\n1234\nFIN\nCLOSE 0\n"));
 }
 
-static void pages_over_http2(void **state)
+static void serves_requests_over_http2(void **state)
 {
     (void)state;
     struct toy_conf server = {true, "h2"};
@@ -510,7 +512,7 @@ static void pages_over_http2(void **state)
             assert_string_equal(buf_cstr(&logs[i]), h2_rows[i].want);
         }
     }
-    answer_the_held_one(&b, &c, h2, &logs[ARRAY_LEN(h2_rows) - 1]);
+    respond_to_held_request(&b, &c, h2, &logs[ARRAY_LEN(h2_rows) - 1]);
     h2_session_destroy(h2);
     pool_destroy(pool);
     for (size_t i = 0; i < ARRAY_LEN(h2_rows); i++) {
@@ -523,21 +525,21 @@ static void pages_over_http2(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(pages),
-        cmocka_unit_test(rubbish_is_closed_without_a_byte),
+        cmocka_unit_test(routes_requests_to_handlers),
+        cmocka_unit_test(garbage_is_closed_without_response),
         cmocka_unit_test(the_header_timeout_closes),
-        cmocka_unit_test(half_a_body_has_its_time),
-        cmocka_unit_test(connections_above_the_bound_are_closed),
-        cmocka_unit_test(idle_connections_make_room),
-        cmocka_unit_test(a_streamed_answer),
-        cmocka_unit_test(a_client_that_goes_is_noticed),
+        cmocka_unit_test(stalled_body_times_out),
+        cmocka_unit_test(connections_above_the_limit_are_closed),
+        cmocka_unit_test(idle_connections_are_evicted),
+        cmocka_unit_test(streams_a_response),
+        cmocka_unit_test(disconnect_is_reported_to_handler),
         cmocka_unit_test(a_slow_reader_stops_the_writer),
-        cmocka_unit_test(who_reads_nothing_gives_way),
-        cmocka_unit_test(too_large_a_body),
+        cmocka_unit_test(client_that_does_not_read_is_evicted),
+        cmocka_unit_test(oversized_body_is_rejected),
         cmocka_unit_test(split_ports_accept_one_kind),
-        cmocka_unit_test(an_upgrade_gives_raw_bytes),
-        cmocka_unit_test(pages_over_http2),
-        cmocka_unit_test(queries),
+        cmocka_unit_test(upgrade_switches_to_raw_bytes),
+        cmocka_unit_test(serves_requests_over_http2),
+        cmocka_unit_test(parses_query_strings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

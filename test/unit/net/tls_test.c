@@ -63,14 +63,14 @@ static size_t count_in_log(const char *text)
 
 /* ---- both ends ---- */
 
-struct secure {
+struct tls_fixture {
     struct certs_env files;
     struct cert ca;
     struct tls_context *server, *client;
     struct net_tls_profile listen, dial;
 };
 
-static struct tls_context *context(struct secure *s, enum tls_side side, const char *name)
+static struct tls_context *context(struct tls_fixture *s, enum tls_side side, const char *name)
 {
     char cert[32], key[32];
     struct tls_context *c = NULL;
@@ -84,7 +84,7 @@ static struct tls_context *context(struct secure *s, enum tls_side side, const c
     return c;
 }
 
-static void issue(struct secure *s, const char *name, const struct certs_spec *spec)
+static void issue(struct tls_fixture *s, const char *name, const struct certs_spec *spec)
 {
     struct cert c;
     cert_make(&c, spec, &s->ca);
@@ -92,9 +92,9 @@ static void issue(struct secure *s, const char *name, const struct certs_spec *s
     cert_free(&c);
 }
 
-static void secure_make(struct secure *s, const char *client_san)
+static void tls_fixture_init(struct tls_fixture *s, const char *client_san)
 {
-    *s = (struct secure){0};
+    *s = (struct tls_fixture){0};
     certs_env_make(&s->files);
     cert_make(&s->ca, &(struct certs_spec){.cn = "ca", .is_ca = true}, NULL);
     memfs_put(s->files.fs, "ca.crt", buf_slice(&s->ca.pem));
@@ -107,7 +107,7 @@ static void secure_make(struct secure *s, const char *client_san)
     s->listen.alpn = s->dial.alpn = "h2";
 }
 
-static void secure_free(struct secure *s)
+static void tls_fixture_deinit(struct tls_fixture *s)
 {
     tls_context_unref(s->server);
     tls_context_unref(s->client);
@@ -118,7 +118,7 @@ static void secure_free(struct secure *s)
 struct chan {
     struct net_channel *ch;
     int ups, downs;
-    char why[256];
+    char error[256];
 };
 
 static void ch_up(void *arg)
@@ -131,7 +131,7 @@ static void ch_down(void *arg, int err, const char *text)
     struct chan *c = arg;
     assert_int_not_equal(err, 0);
     c->downs++;
-    snprintf(c->why, sizeof(c->why), "%s", text);
+    snprintf(c->error, sizeof(c->error), "%s", text);
 }
 
 static const struct net_channel_events chan_events = {ch_up, NULL, ch_down};
@@ -148,7 +148,7 @@ static void chan_open(struct chan *c, struct bed *b, const struct net_tls_factor
     assert_int_equal(net_channel_open(&o, &c->ch), 0);
 }
 
-struct answer {
+struct call_result {
     struct buf got;
     bool is_done;
     enum grpc_code code;
@@ -157,22 +157,22 @@ struct answer {
 static void on_message(void *arg, struct grpc_client_call *call, struct slice msg)
 {
     (void)call;
-    buf_append_slice(&((struct answer *)arg)->got, msg);
+    buf_append_slice(&((struct call_result *)arg)->got, msg);
 }
 
 static void on_done(void *arg, struct grpc_client_call *call, const struct grpc_status *st)
 {
     (void)call;
-    ((struct answer *)arg)->is_done = true;
-    ((struct answer *)arg)->code = st->code;
+    ((struct call_result *)arg)->is_done = true;
+    ((struct call_result *)arg)->code = st->code;
 }
 
-static const struct grpc_client_call_ops answer_ops = {on_message, NULL, on_done};
+static const struct grpc_client_call_ops result_ops = {on_message, NULL, on_done};
 
-static void ask(struct chan *c, const char *path, struct slice msg, struct answer *a)
+static void send_request(struct chan *c, const char *path, struct slice msg, struct call_result *a)
 {
-    *a = (struct answer){0};
-    struct grpc_client_call_options o = {.path = path, .ops = &answer_ops, .arg = a};
+    *a = (struct call_result){0};
+    struct grpc_client_call_options o = {.path = path, .ops = &result_ops, .arg = a};
     grpc_client_request(net_channel_client(c->ch), &o, msg);
 }
 
@@ -180,15 +180,15 @@ static void expect_alice(struct bed *b, const struct net_tls_factory *tls)
 {
     static uint8_t big[300000];
     struct chan c;
-    struct answer a;
+    struct call_result a;
     chan_open(&c, b, tls);
-    ask(&c, "/t.S/Who", SLICE_LIT("x"), &a);
+    send_request(&c, "/t.S/Who", SLICE_LIT("x"), &a);
     fake_env_advance(b->f, 0); /* the turns of the handshake */
     assert_true(a.is_done);
     assert_string_equal(buf_cstr(&a.got), "alice");
     buf_deinit(&a.got);
     size_t len = b->f->chunk < 1000 ? 3000 : sizeof(big); /* pieces of pieces take for ever */
-    ask(&c, "/t.S/Echo", slice_make(big, len), &a);
+    send_request(&c, "/t.S/Echo", slice_make(big, len), &a);
     fake_env_settle(b->f);
     assert_true(a.is_done);
     assert_int_equal(a.got.len, len);
@@ -197,11 +197,11 @@ static void expect_alice(struct bed *b, const struct net_tls_factory *tls)
     fake_env_settle(b->f);
 }
 
-static void calls_over_tls(void **state)
+static void calls_work_over_tls(void **state)
 {
     (void)state;
-    struct secure s;
-    secure_make(&s, NULL);
+    struct tls_fixture s;
+    tls_fixture_init(&s, NULL);
     for (int both = 0; both < 2; both++) {
         for (size_t chunk = 1; chunk < 100000; chunk = chunk * 60 + 1) {
             struct bed b;
@@ -212,57 +212,60 @@ static void calls_over_tls(void **state)
         }
     }
     assert_int_equal(log_text.len, 0);
-    secure_free(&s);
+    tls_fixture_deinit(&s);
 }
 
 /* ---- peers: HTTP/1.1 ---- */
 
-struct page {
+struct http_result {
     int status, ups, downs;
     struct buf body;
     const struct net_http_client *client;
-    char why[256];
+    char error[256];
 };
 
-static void page_up(void *arg)
+static void result_up(void *arg)
 {
-    ((struct page *)arg)->ups++;
+    ((struct http_result *)arg)->ups++;
 }
 
-static void page_response(void *arg, const struct h1_head *head)
+static void result_response(void *arg, const struct h1_head *head)
 {
-    ((struct page *)arg)->status = head->status;
+    ((struct http_result *)arg)->status = head->status;
 }
 
-static void page_body(void *arg, struct slice bytes)
+static void result_body(void *arg, struct slice bytes)
 {
-    buf_append_slice(&((struct page *)arg)->body, bytes);
+    buf_append_slice(&((struct http_result *)arg)->body, bytes);
 }
 
-static void page_down(void *arg, int err)
+static void result_down(void *arg, int err)
 {
-    struct page *p = arg;
+    struct http_result *p = arg;
     (void)err;
     p->downs++;
-    snprintf(p->why, sizeof(p->why), "%s", net_http_client_tls_error(p->client));
+    snprintf(p->error, sizeof(p->error), "%s", net_http_client_tls_error(p->client));
 }
 
-static void pages_over_tls(void **state)
+static void http_client_verifies_host_name(void **state)
 {
     (void)state;
-    static const struct net_http_client_events events = {
-        .on_up = page_up, .on_response = page_response, .on_body = page_body, .on_down = page_down};
-    struct secure s;
-    secure_make(&s, NULL);
+    static const struct net_http_client_events events = {.on_up = result_up,
+                                                         .on_response = result_response,
+                                                         .on_body = result_body,
+                                                         .on_down = result_down};
+    struct tls_fixture s;
+    tls_fixture_init(&s, NULL);
     s.dial.alpn = NULL;
     s.listen.alpn = "http/1.1";
-    for (int strange = 0; strange < 2; strange++) {
+    for (int is_wrong_host = 0; is_wrong_host < 2; is_wrong_host++) {
         struct bed b;
-        struct page p = {0};
+        struct http_result p = {0};
         struct net_http_client *c;
         bed_make(&b, &s.listen.factory, false, NET_ACCEPT_HTTP);
         struct net_http_client_options o = {.env = &b.f->env,
-                                            .addr = strange ? "localhost:1" : "127.0.0.1:2379",
+                                            .addr =
+                                                is_wrong_host ? "localhost:1" : "127.0.0.1:2379",
                                             .tls = &s.dial.factory,
                                             .events = &events,
                                             .arg = &p};
@@ -270,11 +273,11 @@ static void pages_over_tls(void **state)
         p.client = c;
         net_http_client_request(c, "GET", "/hello", NULL, 0, SLICE_NULL);
         fake_env_settle(b.f);
-        assert_int_equal(p.ups, strange ? 0 : 1);
-        assert_int_equal(p.status, strange ? 0 : 200);
-        if (strange) {
+        assert_int_equal(p.ups, is_wrong_host ? 0 : 1);
+        assert_int_equal(p.status, is_wrong_host ? 0 : 200);
+        if (is_wrong_host) {
             assert_int_equal(p.downs, 1);
-            assert_string_equal(p.why,
+            assert_string_equal(p.error,
                                 "tls: failed to verify certificate: x509: certificate is not valid "
                                 "for any names, but wanted to match localhost");
         }
@@ -283,31 +286,31 @@ static void pages_over_tls(void **state)
         buf_deinit(&p.body);
         bed_free(&b);
     }
-    secure_free(&s);
+    tls_fixture_deinit(&s);
 }
 
 /* ---- what goes wrong, on both sides ---- */
 
-static void refused_by_the_server(void **state)
+static void untrusted_client_is_rejected(void **state)
 {
     (void)state;
-    struct secure s, stranger;
+    struct tls_fixture s, untrusted;
     struct bed b;
     struct chan c;
-    struct answer a;
-    secure_make(&s, NULL);
-    secure_make(&stranger, NULL);
-    memfs_put(stranger.files.fs, "ca.crt", buf_slice(&s.ca.pem)); /* trusts the server, only */
-    struct tls_context *dial = context(&stranger, TLS_CLIENT, "client");
-    stranger.dial.context = dial;
+    struct call_result a;
+    tls_fixture_init(&s, NULL);
+    tls_fixture_init(&untrusted, NULL);
+    memfs_put(untrusted.files.fs, "ca.crt", buf_slice(&s.ca.pem)); /* trusts the server, only */
+    struct tls_context *dial = context(&untrusted, TLS_CLIENT, "client");
+    untrusted.dial.context = dial;
     bed_make(&b, &s.listen.factory, false, NET_ACCEPT_GRPC);
-    chan_open(&c, &b, &stranger.dial.factory);
-    ask(&c, "/t.S/Who", SLICE_LIT("x"), &a);
+    chan_open(&c, &b, &untrusted.dial.factory);
+    send_request(&c, "/t.S/Who", SLICE_LIT("x"), &a);
     fake_env_settle(b.f);
     assert_int_equal(c.ups, 0); /* TLS 1.3: our handshake was over, and yet */
     assert_int_equal(c.downs, 1);
     assert_true(a.is_done && a.code == GRPC_UNAVAILABLE);
-    assert_string_equal(c.why,
+    assert_string_equal(c.error,
                         "connection error: desc = \"error reading server preface: remote error: "
                         "tls: unknown certificate authority\"");
     assert_string_equal(
@@ -318,21 +321,21 @@ static void refused_by_the_server(void **state)
     net_channel_destroy(c.ch);
     bed_free(&b);
     tls_context_unref(dial);
-    secure_free(&s);
-    secure_free(&stranger);
+    tls_fixture_deinit(&s);
+    tls_fixture_deinit(&untrusted);
 }
 
-static void schemes_mixed_up(void **state)
+static void scheme_mismatch_is_reported(void **state)
 {
     (void)state;
-    struct secure s;
+    struct tls_fixture s;
     struct bed b;
     struct chan c;
-    secure_make(&s, NULL);
+    tls_fixture_init(&s, NULL);
     bed_make(&b, &s.listen.factory, false, NET_ACCEPT_GRPC);
     chan_open(&c, &b, NULL); /* plain to TLS */
     fake_env_settle(b.f);
-    assert_string_equal(c.why, "connection error: desc = \"error reading server preface: EOF\"");
+    assert_string_equal(c.error, "connection error: desc = \"error reading server preface: EOF\"");
     assert_int_equal(count_in_log("client endpoint remote-addr=127.0.0.1:1234 server-name= "
                                   "error=tls: first record does not look like a TLS handshake\n"),
                      1);
@@ -343,17 +346,17 @@ static void schemes_mixed_up(void **state)
     fake_env_settle(b.f);
     assert_int_equal(c.ups, 0);
     assert_string_equal(
-        c.why, "connection error: desc = \"transport: authentication handshake failed: EOF\"");
+        c.error, "connection error: desc = \"transport: authentication handshake failed: EOF\"");
     assert_int_equal(count_in_log("the client speaks TLS (https://), this address is plain text"),
                      1);
     net_channel_destroy(c.ch);
     bed_free(&b);
-    secure_free(&s);
+    tls_fixture_deinit(&s);
 }
 
 /* ---- bounds ---- */
 
-static void a_silent_client_is_closed(void **state)
+static void stalled_handshake_times_out(void **state)
 {
     (void)state;
     struct toy_conf conf = {true, "h2"};
@@ -404,7 +407,7 @@ static void big_server_free(struct net_server *s, struct fake_env *f)
 }
 
 /* Above the bound the oldest gives way, and only one that has not finished. */
-static void the_oldest_handshake_gives_way(void **state)
+static void oldest_handshake_is_evicted(void **state)
 {
     (void)state;
     enum { COUNT = LIMIT_TLS_HANDSHAKES + 2 };
@@ -432,17 +435,17 @@ static void the_oldest_handshake_gives_way(void **state)
     big_server_free(s, f);
 }
 
-static size_t flights(struct fake_env *f)
+static size_t handshake_jobs(struct fake_env *f)
 {
     size_t count = 0;
-    LIST_FOREACH (&f->jobs[ENV_LANE_NET], n) {
+    LIST_FOREACH (&f->jobs[ENV_THREAD_NET], n) {
         count++;
     }
     return count;
 }
 
 /* So many are with the net lane; the others wait in their order, and no longer than they may. */
-static void a_storm_is_worked_off_in_order(void **state)
+static void handshake_burst_is_processed_in_order(void **state)
 {
     (void)state;
     enum { COUNT = LIMIT_TLS_FLIGHTS * 10, DONE = COUNT / 2 };
@@ -451,15 +454,15 @@ static void a_storm_is_worked_off_in_order(void **state)
     struct net_tls_factory tls = {toy_create, &conf};
     struct net_server *s = big_server(f, &tls);
     struct fake_client c[COUNT];
-    f->holds_lane[ENV_LANE_NET] = true;
+    f->is_worker_held[ENV_THREAD_NET] = true;
     for (size_t i = 0; i < COUNT; i++) {
         fake_client_open(&c[i], f);
         fake_client_send(&c[i], SLICE_LIT("\x16hello"));
     }
     for (size_t i = 0; i < DONE; i++) {
-        assert_int_equal(flights(f), LIMIT_TLS_FLIGHTS);
+        assert_int_equal(handshake_jobs(f), LIMIT_TLS_FLIGHTS);
         assert_int_equal(c[i].got.len, 0);
-        assert_true(fake_env_job(f, ENV_LANE_NET));
+        assert_true(fake_env_run_job(f, ENV_THREAD_NET));
         fake_env_settle(f);
         assert_int_equal(c[i].got.len, 5);
     }
@@ -469,22 +472,22 @@ static void a_storm_is_worked_off_in_order(void **state)
         fake_client_close(&c[i]);
     }
     for (size_t i = 0; i < LIMIT_TLS_FLIGHTS; i++) {
-        assert_true(fake_env_job(f, ENV_LANE_NET)); /* those that could not be taken back */
+        assert_true(fake_env_run_job(f, ENV_THREAD_NET)); /* those that could not be taken back */
     }
-    assert_false(fake_env_job(f, ENV_LANE_NET));
+    assert_false(fake_env_run_job(f, ENV_THREAD_NET));
     big_server_free(s, f);
 }
 
 /* A flight has the TLS object of its connection: both may end before it. */
-static void a_flight_outlives_its_connection(void **state)
+static void handshake_job_outlives_its_connection(void **state)
 {
     (void)state;
-    struct secure s;
+    struct tls_fixture s;
     struct bed b;
     struct chan c;
-    secure_make(&s, NULL);
+    tls_fixture_init(&s, NULL);
     bed_make(&b, &s.listen.factory, false, NET_ACCEPT_GRPC);
-    b.f->holds_lane[ENV_LANE_NET] = true;
+    b.f->is_worker_held[ENV_THREAD_NET] = true;
     chan_open(&c, &b, &s.dial.factory);
     fake_env_advance(b.f, LIMIT_TLS_HANDSHAKE_MS);
     assert_int_equal(c.downs, 1);
@@ -493,21 +496,21 @@ static void a_flight_outlives_its_connection(void **state)
     net_server_stop(b.net, 0, bed_on_stopped, &b);
     fake_env_advance(b.f, 1000);
     assert_int_equal(b.stopped, 0);
-    assert_true(fake_env_job(b.f, ENV_LANE_NET));
+    assert_true(fake_env_run_job(b.f, ENV_THREAD_NET));
     assert_int_equal(b.stopped, 1);
     assert_string_equal(buf_cstr(&log_text),
                         "rejected connection on client endpoint remote-addr=127.0.0.1:1234 "
                         "server-name= error=TLS handshake timeout\n");
     net_channel_destroy(c.ch);
     bed_free(&b);
-    secure_free(&s);
+    tls_fixture_deinit(&s);
 }
 
 /* ---- names ---- */
 
 static struct {
     int calls;
-    bool answer;
+    bool result;
     char address[64], names[64];
 } resolver;
 
@@ -516,10 +519,10 @@ static bool has_name(const char *address, const char *names, size_t len)
     resolver.calls++;
     snprintf(resolver.address, sizeof(resolver.address), "%s", address);
     memcpy(resolver.names, names, len < 64 ? len : 64);
-    return resolver.answer;
+    return resolver.result;
 }
 
-static void ask_for_names(struct bed *b, struct secure *s)
+static void listen_with_name_check(struct bed *b, struct tls_fixture *s)
 {
     bed_make(b, NULL, true, NET_ACCEPT_GRPC);
     net_listener_close(b->l);
@@ -532,21 +535,21 @@ static void ask_for_names(struct bed *b, struct secure *s)
     assert_int_equal(net_server_listen(b->net, "127.0.0.1:0", &lo, &b->l), 0);
 }
 
-static void names_are_asked_for(void **state)
+static void peer_address_is_checked_against_dns_names(void **state)
 {
     (void)state;
-    struct secure s;
+    struct tls_fixture s;
     struct bed b;
     struct chan c, d;
-    struct answer a;
-    secure_make(&s, "DNS:a.example,DNS:*.b");
+    struct call_result a;
+    tls_fixture_init(&s, "DNS:a.example,DNS:*.b");
     s.listen.checks_address = s.listen.is_peer = true;
     for (int yes = 0; yes < 2; yes++) {
         memset(&resolver, 0, sizeof(resolver));
-        resolver.answer = yes == 1;
-        ask_for_names(&b, &s);
+        resolver.result = yes == 1;
+        listen_with_name_check(&b, &s);
         chan_open(&c, &b, &s.dial.factory);
-        ask(&c, "/t.S/Who", SLICE_LIT("x"), &a);
+        send_request(&c, "/t.S/Who", SLICE_LIT("x"), &a);
         fake_env_settle(b.f);
         assert_int_equal(resolver.calls, 1);
         assert_string_equal(resolver.address, "127.0.0.1");
@@ -568,43 +571,45 @@ static void names_are_asked_for(void **state)
     }
     /* One question at a time; connections end while theirs is out or waits. */
     memset(&resolver, 0, sizeof(resolver));
-    ask_for_names(&b, &s);
-    b.f->holds_lane[ENV_LANE_WORK] = true;
+    listen_with_name_check(&b, &s);
+    b.f->is_worker_held[ENV_THREAD_WORKER] = true;
     chan_open(&c, &b, &s.dial.factory);
     chan_open(&d, &b, &s.dial.factory);
     fake_env_settle(b.f);
-    assert_ptr_equal(list_first(&b.f->jobs[ENV_LANE_WORK])->next, &b.f->jobs[ENV_LANE_WORK].head);
+    assert_ptr_equal(list_first(&b.f->jobs[ENV_THREAD_WORKER])->next,
+                     &b.f->jobs[ENV_THREAD_WORKER].head);
     net_channel_destroy(c.ch);
     net_channel_destroy(d.ch);
     fake_env_settle(b.f);
-    b.f->holds_lane[ENV_LANE_WORK] = false;
+    b.f->is_worker_held[ENV_THREAD_WORKER] = false;
     fake_env_settle(b.f); /* who waits is not read, so the second question still comes */
     assert_int_equal(resolver.calls, 2);
     /* A server that ends before its answer comes. */
-    b.f->holds_lane[ENV_LANE_WORK] = true;
+    b.f->is_worker_held[ENV_THREAD_WORKER] = true;
     chan_open(&c, &b, &s.dial.factory);
     fake_env_settle(b.f);
     net_channel_destroy(c.ch);
     net_server_stop(b.net, 0, bed_on_stopped, &b);
     fake_env_advance(b.f, 1000);
-    b.f->holds_lane[ENV_LANE_WORK] = false;
+    b.f->is_worker_held[ENV_THREAD_WORKER] = false;
     bed_free(&b);
     assert_int_equal(resolver.calls, 3);
-    secure_free(&s);
+    tls_fixture_deinit(&s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(calls_over_tls, log_begin, log_end),
-        cmocka_unit_test_setup_teardown(pages_over_tls, log_begin, log_end),
-        cmocka_unit_test_setup_teardown(refused_by_the_server, log_begin, log_end),
-        cmocka_unit_test_setup_teardown(schemes_mixed_up, log_begin, log_end),
-        cmocka_unit_test_setup_teardown(a_silent_client_is_closed, log_begin, log_end),
-        cmocka_unit_test_setup_teardown(the_oldest_handshake_gives_way, log_begin, log_end),
-        cmocka_unit_test_setup_teardown(a_storm_is_worked_off_in_order, log_begin, log_end),
-        cmocka_unit_test_setup_teardown(a_flight_outlives_its_connection, log_begin, log_end),
-        cmocka_unit_test_setup_teardown(names_are_asked_for, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(calls_work_over_tls, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(http_client_verifies_host_name, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(untrusted_client_is_rejected, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(scheme_mismatch_is_reported, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(stalled_handshake_times_out, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(oldest_handshake_is_evicted, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(handshake_burst_is_processed_in_order, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(handshake_job_outlives_its_connection, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(peer_address_is_checked_against_dns_names, log_begin,
+                                        log_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

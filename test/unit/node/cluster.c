@@ -3,13 +3,13 @@
 
 #include <stdio.h>
 
-#include "node/repair.h"
+#include "node/db_resync.h"
 #include "auth/password.h"
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "base/prng.h"
-#include "driver/repair.h"
+#include "driver/db_replace.h"
 
 enum { KEY_BYTES = 16 };
 
@@ -23,15 +23,15 @@ static void ignore(void *arg)
 static void on_fatal(void *arg, int err, const char *text)
 {
     (void)err;
-    (void)snprintf(((struct node *)arg)->fatal, DRIVER_TEXT_BYTES, "%s", text);
+    (void)snprintf(((struct test_node *)arg)->fatal, DRIVER_TEXT_BYTES, "%s", text);
 }
 
-static const struct assembly_events events = {
+static const struct node_events events = {
     .on_serving = ignore, .on_ended = ignore, .on_fatal = on_fatal};
 
-static struct assembly_config config_of(const struct cluster *c, struct node *n)
+static struct node_config config_of(const struct cluster *c, struct test_node *n)
 {
-    return (struct assembly_config){
+    return (struct node_config){
         .env = sim_host_env(n->host),
         .driver = {.name = n->name,
                    .data_dir = "d",
@@ -49,7 +49,7 @@ static struct assembly_config config_of(const struct cluster *c, struct node *n)
                    .max_snapshots = 2,
                    .page_cache_bytes = 256 << 10,
                    .pre_vote = true},
-        .has_plain_pages = true,
+        .allows_insecure_extensions = true,
         .service = {.request_timeout_ms = 7000, .bcrypt_cost = AUTH_BCRYPT_COST_MIN},
         .tokens = {.spec = "simple"},
         .client_urls = {{"http://0.0.0.0:2379"}, 1},
@@ -64,7 +64,7 @@ struct cluster *cluster_create(size_t count, uint64_t seed)
     struct cluster *c = mem_zalloc(sizeof(*c));
     *c = (struct cluster){.sim = sim_create(seed), .count = count, .rev = 1};
     for (size_t i = 0; i < count; i++) {
-        struct node *n = &c->nodes[i];
+        struct test_node *n = &c->nodes[i];
         size_t len = strlen(c->initial);
         char name[] = {'m', (char)('1' + i), 0};
         memcpy(n->name, name, sizeof(name));
@@ -78,24 +78,24 @@ struct cluster *cluster_create(size_t count, uint64_t seed)
     return c;
 }
 
-struct core *node_core(const struct node *n)
+struct core *node_core(const struct test_node *n)
 {
-    return driver_core(assembly_parts(n->member)->driver);
+    return driver_core(node_parts(n->member)->driver);
 }
 
-bool node_serves(const struct node *n)
+bool node_serves(const struct test_node *n)
 {
-    return n->member != NULL && assembly_stage(n->member) == ASSEMBLY_SERVING;
+    return n->member != NULL && node_stage(n->member) == NODE_SERVING;
 }
 
-int node_open(struct node *n)
+int test_node_open(struct test_node *n)
 {
     char text[DRIVER_TEXT_BYTES];
     n->fatal[0] = 0;
-    int err = assembly_open(&n->config, &n->member, text);
+    int err = node_open(&n->config, &n->member, text);
     if (err == 0) {
-        assert_int_equal(assembly_listen(n->member, text), 0);
-        assembly_start(n->member);
+        assert_int_equal(node_listen(n->member, text), 0);
+        node_start(n->member);
     }
     return err;
 }
@@ -113,32 +113,32 @@ static bool is_set(void *arg)
     return *(const bool *)arg;
 }
 
-void node_start(struct cluster *c, struct node *n)
+void test_node_start(struct cluster *c, struct test_node *n)
 {
     char text[DRIVER_TEXT_BYTES];
     bool is_done = false;
-    bool is_noted = repair_note_get(n->config.env->disk, "d") != REPAIR_NOTE_NONE;
-    int err = is_noted ? ERR_DATABASE : node_open(n);
+    bool is_noted = resync_marker_get(n->config.env->disk, "d") != RESYNC_MARKER_NONE;
+    int err = is_noted ? ERR_DATABASE : test_node_open(n);
     if (err == ERR_DATABASE) {
-        assert_int_equal(assembly_repair_start(&n->config, on_resynced, &is_done, text), 0);
+        assert_int_equal(node_resync_start(&n->config, on_resynced, &is_done, text), 0);
         assert_true(sim_run_until(c->sim, is_set, &is_done, CLUSTER_WAIT_MS));
         sim_advance_ms(c->sim, 1); /* the listeners close */
         n->resyncs++;
-        err = node_open(n);
+        err = test_node_open(n);
     }
     assert_int_equal(err, 0);
 }
 
 static bool has_ended(void *arg)
 {
-    return assembly_stage(((const struct node *)arg)->member) == ASSEMBLY_ENDED;
+    return node_stage(((const struct test_node *)arg)->member) == NODE_ENDED;
 }
 
-void node_stop(struct cluster *c, struct node *n)
+void test_node_stop(struct cluster *c, struct test_node *n)
 {
-    assembly_stop(n->member);
+    node_stop(n->member);
     assert_true(sim_run_until(c->sim, has_ended, n, CLUSTER_WAIT_MS));
-    assembly_destroy(n->member);
+    node_close(n->member);
     n->member = NULL;
     (void)sim_run_ready(c->sim);
 }
@@ -146,7 +146,7 @@ void node_stop(struct cluster *c, struct node *n)
 void cluster_start(struct cluster *c)
 {
     for (size_t i = 0; i < c->count; i++) {
-        assert_int_equal(node_open(&c->nodes[i]), 0);
+        assert_int_equal(test_node_open(&c->nodes[i]), 0);
     }
     cluster_settle(c);
 }
@@ -155,7 +155,7 @@ void cluster_destroy(struct cluster *c)
 {
     for (size_t i = 0; i < c->count; i++) {
         if (c->nodes[i].member != NULL) {
-            node_stop(c, &c->nodes[i]);
+            test_node_stop(c, &c->nodes[i]);
         }
     }
     sim_destroy(c->sim);
@@ -163,11 +163,11 @@ void cluster_destroy(struct cluster *c)
     mem_free(c);
 }
 
-static struct node *find_leader(struct cluster *c)
+static struct test_node *find_leader(struct cluster *c)
 {
-    struct node *leader = NULL;
-    for (struct node *n = c->nodes; n < c->nodes + c->count; n++) {
-        if (node_serves(n) && core_leads(node_core(n)) &&
+    struct test_node *leader = NULL;
+    for (struct test_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        if (node_serves(n) && core_is_leader(node_core(n)) &&
             (leader == NULL || core_term(node_core(n)) > core_term(node_core(leader)))) {
             leader = n;
         }
@@ -180,13 +180,13 @@ static bool has_leader(void *arg)
     return find_leader(arg) != NULL;
 }
 
-struct node *cluster_leader(struct cluster *c)
+struct test_node *cluster_leader(struct cluster *c)
 {
     assert_true(sim_run_until(c->sim, has_leader, c, CLUSTER_WAIT_MS));
     return find_leader(c);
 }
 
-struct node *cluster_follower(struct cluster *c, size_t nth)
+struct test_node *cluster_follower(struct cluster *c, size_t nth)
 {
     return &c->nodes[((size_t)(cluster_leader(c) - c->nodes) + 1 + nth) % c->count];
 }
@@ -194,13 +194,13 @@ struct node *cluster_follower(struct cluster *c, size_t nth)
 static bool is_settled(void *arg)
 {
     struct cluster *c = arg;
-    for (const struct node *n = c->nodes; n < c->nodes + c->count; n++) {
+    for (const struct test_node *n = c->nodes; n < c->nodes + c->count; n++) {
         if (n->member == NULL) {
             continue;
         }
         struct core *core = node_core(n);
         if (!node_serves(n) || core_rev(core) != c->rev ||
-            backend_tail_bytes(core_backend(core)) > 0) {
+            backend_buffer_bytes(core_backend(core)) > 0) {
             return false;
         }
     }
@@ -212,13 +212,13 @@ void cluster_settle(struct cluster *c)
     for (int ms = 0; ms < CLUSTER_WAIT_MS && !is_settled(c); ms += 100) {
         sim_advance_ms(c->sim, 100);
     }
-    for (const struct node *n = c->nodes; n < c->nodes + c->count && !is_settled(c); n++) {
+    for (const struct test_node *n = c->nodes; n < c->nodes + c->count && !is_settled(c); n++) {
         if (n->member != NULL) {
-            const struct bolt_damage d = backend_damage(core_backend(node_core(n)));
+            const struct bolt_corruption d = backend_corruption(core_backend(node_core(n)));
             print_message(
                 "%s: stage %d, revision %lld of %lld, %u corrupt pages, %u unrepaired; %s\n",
-                n->name, (int)assembly_stage(n->member), (long long)core_rev(node_core(n)),
-                (long long)c->rev, (unsigned)d.found, (unsigned)d.lost, n->fatal);
+                n->name, (int)node_stage(n->member), (long long)core_rev(node_core(n)),
+                (long long)c->rev, (unsigned)d.detected, (unsigned)d.missing, n->fatal);
         }
     }
     assert_true(is_settled(c));
@@ -231,18 +231,18 @@ static void on_reply(struct core_request *r)
     *(bool *)r->user = true;
 }
 
-static int submit(struct cluster *c, struct node *n, struct core_request *r)
+static int submit(struct cluster *c, struct test_node *n, struct core_request *r)
 {
     bool is_done = false;
     r->on_reply = on_reply;
     r->user = &is_done;
-    driver_submit(assembly_parts(n->member)->driver, r);
+    driver_submit(node_parts(n->member)->driver, r);
     assert_true(sim_run_until(c->sim, is_set, &is_done, CLUSTER_WAIT_MS));
     r->user = NULL;
     return r->err;
 }
 
-void cluster_move_leader(struct cluster *c, struct node *to)
+void cluster_move_leader(struct cluster *c, struct test_node *to)
 {
     struct core_transfer t;
     core_request_init(&t.req, CORE_TRANSFER_LEADER);
@@ -269,7 +269,7 @@ static struct slice key_of(unsigned key, char text[KEY_BYTES])
     return slice_make(text, (size_t)snprintf(text, KEY_BYTES, "key-%05u", key));
 }
 
-void cluster_value(struct written w, struct buf *out)
+void cluster_value(struct write_info w, struct buf *out)
 {
     struct prng p;
     prng_init(&p, (uint64_t)w.rev);
@@ -281,27 +281,27 @@ void cluster_value(struct written w, struct buf *out)
     out->len = w.len;
 }
 
-struct written cluster_written(const struct cluster *c, unsigned key, int64_t rev)
+struct write_info cluster_written(const struct cluster *c, unsigned key, int64_t rev)
 {
     for (size_t i = c->write_count; i-- > 0;) {
         if (c->writes[i].key == key && c->writes[i].rev <= rev) {
             return c->writes[i];
         }
     }
-    return (struct written){.key = key};
+    return (struct write_info){.key = key};
 }
 
-static void write_record(struct cluster *c, struct written w, uint32_t which, struct buf *body)
+static void write_record(struct cluster *c, struct write_info w, uint32_t which, struct buf *body)
 {
     assert_int_equal(propose(c, which, body), w.rev);
-    ARRAY_ROOM(c->writes, c->write_count, c->write_cap, 256);
+    ARRAY_RESERVE(c->writes, c->write_count, c->write_cap, 256);
     c->writes[c->write_count++] = w;
     c->rev = w.rev;
 }
 
 void cluster_write(struct cluster *c, unsigned key, size_t len)
 {
-    const struct written w = {c->rev + 1, key, len};
+    const struct write_info w = {c->rev + 1, key, len};
     struct buf body = BUF_INIT, value = BUF_INIT;
     char text[KEY_BYTES];
     if (len > 0) {
@@ -318,7 +318,7 @@ void cluster_write(struct cluster *c, unsigned key, size_t len)
 
 void cluster_swap(struct cluster *c, unsigned key, size_t len)
 {
-    const struct written w = {c->rev + 1, key, len};
+    const struct write_info w = {c->rev + 1, key, len};
     struct buf body = BUF_INIT, old = BUF_INIT, value = BUF_INIT;
     char text[KEY_BYTES];
     cluster_value(cluster_written(c, key, c->rev), &old);
@@ -346,7 +346,7 @@ void cluster_compact(struct cluster *c)
 }
 
 /* Produces the response body as service/range does. */
-static int plan_read(struct node *n, struct mvcc_plan *plan, struct buf *out)
+static int plan_read(struct test_node *n, struct mvcc_plan *plan, struct buf *out)
 {
     enum { PIECE_BYTES = 1 << 18 };
     int err = ERR_AGAIN;
@@ -356,22 +356,22 @@ static int plan_read(struct node *n, struct mvcc_plan *plan, struct buf *out)
         err = mvcc_plan_next(plan, &sink);
         out->len = sink.len;
         if (err == ERR_COLD) {
-            struct mvcc_slice *slice = NULL;
+            struct mvcc_fragment *slice = NULL;
             struct backend_view *v = backend_view_pin(core_backend(node_core(n)));
-            assert_int_equal(mvcc_plan_slice(plan, PIECE_BYTES, &slice), 0);
-            err = mvcc_slice_read(slice, v);
+            assert_int_equal(mvcc_plan_fragment(plan, PIECE_BYTES, &slice), 0);
+            err = mvcc_fragment_read(slice, v);
             if (err == 0) {
-                buf_append_slice(out, mvcc_slice_bytes(slice));
+                buf_append_slice(out, mvcc_fragment_bytes(slice));
                 err = ERR_AGAIN;
             }
-            mvcc_slice_destroy(slice);
+            mvcc_fragment_destroy(slice);
             backend_view_unpin(v);
         }
     }
     return err;
 }
 
-static void expect_response(struct slice body, struct written w)
+static void expect_response(struct slice body, struct write_info w)
 {
     struct wire_kv kv = {.mod_revision = 0};
     struct wire_scan s;
@@ -389,7 +389,7 @@ static void expect_response(struct slice body, struct written w)
     buf_deinit(&want);
 }
 
-bool node_read(struct cluster *c, struct node *n, unsigned key)
+bool test_node_read(struct cluster *c, struct test_node *n, unsigned key)
 {
     char text[KEY_BYTES];
     const struct wire_range_req range = {.key = key_of(key, text), .serializable = true};
@@ -414,14 +414,14 @@ bool node_read(struct cluster *c, struct node *n, unsigned key)
 
 /* ---- disks ---- */
 
-void node_evict(struct node *n)
+void node_evict(struct test_node *n)
 {
     for (int i = 0; i < 3; i++) { /* recently used pages survive two rounds */
-        backend_shrink(core_backend(node_core(n)));
+        backend_shrink_cache(core_backend(node_core(n)));
     }
 }
 
-void node_scrub(struct node *n)
+void node_scrub(struct test_node *n)
 {
     struct backend_view *v = backend_view_pin(core_backend(node_core(n)));
     struct bolt_scrub s;
@@ -431,13 +431,13 @@ void node_scrub(struct node *n)
     backend_view_unpin(v);
 }
 
-void node_file_read(struct node *n, const char *path, struct buf *out)
+void node_file_read(struct test_node *n, const char *path, struct buf *out)
 {
     buf_clear(out);
     assert_int_equal(env_read_file(sim_disk_env(sim_host_disk(n->host)), path, SIZE_MAX, out), 0);
 }
 
-void node_file_write(struct node *n, const char *path, uint64_t offset, struct slice bytes)
+void node_file_write(struct test_node *n, const char *path, uint64_t offset, struct slice bytes)
 {
     struct env_disk *disk = sim_disk_env(sim_host_disk(n->host));
     struct env_file *f;

@@ -21,10 +21,10 @@
 
 enum { CLUSTER_MEMBERS_MAX = 5, CLUSTER_WAIT_MS = 120000, CLUSTER_PAGE = 4096 };
 
-struct node {
+struct test_node {
     struct sim_host *host;
-    struct assembly *member; /* NULL: not running */
-    struct assembly_config config;
+    struct node *member; /* NULL: not running */
+    struct node_config config;
     char name[8];
     char peer_url[32];
     char client_url[32];
@@ -33,7 +33,7 @@ struct node {
 };
 
 /* The value's bytes follow from its revision; len 0 is a delete. */
-struct written {
+struct write_info {
     int64_t rev;
     unsigned key;
     size_t len;
@@ -41,10 +41,10 @@ struct written {
 
 struct cluster {
     struct sim *sim;
-    struct node nodes[CLUSTER_MEMBERS_MAX];
+    struct test_node nodes[CLUSTER_MEMBERS_MAX];
     size_t count;
     char initial[CLUSTER_MEMBERS_MAX * 32];
-    struct written *writes;
+    struct write_info *writes;
     size_t write_count, write_cap;
     int64_t rev;
 };
@@ -54,19 +54,19 @@ struct cluster *cluster_create(size_t count, uint64_t seed);
 void cluster_start(struct cluster *c);
 void cluster_destroy(struct cluster *c);
 
-void node_stop(struct cluster *c, struct node *n);
-/* Opens the member as it is; returns the error of assembly_open. */
-int node_open(struct node *n);
+void test_node_stop(struct cluster *c, struct test_node *n);
+/* Opens the member as it is; returns the error of node_open. */
+int test_node_open(struct test_node *n);
 /* Starts it as the server does: with a whole-database resync if it has a note or does not open. */
-void node_start(struct cluster *c, struct node *n);
-struct core *node_core(const struct node *n);
-bool node_serves(const struct node *n);
+void test_node_start(struct cluster *c, struct test_node *n);
+struct core *node_core(const struct test_node *n);
+bool node_serves(const struct test_node *n);
 
 /* Waits until there is a leader. */
-struct node *cluster_leader(struct cluster *c);
+struct test_node *cluster_leader(struct cluster *c);
 /* The `nth` member that does not lead, from 0. */
-struct node *cluster_follower(struct cluster *c, size_t nth);
-void cluster_move_leader(struct cluster *c, struct node *to);
+struct test_node *cluster_follower(struct cluster *c, size_t nth);
+void cluster_move_leader(struct cluster *c, struct test_node *to);
 /* Waits until all running members have every write in their files. */
 void cluster_settle(struct cluster *c);
 
@@ -76,17 +76,17 @@ void cluster_write(struct cluster *c, unsigned key, size_t len);
 void cluster_swap(struct cluster *c, unsigned key, size_t len);
 void cluster_compact(struct cluster *c);
 /* The last write of the key at or before `rev`; len 0 if there is none. */
-struct written cluster_written(const struct cluster *c, unsigned key, int64_t rev);
-void cluster_value(struct written w, struct buf *out);
+struct write_info cluster_written(const struct cluster *c, unsigned key, int64_t rev);
+void cluster_value(struct write_info w, struct buf *out);
 
 /* A serializable get. Returns false if it fails, and aborts the test if it returns a wrong byte. */
-bool node_read(struct cluster *c, struct node *n, unsigned key);
+bool test_node_read(struct cluster *c, struct test_node *n, unsigned key);
 /* Empties the page cache of the records. */
-void node_evict(struct node *n);
+void node_evict(struct test_node *n);
 /* Reads the whole file, so that the member knows of all corruption. */
-void node_scrub(struct node *n);
-void node_file_read(struct node *n, const char *path, struct buf *out);
-void node_file_write(struct node *n, const char *path, uint64_t offset, struct slice bytes);
+void node_scrub(struct test_node *n);
+void node_file_read(struct test_node *n, const char *path, struct buf *out);
+void node_file_write(struct test_node *n, const char *path, uint64_t offset, struct slice bytes);
 /* Changes 5 bytes without changing any CRC32C over them, by adding the generator polynomial. */
 void forge_keeping_crc(uint8_t *bytes);
 

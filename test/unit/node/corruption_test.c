@@ -39,7 +39,7 @@ static struct {
 struct soak {
     struct cluster *c;
     struct prng p;
-    struct node *victim;
+    struct test_node *victim;
     struct buf old_file; /* an earlier state of a database: the contents of stale sectors */
     struct extent {
         uint64_t offset, len;
@@ -91,7 +91,7 @@ static void extents_find(struct soak *s)
 {
     struct backend_view *v = backend_view_pin(core_backend(node_core(s->victim)));
     struct bolt_tx *tx = backend_view_tx(v);
-    const struct walk walk = {.tx = tx, .on_run = extent_add, .arg = s};
+    const struct walk walk = {.tx = tx, .on_extent = extent_add, .arg = s};
     s->extents[0] = (struct extent){0, 2 * CLUSTER_PAGE};
     s->extent_count = 1;
     assert_int_equal(walk_tree(&walk, bucket_root(&tx->root)), 0);
@@ -109,7 +109,8 @@ static struct extent extent_draw(struct soak *s)
     return best;
 }
 
-static void spoil(struct soak *s, enum kind kind, uint64_t offset, uint8_t *bytes, size_t len)
+static void corrupt_bytes(struct soak *s, enum kind kind, uint64_t offset, uint8_t *bytes,
+                          size_t len)
 {
     for (size_t i = 0; i < len; i++) {
         if (kind == GARBAGE) {
@@ -136,7 +137,7 @@ static bool corrupt_one(struct soak *s, enum kind kind, const struct buf *file)
     size_t len = (size_t)u64_min((uint64_t)SECTOR << prng_below(&s->p, 8), end - offset);
     struct buf bytes = BUF_INIT;
     buf_append(&bytes, file->data + offset, len);
-    spoil(s, kind, offset, bytes.data, len);
+    corrupt_bytes(s, kind, offset, bytes.data, len);
     bool is_changed = memcmp(bytes.data, file->data + offset, len) != 0;
     if (is_changed) {
         node_file_write(s->victim, CLUSTER_DB, offset, buf_slice(&bytes));
@@ -171,9 +172,9 @@ static void lag_some(struct soak *s, size_t max)
 {
     struct cluster *c = s->c;
     for (size_t i = 0; i < max; i++) {
-        struct node *n = cluster_follower(c, prng_below(&s->p, c->count - 1));
+        struct test_node *n = cluster_follower(c, prng_below(&s->p, c->count - 1));
         if (n != s->victim && chance(s, 70)) {
-            sim_lane_hold(sim_host_env(n->host), ENV_LANE_LOG, true);
+            sim_worker_hold(sim_host_env(n->host), ENV_THREAD_WAL, true);
         }
         write_some(s);
     }
@@ -181,39 +182,40 @@ static void lag_some(struct soak *s, size_t max)
 
 static void release_all(struct cluster *c)
 {
-    for (const struct node *n = c->nodes; n < c->nodes + c->count; n++) {
-        sim_lane_hold(sim_host_env(n->host), ENV_LANE_LOG, false);
+    for (const struct test_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        sim_worker_hold(sim_host_env(n->host), ENV_THREAD_WAL, false);
     }
 }
 
-static void read_all(struct soak *s, struct node *n, bool must_succeed)
+static void read_all(struct soak *s, struct test_node *n, bool must_succeed)
 {
     for (unsigned key = 0; key < KEYS; key++) {
-        bool is_read = node_read(s->c, n, key);
+        bool is_read = test_node_read(s->c, n, key);
         assert_true(is_read || !must_succeed);
         totals.reads++;
         totals.failed_reads += !is_read;
     }
 }
 
-static bool is_intact(struct node *n)
+static bool is_intact(struct test_node *n)
 {
     if (node_serves(n)) {
         node_scrub(n);
     }
-    return node_serves(n) && !bolt_damage_is_in_file(backend_damage(core_backend(node_core(n))));
+    return node_serves(n) &&
+           !bolt_corruption_is_on_disk(backend_corruption(core_backend(node_core(n))));
 }
 
 /* Restarts the victim if it has not repaired itself. A start with an index file may not read the corrupt page. */
 static void recover(struct soak *s)
 {
-    struct node *n = s->victim;
+    struct test_node *n = s->victim;
     for (int tries = 0; !is_intact(n); tries++) {
         assert_true(tries < 5);
         sim_advance_ms(s->c->sim, REPAIR_MS);
         if (!is_intact(n)) {
-            node_stop(s->c, n);
-            node_start(s->c, n);
+            test_node_stop(s->c, n);
+            test_node_start(s->c, n);
             sim_advance_ms(s->c->sim, REPAIR_MS);
         }
     }
@@ -222,9 +224,9 @@ static void recover(struct soak *s)
 static void expect_equal_members(struct soak *s)
 {
     cluster_settle(s->c);
-    for (struct node *n = s->c->nodes; n < s->c->nodes + s->c->count; n++) {
+    for (struct test_node *n = s->c->nodes; n < s->c->nodes + s->c->count; n++) {
         assert_false(core_is_diverged(node_core(n)) ||
-                     assembly_parts(n->member)->compare->is_disputed);
+                     node_parts(n->member)->divergence->is_disputed);
     }
     read_all(s, s->victim, true);
 }
@@ -251,8 +253,8 @@ static void round_run(struct soak *s)
     read_all(s, s->victim, false);
     release_all(c);
     if (chance(s, 15)) {
-        node_stop(c, s->victim);
-        node_start(c, s->victim);
+        test_node_stop(c, s->victim);
+        test_node_start(c, s->victim);
         sim_advance_ms(c->sim, REPAIR_MS);
         read_all(s, s->victim, false);
     }
@@ -266,7 +268,7 @@ static void seed_run(unsigned seed)
     struct soak *s = mem_zalloc(sizeof(*s));
     struct cluster *c = s->c = cluster_create(seed % 4 == 0 ? 5 : 3, seed);
     prng_init(&s->p, seed);
-    for (struct node *n = c->nodes; n < c->nodes + c->count; n++) {
+    for (struct test_node *n = c->nodes; n < c->nodes + c->count; n++) {
         n->config.driver.snapshot_count = 60;
         n->config.driver.snapshot_catchup = 40;
         n->config.driver.index_bytes_min = seed % 3 == 0 ? 4096 : 0;
@@ -281,9 +283,9 @@ static void seed_run(unsigned seed)
         round_run(s);
     }
     /* A start rebuilds the index from the records, which shows keys that vanished or came back. */
-    for (struct node *n = c->nodes; n < c->nodes + c->count; n++) {
-        node_stop(c, n);
-        node_start(c, n);
+    for (struct test_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        test_node_stop(c, n);
+        test_node_start(c, n);
         cluster_settle(c);
         read_all(s, n, true);
         totals.resyncs += n->resyncs;

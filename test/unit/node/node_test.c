@@ -25,62 +25,62 @@
 
 enum { MEMBERS = 3, RUN_MS = 60000, ELECTION_MS = 1000, PUTS = 20 };
 
-struct node {
+struct test_node {
     struct sim_host *host;
-    struct assembly *member; /* NULL: not running */
+    struct node *member; /* NULL: not running */
     struct driver *driver;
     char name[8];
     char peer_url[32];
     char client_url[32];
     unsigned served, ended, failed, removed;
-    bool is_told_in_order; /* clients were let in, or the end was told, in the right stage */
+    bool is_event_in_order; /* clients were let in, or the end was told, in the right stage */
 };
 
 struct world {
     struct sim *sim;
-    struct node nodes[MEMBERS];
+    struct test_node nodes[MEMBERS];
     size_t count;
     char initial[128];
     bool has_initial_check;
-    bool looks_after_disk;
+    bool has_scrub;
 };
 
 /* ---- members ---- */
 
 static void on_serving(void *arg)
 {
-    struct node *n = arg;
+    struct test_node *n = arg;
     n->served++;
-    n->is_told_in_order = n->served == 1 && assembly_stage(n->member) == ASSEMBLY_SERVING;
+    n->is_event_in_order = n->served == 1 && node_stage(n->member) == NODE_SERVING;
 }
 
 static void on_ended(void *arg)
 {
-    struct node *n = arg;
+    struct test_node *n = arg;
     n->ended++;
-    n->is_told_in_order = n->ended == 1 && assembly_stage(n->member) == ASSEMBLY_ENDED;
+    n->is_event_in_order = n->ended == 1 && node_stage(n->member) == NODE_ENDED;
 }
 
 static void on_fatal(void *arg, int err, const char *text)
 {
     (void)text;
     assert_int_not_equal(err, 0);
-    ((struct node *)arg)->failed++;
+    ((struct test_node *)arg)->failed++;
 }
 
 static void on_removed(void *arg)
 {
-    ((struct node *)arg)->removed++;
+    ((struct test_node *)arg)->removed++;
 }
 
-static const struct assembly_events events = {
+static const struct node_events events = {
     .on_serving = on_serving, .on_ended = on_ended, .on_fatal = on_fatal, .on_removed = on_removed};
 
 static void world_make(struct world *w, size_t count)
 {
     *w = (struct world){.sim = sim_create(1), .count = count};
     for (size_t i = 0; i < count; i++) {
-        struct node *n = &w->nodes[i];
+        struct test_node *n = &w->nodes[i];
         size_t len = strlen(w->initial);
         (void)snprintf(n->name, sizeof(n->name), "m%zu", i + 1);
         (void)snprintf(n->peer_url, sizeof(n->peer_url), "http://%s:2380", n->name);
@@ -91,9 +91,9 @@ static void world_make(struct world *w, size_t count)
     }
 }
 
-static struct assembly_config config_of(const struct world *w, struct node *n)
+static struct node_config config_of(const struct world *w, struct test_node *n)
 {
-    return (struct assembly_config){
+    return (struct node_config){
         .env = sim_host_env(n->host),
         .driver = {.name = n->name,
                    .data_dir = "d",
@@ -107,10 +107,10 @@ static struct assembly_config config_of(const struct world *w, struct node *n)
                    .request_bytes_max = LIMIT_REQUEST_BYTES_DEFAULT,
                    .txn_ops_max = LIMIT_TXN_OPS_DEFAULT,
                    .wal_segment_bytes = 1 << 20,
-                   .scrub_ms = w->looks_after_disk ? 5000 : 0,
-                   .page_cache_bytes = w->looks_after_disk ? 64 << 10 : 0,
+                   .scrub_ms = w->has_scrub ? 5000 : 0,
+                   .page_cache_bytes = w->has_scrub ? 64 << 10 : 0,
                    .pre_vote = true},
-        .has_plain_pages = true,
+        .allows_insecure_extensions = true,
         .service = {.request_timeout_ms = 7000, .bcrypt_cost = AUTH_BCRYPT_COST_MIN},
         .tokens = {.spec = "simple"},
         .client_urls = {{"http://0.0.0.0:2379"}, 1},
@@ -124,22 +124,22 @@ static struct assembly_config config_of(const struct world *w, struct node *n)
 /* Up to LISTENING. */
 static void open_node(struct world *w, size_t i)
 {
-    struct node *n = &w->nodes[i];
-    struct assembly_config c = config_of(w, n);
+    struct test_node *n = &w->nodes[i];
+    struct node_config c = config_of(w, n);
     char text[DRIVER_TEXT_BYTES];
     n->served = n->ended = n->failed = n->removed = 0;
-    if (assembly_open(&c, &n->member, text) != 0) {
+    if (node_open(&c, &n->member, text) != 0) {
         fail_msg("%s", text);
     }
-    n->driver = assembly_parts(n->member)->driver;
-    assert_int_equal(assembly_stage(n->member), ASSEMBLY_OPEN);
-    assert_int_equal(assembly_listen(n->member, text), 0);
-    assert_int_equal(assembly_stage(n->member), ASSEMBLY_LISTENING);
+    n->driver = node_parts(n->member)->driver;
+    assert_int_equal(node_stage(n->member), NODE_OPEN);
+    assert_int_equal(node_listen(n->member, text), 0);
+    assert_int_equal(node_stage(n->member), NODE_LISTENING);
 }
 
-static void destroy_node(struct node *n)
+static void destroy_node(struct test_node *n)
 {
-    assembly_destroy(n->member);
+    node_close(n->member);
     n->member = NULL;
 }
 
@@ -147,7 +147,7 @@ static bool all_serve(void *arg)
 {
     const struct world *w = arg;
     for (size_t i = 0; i < w->count; i++) {
-        if (w->nodes[i].member != NULL && assembly_stage(w->nodes[i].member) != ASSEMBLY_SERVING) {
+        if (w->nodes[i].member != NULL && node_stage(w->nodes[i].member) != NODE_SERVING) {
             return false;
         }
     }
@@ -156,26 +156,26 @@ static bool all_serve(void *arg)
 
 static bool has_ended(void *arg)
 {
-    return ((const struct node *)arg)->ended > 0;
+    return ((const struct test_node *)arg)->ended > 0;
 }
 
 static void start_all(struct world *w)
 {
     for (size_t i = 0; i < w->count; i++) {
         open_node(w, i);
-        assembly_start(w->nodes[i].member);
-        assert_int_equal(assembly_stage(w->nodes[i].member), ASSEMBLY_STARTING);
+        node_start(w->nodes[i].member);
+        assert_int_equal(node_stage(w->nodes[i].member), NODE_STARTING);
     }
     assert_true(sim_run_until(w->sim, all_serve, w, RUN_MS));
 }
 
-static void stop_node(struct world *w, struct node *n)
+static void stop_node(struct world *w, struct test_node *n)
 {
-    assembly_stop(n->member);
-    assert_true(assembly_stage(n->member) >= ASSEMBLY_LEAVING);
-    assembly_stop(n->member); /* nothing more */
+    node_stop(n->member);
+    assert_true(node_stage(n->member) >= NODE_DRAINING);
+    node_stop(n->member); /* nothing more */
     assert_true(sim_run_until(w->sim, has_ended, n, RUN_MS));
-    assert_true(n->is_told_in_order);
+    assert_true(n->is_event_in_order);
     destroy_node(n);
 }
 
@@ -193,26 +193,26 @@ static void world_free(struct world *w)
 
 /* ---- requests ---- */
 
-struct asked {
+struct pending {
     union {
         struct core_request req;
         struct core_proposal proposal;
-        struct core_change change;
+        struct core_member_change change;
     };
     unsigned replies;
 };
 
 static void on_reply(struct core_request *r)
 {
-    container_of(r, struct asked, req)->replies++;
+    container_of(r, struct pending, req)->replies++;
 }
 
-static bool is_answered(void *arg)
+static bool has_reply(void *arg)
 {
-    return ((const struct asked *)arg)->replies > 0;
+    return ((const struct pending *)arg)->replies > 0;
 }
 
-static void put_begin(struct node *n, struct asked *a, const char *key)
+static void put_begin(struct test_node *n, struct pending *a, const char *key)
 {
     struct buf body = BUF_INIT;
     const struct wire_put_req put = {.key = slice_cstr(key), .value = SLICE_LIT("v")};
@@ -226,15 +226,15 @@ static void put_begin(struct node *n, struct asked *a, const char *key)
     buf_deinit(&body);
 }
 
-static void put(struct world *w, struct node *n, const char *key)
+static void put(struct world *w, struct test_node *n, const char *key)
 {
-    struct asked a;
+    struct pending a;
     put_begin(n, &a, key);
-    assert_true(sim_run_until(w->sim, is_answered, &a, RUN_MS));
+    assert_true(sim_run_until(w->sim, has_reply, &a, RUN_MS));
     assert_int_equal(a.req.err, 0);
 }
 
-static struct node *leader_of(struct world *w)
+static struct test_node *leader_of(struct world *w)
 {
     for (size_t i = 0; i < w->count; i++) {
         struct core_status st;
@@ -253,7 +253,7 @@ static struct node *leader_of(struct world *w)
 
 struct client {
     struct env_conn *conn;
-    const struct node *node;
+    const struct test_node *node;
     struct buf got;
     bool is_early; /* it heard something before the member served */
     bool is_closed;
@@ -262,7 +262,7 @@ struct client {
 static void client_data(void *arg, struct slice bytes)
 {
     struct client *c = arg;
-    c->is_early |= assembly_stage(c->node->member) < ASSEMBLY_SERVING;
+    c->is_early |= node_stage(c->node->member) < NODE_SERVING;
     buf_append_slice(&c->got, bytes);
 }
 
@@ -301,26 +301,26 @@ static bool is_closed(void *arg)
     return ((const struct client *)arg)->is_closed;
 }
 
-static void clients_wait_at_the_door(void **state)
+static void clients_wait_until_the_member_serves(void **state)
 {
     (void)state;
     struct world w;
     world_make(&w, 1);
     struct env *env = sim_host_env(sim_host_add(w.sim, "c"));
     struct client c = {.node = &w.nodes[0], .got = BUF_INIT};
-    static const struct slice question = SLICE_LIT("GET /version HTTP/1.1\r\nHost: m1\r\n\r\n");
+    static const struct slice request = SLICE_LIT("GET /version HTTP/1.1\r\nHost: m1\r\n\r\n");
     open_node(&w, 0);
     assert_int_equal(
         env->net->ops->connect(env->net, "m1:2379", RUN_MS, &client_events, &c, &c.conn), 0);
-    c.conn->ops->write(c.conn, &question, 1);
+    c.conn->ops->write(c.conn, &request, 1);
     sim_advance_ms(w.sim, 100);
     assert_int_equal(c.got.len, 0);
-    assembly_start(w.nodes[0].member);
+    node_start(w.nodes[0].member);
     assert_true(sim_run_until(w.sim, has_version, &c, RUN_MS));
     assert_false(c.is_early);
     assert_int_equal(w.nodes[0].served, 1);
     /* It has no request open: the stop does not wait for it. */
-    assembly_stop(w.nodes[0].member);
+    node_stop(w.nodes[0].member);
     assert_true(sim_run_until(w.sim, is_closed, &c, ELECTION_MS));
     buf_deinit(&c.got);
     world_free(&w);
@@ -328,51 +328,52 @@ static void clients_wait_at_the_door(void **state)
 
 /* ---- the start ---- */
 
-static void nobody(void *arg, struct env_conn *conn)
+static void fail_on_accept(void *arg, struct env_conn *conn)
 {
     (void)arg;
     (void)conn;
     fail();
 }
 
-static void an_address_in_use_ends_a_start(void **state)
+static void address_in_use_fails_the_start(void **state)
 {
     (void)state;
     struct world w;
     char text[DRIVER_TEXT_BYTES];
     world_make(&w, 1);
-    struct node *n = &w.nodes[0];
-    struct assembly_config c = config_of(&w, n);
+    struct test_node *n = &w.nodes[0];
+    struct node_config c = config_of(&w, n);
     struct env_listener *other;
     assert_int_equal(
-        c.env->net->ops->listen(c.env->net, "0.0.0.0:2379", &c.net, nobody, NULL, &other), 0);
+        c.env->net->ops->listen(c.env->net, "0.0.0.0:2379", &c.net, fail_on_accept, NULL, &other),
+        0);
     uint64_t ops = sim_disk_op_count(sim_host_disk(n->host));
-    assert_int_not_equal(assembly_probe(&c, text), 0);
+    assert_int_not_equal(node_probe_ports(&c, text), 0);
     assert_memory_equal(text, "listen tcp 0.0.0.0:2379: bind: ", 31);
     assert_int_equal(sim_disk_op_count(sim_host_disk(n->host)), ops); /* nothing is touched */
-    assert_int_equal(assembly_open(&c, &n->member, text), 0);
-    assert_int_not_equal(assembly_listen(n->member, text), 0);
+    assert_int_equal(node_open(&c, &n->member, text), 0);
+    assert_int_not_equal(node_listen(n->member, text), 0);
     assert_memory_equal(text, "listen tcp 0.0.0.0:2379: bind: ", 31);
     destroy_node(n);
     other->ops->close(other);
-    assert_int_equal(assembly_probe(&c, text), 0);
+    assert_int_equal(node_probe_ports(&c, text), 0);
     start_all(&w);
     world_free(&w);
 }
 
-static void a_bad_directory_or_option_ends_a_start(void **state)
+static void invalid_configuration_fails_the_start(void **state)
 {
     (void)state;
     struct world w;
     char text[DRIVER_TEXT_BYTES];
     world_make(&w, 1);
-    struct assembly_config c = config_of(&w, &w.nodes[0]);
+    struct node_config c = config_of(&w, &w.nodes[0]);
     c.tokens.spec = "none";
-    assert_int_not_equal(assembly_open(&c, &w.nodes[0].member, text), 0);
+    assert_int_not_equal(node_open(&c, &w.nodes[0].member, text), 0);
     assert_non_null(strstr(text, "auth"));
     c = config_of(&w, &w.nodes[0]);
     c.driver.initial_cluster = "other=http://m1:2380";
-    assert_int_not_equal(assembly_open(&c, &w.nodes[0].member, text), 0);
+    assert_int_not_equal(node_open(&c, &w.nodes[0].member, text), 0);
     assert_string_not_equal(text, "");
     w.nodes[0].member = NULL;
     start_all(&w);
@@ -381,10 +382,10 @@ static void a_bad_directory_or_option_ends_a_start(void **state)
 
 static bool is_checking(void *arg)
 {
-    return assembly_stage(((const struct node *)arg)->member) == ASSEMBLY_CHECKING;
+    return node_stage(((const struct test_node *)arg)->member) == NODE_CHECKING;
 }
 
-static void hashes_are_compared_before_clients_come(void **state)
+static void initial_corruption_check_precedes_serving(void **state)
 {
     (void)state;
     struct world w;
@@ -394,7 +395,7 @@ static void hashes_are_compared_before_clients_come(void **state)
     stop_node(&w, &w.nodes[1]);
     w.has_initial_check = true;
     open_node(&w, 1);
-    assembly_start(w.nodes[1].member);
+    node_start(w.nodes[1].member);
     assert_true(sim_run_until(w.sim, is_checking, &w.nodes[1], RUN_MS));
     assert_int_equal(w.nodes[1].served, 0);
     assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
@@ -405,7 +406,7 @@ static void hashes_are_compared_before_clients_come(void **state)
 /* ---- the stop ---- */
 
 /* Wherever a start is when the stop comes: it ends, and the directory is one that starts. */
-static void a_stop_comes_at_any_step(void **state)
+static void stop_works_at_every_startup_step(void **state)
 {
     (void)state;
     bool has_served = false;
@@ -413,7 +414,7 @@ static void a_stop_comes_at_any_step(void **state)
         struct world w;
         world_make(&w, 1);
         open_node(&w, 0);
-        assembly_start(w.nodes[0].member);
+        node_start(w.nodes[0].member);
         for (unsigned i = 0; i < steps; i++) {
             if (!sim_step(w.sim)) {
                 (void)sim_advance_next(w.sim, UINT64_MAX);
@@ -428,11 +429,11 @@ static void a_stop_comes_at_any_step(void **state)
     }
 }
 
-static void what_is_accepted_is_finished(void **state)
+static void stop_completes_accepted_writes(void **state)
 {
     (void)state;
     struct world w;
-    struct asked a[PUTS];
+    struct pending a[PUTS];
     char key[PUTS][8];
     unsigned done = 0;
     world_make(&w, 1);
@@ -455,7 +456,7 @@ static void what_is_accepted_is_finished(void **state)
     world_free(&w);
 }
 
-static void leadership_is_handed_over_before_connections_end(void **state)
+static void leadership_is_transferred_before_connections_close(void **state)
 {
     (void)state;
     struct world w;
@@ -463,10 +464,10 @@ static void leadership_is_handed_over_before_connections_end(void **state)
     start_all(&w);
     sim_advance_ms(w.sim, 2 * ELECTION_MS); /* everybody is connected */
     for (int i = 0; i < MEMBERS - 1; i++) {
-        struct node *old = leader_of(&w);
+        struct test_node *old = leader_of(&w);
         put(&w, old, "a");
-        assembly_stop(old->member);
-        while (assembly_stage(old->member) == ASSEMBLY_LEAVING) {
+        node_stop(old->member);
+        while (node_stage(old->member) == NODE_DRAINING) {
             (void)(sim_step(w.sim) || sim_advance_next(w.sim, UINT64_MAX));
         }
         struct core_status st;
@@ -476,7 +477,7 @@ static void leadership_is_handed_over_before_connections_end(void **state)
         stop_node(&w, old);
         assert_non_null(leader_of(&w));
         open_node(&w, (size_t)(old - w.nodes));
-        assembly_start(old->member);
+        node_start(old->member);
         assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
         sim_advance_ms(w.sim, 2 * ELECTION_MS);
     }
@@ -485,36 +486,36 @@ static void leadership_is_handed_over_before_connections_end(void **state)
 
 /* ---- ends of its own ---- */
 
-static void a_removed_member_ends_by_itself(void **state)
+static void removed_member_stops(void **state)
 {
     (void)state;
     struct world w;
     world_make(&w, MEMBERS);
     start_all(&w);
     sim_advance_ms(w.sim, 6000); /* a change is refused until all are connected for a while */
-    struct node *leader = leader_of(&w);
-    struct node *gone = &w.nodes[leader == &w.nodes[0] ? 1 : 0];
-    struct asked a = {.replies = 0};
+    struct test_node *leader = leader_of(&w);
+    struct test_node *removed_node = &w.nodes[leader == &w.nodes[0] ? 1 : 0];
+    struct pending a = {.replies = 0};
     core_request_init(&a.req, CORE_CONF_CHANGE);
     a.change.op = CORE_MEMBER_REMOVE;
-    a.change.member_id = core_member_id(driver_core(gone->driver));
+    a.change.member_id = core_member_id(driver_core(removed_node->driver));
     a.req.on_reply = on_reply;
     driver_submit(leader->driver, &a.req);
-    assert_true(sim_run_until(w.sim, is_answered, &a, RUN_MS));
+    assert_true(sim_run_until(w.sim, has_reply, &a, RUN_MS));
     assert_int_equal(a.req.err, 0);
-    assert_true(sim_run_until(w.sim, has_ended, gone, RUN_MS));
-    assert_int_equal(gone->removed, 1);
-    assert_false(assembly_has_failed(gone->member));
-    destroy_node(gone);
+    assert_true(sim_run_until(w.sim, has_ended, removed_node, RUN_MS));
+    assert_int_equal(removed_node->removed, 1);
+    assert_false(node_has_failed(removed_node->member));
+    destroy_node(removed_node);
     put(&w, leader, "b");
     world_free(&w);
 }
 
-static void a_member_that_cannot_write_ends_by_itself(void **state)
+static void member_stops_after_a_wal_error(void **state)
 {
     (void)state;
     struct world w;
-    struct asked a;
+    struct pending a;
     world_make(&w, 1);
     start_all(&w);
     put(&w, &w.nodes[0], "a");
@@ -523,7 +524,7 @@ static void a_member_that_cannot_write_ends_by_itself(void **state)
     put_begin(&w.nodes[0], &a, "b");
     assert_true(sim_run_until(w.sim, has_ended, &w.nodes[0], RUN_MS));
     assert_int_equal(w.nodes[0].failed, 1);
-    assert_true(assembly_has_failed(w.nodes[0].member));
+    assert_true(node_has_failed(w.nodes[0].member));
     assert_int_equal(a.replies, 1);
     assert_int_not_equal(a.req.err, 0);
     sim_disk_faults_clear(disk);
@@ -537,7 +538,7 @@ static void a_member_that_cannot_write_ends_by_itself(void **state)
 enum { LONG_KEYS = 300, LONG_KEY_BYTES = 1500 };
 
 /* ERR_END: all that there are. */
-static int read_records(struct node *n, struct bolt_records *out)
+static int read_records(struct test_node *n, struct bolt_rolling_checksum *out)
 {
     struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
     struct bolt_bucket *b;
@@ -546,24 +547,24 @@ static int read_records(struct node *n, struct bolt_records *out)
     assert_int_equal(bolt_bucket_open(backend_view_tx(v), NULL, 0, SLICE_LIT("key"), &b), 0);
     bolt_cursor_init(&c, backend_view_tx(v), b, BOLT_READ_SCAN);
     int err = bolt_cursor_first(&c, &item);
-    *out = (struct bolt_records){.is_known = true};
+    *out = (struct bolt_rolling_checksum){.is_known = true};
     for (; err == 0; err = bolt_cursor_next(&c, &item)) {
-        bolt_records_add(out, item.key, item.value);
+        bolt_rolling_checksum_add(out, item.key, item.value);
     }
     bolt_cursor_release(&c);
     backend_view_unpin(v);
     return err;
 }
 
-static struct bolt_records records_of(struct node *n)
+static struct bolt_rolling_checksum records_of(struct test_node *n)
 {
-    struct bolt_records r;
+    struct bolt_rolling_checksum r;
     assert_int_equal(read_records(n, &r), ERR_END);
     return r;
 }
 
 /* All leaves with records are zeros from now on. */
-static unsigned lose_leaves(struct node *n)
+static unsigned zero_leaves(struct test_node *n)
 {
     static const uint8_t zeros[BOLT_PAGE_SIZE_DEFAULT];
     const struct slice part = slice_make(zeros, sizeof(zeros));
@@ -587,115 +588,116 @@ static unsigned lose_leaves(struct node *n)
     return count;
 }
 
-static bool is_mended(void *arg)
+static bool is_repaired(void *arg)
 {
-    const struct node *n = arg;
-    const struct bolt_damage d = backend_damage(core_backend(driver_core(n->driver)));
-    return d.found > 0 && d.lost == 0 && d.mendable == 0 &&
+    const struct test_node *n = arg;
+    const struct bolt_corruption d = backend_corruption(core_backend(driver_core(n->driver)));
+    return d.detected > 0 && d.missing == 0 && d.repairable == 0 &&
            driver_stats(n->driver)->scrubbed_ms > 0;
 }
 
 /* Some of it is in memory, the rest has to come from the others. */
-static void lost_pages_come_back(void **state)
+static void zeroed_pages_are_repaired(void **state)
 {
     (void)state;
     struct world w;
     char key[LONG_KEY_BYTES + 1];
     world_make(&w, MEMBERS);
-    w.looks_after_disk = true;
+    w.has_scrub = true;
     start_all(&w);
     for (int i = 0; i < LONG_KEYS; i++) {
         (void)snprintf(key, sizeof(key), "%0*d", LONG_KEY_BYTES, i);
         put(&w, leader_of(&w), key);
     }
     sim_advance_ms(w.sim, 1000);
-    struct node *n = &w.nodes[leader_of(&w) == &w.nodes[0] ? 1 : 0];
-    struct bolt_records before = records_of(n);
+    struct test_node *n = &w.nodes[leader_of(&w) == &w.nodes[0] ? 1 : 0];
+    struct bolt_rolling_checksum before = records_of(n);
     assert_int_equal(before.count, LONG_KEYS);
-    unsigned lost = lose_leaves(n);
+    unsigned lost = zero_leaves(n);
     assert_true(lost > 20);
-    assert_true(sim_run_until(w.sim, is_mended, n, 10 * RUN_MS));
-    const struct bolt_damage d = backend_damage(core_backend(driver_core(n->driver)));
-    print_message("%u leaves were lost, %u of them were in use\n", lost, (unsigned)d.found);
-    struct bolt_records after = records_of(n);
+    assert_true(sim_run_until(w.sim, is_repaired, n, 10 * RUN_MS));
+    const struct bolt_corruption d = backend_corruption(core_backend(driver_core(n->driver)));
+    print_message("%u leaves were lost, %u of them were in use\n", lost, (unsigned)d.detected);
+    struct bolt_rolling_checksum after = records_of(n);
     assert_int_equal(after.count, before.count);
     assert_int_equal(after.sum, before.sum);
     stop_node(&w, n);
     open_node(&w, (size_t)(n - w.nodes)); /* reads all of the file */
-    assert_int_equal(backend_damage(core_backend(driver_core(n->driver))).found, 0);
-    assembly_start(n->member);
+    assert_int_equal(backend_corruption(core_backend(driver_core(n->driver))).detected, 0);
+    node_start(n->member);
     assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
     world_free(&w);
 }
 
 /* ---- the same again and again: bits that turn, writes that are lost, torn, or came elsewhere ---- */
 
-enum { FLIPS = 1000, BAD_WRITES = 200, RUNS_MAX = 512, RUN_BYTES_MAX = 16384 };
+enum { FLIPS = 1000, BAD_WRITES = 200, EXTENTS_MAX = 512, EXTENT_BYTES_MAX = 16384 };
 
-struct page_run_at {
+struct used_extent {
     uint64_t id;
     size_t bytes;
     bool has_records;
 };
 
 struct used {
-    struct page_run_at runs[RUNS_MAX];
+    struct used_extent extents[EXTENTS_MAX];
     size_t count;
 };
 
-static int on_run(void *arg, const struct bolt_frame *f)
+static int on_extent(void *arg, const struct bolt_frame *f)
 {
     struct used *u = arg;
     bool has_records = page_is_leaf(f->data) && page_count(f->data) > 0 &&
                        page_leaf_flags(f->data, 0) == 0 &&
                        page_leaf_key(f->data, 0).len == BACKEND_REV_BYTES;
-    assert_true(u->count < RUNS_MAX);
-    assert_true(f->len <= RUN_BYTES_MAX);
-    u->runs[u->count++] = (struct page_run_at){f->id, f->len, has_records};
+    assert_true(u->count < EXTENTS_MAX);
+    assert_true(f->len <= EXTENT_BYTES_MAX);
+    u->extents[u->count++] = (struct used_extent){f->id, f->len, has_records};
     return 0;
 }
 
-static void find_used(struct node *n, struct used *out)
+static void find_used(struct test_node *n, struct used *out)
 {
     struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
     struct bolt_tx *tx = backend_view_tx(v);
-    const struct walk walk = {.tx = tx, .on_run = on_run, .arg = out};
+    const struct walk walk = {.tx = tx, .on_extent = on_extent, .arg = out};
     out->count = 0;
     assert_int_equal(walk_tree(&walk, bucket_root(&tx->root)), 0);
     backend_view_unpin(v);
 }
 
-static void run_read(struct env_file *f, const struct page_run_at *run, uint8_t *out)
+static void extent_read(struct env_file *f, const struct used_extent *extent, uint8_t *out)
 {
     size_t n;
-    assert_int_equal(f->ops->read_at(f, out, run->bytes, run->id * BOLT_PAGE_SIZE_DEFAULT, &n), 0);
-    assert_int_equal(n, run->bytes);
+    assert_int_equal(
+        f->ops->read_at(f, out, extent->bytes, extent->id * BOLT_PAGE_SIZE_DEFAULT, &n), 0);
+    assert_int_equal(n, extent->bytes);
 }
 
 /* Never there, by half there, or what another place should have got. */
-static void spoil_write(struct env_file *f, const struct page_run_at *run,
-                        const struct page_run_at *other, unsigned how, uint8_t *bytes)
+static void corrupt_write(struct env_file *f, const struct used_extent *extent,
+                          const struct used_extent *other, unsigned how, uint8_t *bytes)
 {
-    static uint8_t others[RUN_BYTES_MAX];
-    size_t same = run->bytes < other->bytes ? run->bytes : other->bytes;
-    run_read(f, other, others);
+    static uint8_t others[EXTENT_BYTES_MAX];
+    size_t same = extent->bytes < other->bytes ? extent->bytes : other->bytes;
+    extent_read(f, other, others);
     switch (how % 3) {
-    case 0: memset(bytes, 0, run->bytes); break;
-    case 1: memset(bytes + run->bytes / 2, 0, run->bytes / 2); break;
+    case 0: memset(bytes, 0, extent->bytes); break;
+    case 1: memset(bytes + extent->bytes / 2, 0, extent->bytes / 2); break;
     default: memcpy(bytes, others, same); break;
     }
 }
 
-struct damage_left {
+struct faults_left {
     unsigned flips;
     unsigned writes;
 };
 
 /* Every third run or so; how many. */
-static unsigned damage(struct node *n, struct prng *p, struct damage_left *left)
+static unsigned corrupt(struct test_node *n, struct prng *p, struct faults_left *left)
 {
     static struct used used;
-    static uint8_t bytes[RUN_BYTES_MAX];
+    static uint8_t bytes[EXTENT_BYTES_MAX];
     struct env_disk *disk = sim_disk_env(sim_host_disk(n->host));
     struct env_file *f;
     unsigned count = 0;
@@ -703,28 +705,28 @@ static unsigned damage(struct node *n, struct prng *p, struct damage_left *left)
     assert_int_equal(
         disk->ops->open(disk, "d/member/snap/db", ENV_OPEN_READ | ENV_OPEN_WRITE, 0, &f), 0);
     for (size_t i = 0; i < used.count; i++) {
-        const struct page_run_at *run = &used.runs[i];
-        bool is_write = run->has_records && left->writes > 0 && prng_chance(p, 1, 5);
+        const struct used_extent *extent = &used.extents[i];
+        bool is_write = extent->has_records && left->writes > 0 && prng_chance(p, 1, 5);
         if (!prng_chance(p, 1, 3) || (!is_write && left->flips == 0)) {
             continue;
         }
-        run_read(f, run, bytes);
+        extent_read(f, extent, bytes);
         if (is_write) {
-            const struct page_run_at *other = &used.runs[i == 0 ? 1 : prng_below(p, i)];
-            spoil_write(f, run, other, left->writes--, bytes);
+            const struct used_extent *other = &used.extents[i == 0 ? 1 : prng_below(p, i)];
+            corrupt_write(f, extent, other, left->writes--, bytes);
         } else {
-            bytes[prng_below(p, run->bytes)] ^= (uint8_t)(1 << prng_below(p, 8));
+            bytes[prng_below(p, extent->bytes)] ^= (uint8_t)(1 << prng_below(p, 8));
             left->flips--;
         }
-        const struct slice part = slice_make(bytes, run->bytes);
-        assert_int_equal(f->ops->write_at(f, &part, 1, run->id * BOLT_PAGE_SIZE_DEFAULT), 0);
+        const struct slice part = slice_make(bytes, extent->bytes);
+        assert_int_equal(f->ops->write_at(f, &part, 1, extent->id * BOLT_PAGE_SIZE_DEFAULT), 0);
         count++;
     }
     f->ops->close(f);
     return count;
 }
 
-static void scrub(struct node *n)
+static void scrub(struct test_node *n)
 {
     struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
     struct bolt_scrub s;
@@ -739,61 +741,61 @@ static void scrub(struct node *n)
 }
 
 /* Each is found, none is believed, all are mended, while writes go on. */
-static void a_thousand_bits_and_two_hundred_writes(void **state)
+static void bit_flips_and_bad_writes_are_repaired(void **state)
 {
     (void)state;
     struct world w;
     char key[LONG_KEY_BYTES + 1];
-    struct damage_left left = {FLIPS, BAD_WRITES};
+    struct faults_left left = {FLIPS, BAD_WRITES};
     struct prng p;
-    unsigned rounds = 0, unread = 0;
+    unsigned rounds = 0, failed_reads = 0;
     prng_init(&p, 3);
     world_make(&w, MEMBERS);
-    w.looks_after_disk = true;
+    w.has_scrub = true;
     start_all(&w);
     for (int i = 0; i < LONG_KEYS; i++) {
         (void)snprintf(key, sizeof(key), "%0*d", LONG_KEY_BYTES, i);
         put(&w, leader_of(&w), key);
     }
-    struct node *n = &w.nodes[leader_of(&w) == &w.nodes[0] ? 1 : 0];
+    struct test_node *n = &w.nodes[leader_of(&w) == &w.nodes[0] ? 1 : 0];
     for (; left.flips > 0 || left.writes > 0; rounds++) {
         put(&w, leader_of(&w), "between two rounds");
         sim_advance_ms(w.sim, 1000);
         struct backend *b = core_backend(driver_core(n->driver));
-        struct bolt_records before = records_of(n), seen;
-        uint64_t found = backend_damage(b).found;
-        unsigned count = damage(n, &p, &left);
+        struct bolt_rolling_checksum before = records_of(n), seen;
+        uint64_t found = backend_corruption(b).detected;
+        unsigned count = corrupt(n, &p, &left);
         int err = read_records(n, &seen);
         assert_true(err == ERR_CORRUPT || (err == ERR_END && seen.sum == before.sum));
-        unread += err == ERR_CORRUPT;
+        failed_reads += err == ERR_CORRUPT;
         scrub(n);
-        assert_int_equal(backend_damage(b).found, found + count);
-        assert_true(count == 0 || sim_run_until(w.sim, is_mended, n, 10 * RUN_MS));
-        struct bolt_records after = records_of(n);
+        assert_int_equal(backend_corruption(b).detected, found + count);
+        assert_true(count == 0 || sim_run_until(w.sim, is_repaired, n, 10 * RUN_MS));
+        struct bolt_rolling_checksum after = records_of(n);
         assert_int_equal(after.count, before.count);
         assert_int_equal(after.sum, before.sum);
     }
     print_message(
         "%d bits turned, %d writes were lost, torn or misplaced, in %u rounds: each was found, "
         "none believed (%u times a reader was refused), all were mended\n",
-        FLIPS, BAD_WRITES, rounds, unread);
+        FLIPS, BAD_WRITES, rounds, failed_reads);
     world_free(&w);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lost_pages_come_back),
-        cmocka_unit_test(a_thousand_bits_and_two_hundred_writes),
-        cmocka_unit_test(clients_wait_at_the_door),
-        cmocka_unit_test(an_address_in_use_ends_a_start),
-        cmocka_unit_test(a_bad_directory_or_option_ends_a_start),
-        cmocka_unit_test(hashes_are_compared_before_clients_come),
-        cmocka_unit_test(a_stop_comes_at_any_step),
-        cmocka_unit_test(what_is_accepted_is_finished),
-        cmocka_unit_test(leadership_is_handed_over_before_connections_end),
-        cmocka_unit_test(a_removed_member_ends_by_itself),
-        cmocka_unit_test(a_member_that_cannot_write_ends_by_itself),
+        cmocka_unit_test(zeroed_pages_are_repaired),
+        cmocka_unit_test(bit_flips_and_bad_writes_are_repaired),
+        cmocka_unit_test(clients_wait_until_the_member_serves),
+        cmocka_unit_test(address_in_use_fails_the_start),
+        cmocka_unit_test(invalid_configuration_fails_the_start),
+        cmocka_unit_test(initial_corruption_check_precedes_serving),
+        cmocka_unit_test(stop_works_at_every_startup_step),
+        cmocka_unit_test(stop_completes_accepted_writes),
+        cmocka_unit_test(leadership_is_transferred_before_connections_close),
+        cmocka_unit_test(removed_member_stops),
+        cmocka_unit_test(member_stops_after_a_wal_error),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,26 +9,26 @@ struct bed *bed_create(void)
 {
     struct bed *b = mem_zalloc(sizeof(*b));
     b->env = sim_env_create(1);
-    b->call = (struct object_call){.on_done = bed_on_done, .arg = b};
+    b->call = (struct objstore_call){.on_done = bed_on_done, .arg = b};
     return b;
 }
 
 void bed_destroy(struct bed *b)
 {
-    object_call_deinit(&b->call);
-    object_close(b->store);
+    objstore_call_deinit(&b->call);
+    objstore_close(b->store);
     sim_run_ready(sim_of(b->env));
     sim_env_destroy(b->env);
     buf_deinit(&b->text);
     mem_free(b);
 }
 
-void bed_on_done(struct object_call *c)
+void bed_on_done(struct objstore_call *c)
 {
     struct bed *b = c->arg;
     assert_false(b->is_done);
     assert_null(c->pending);
-    assert_int_equal(c->err == 0, c->why[0] == '\0');
+    assert_int_equal(c->err == 0, c->error[0] == '\0');
     b->is_done = true;
 }
 
@@ -48,24 +48,24 @@ int bed_wait(struct bed *b)
 int bed_put(struct bed *b, const char *name, const char *content)
 {
     struct rcbuf *body = rcbuf_from(slice_cstr(content));
-    object_put(b->store, name, body, &b->call);
+    objstore_put(b->store, name, body, &b->call);
     rcbuf_unref(body);
     return bed_wait(b);
 }
 
 int bed_get(struct bed *b, const char *name)
 {
-    object_get(b->store, name, &b->call);
+    objstore_get(b->store, name, &b->call);
     return bed_wait(b);
 }
 
-int bed_list(struct bed *b, const char *under, const char *after, bool folders)
+int bed_list(struct bed *b, const char *dir, const char *after, bool directories)
 {
-    object_list(b->store, under, after, folders, &b->call);
+    objstore_list(b->store, dir, after, directories, &b->call);
     int err = bed_wait(b);
     buf_clear(&b->text);
     for (size_t i = 0; i < b->call.count; i++) {
-        buf_printf(&b->text, "%s%s", i == 0 ? "" : " ", b->call.names[i].name);
+        buf_printf(&b->text, "%s%s", i == 0 ? "" : " ", b->call.entries[i].name);
     }
     (void)buf_cstr(&b->text);
     return err;
@@ -73,24 +73,24 @@ int bed_list(struct bed *b, const char *under, const char *after, bool folders)
 
 int bed_remove(struct bed *b, const char *name)
 {
-    object_remove(b->store, name, &b->call);
+    objstore_remove(b->store, name, &b->call);
     return bed_wait(b);
 }
 
 /* ---- what every store must do ---- */
 
-static void check_list(struct bed *b, const char *under, const char *after, bool folders,
+static void check_list(struct bed *b, const char *dir, const char *after, bool directories,
                        const char *want)
 {
-    assert_int_equal(bed_list(b, under, after, folders), 0);
+    assert_int_equal(bed_list(b, dir, after, directories), 0);
     assert_string_equal(buf_cstr(&b->text), want);
-    assert_false(b->call.is_more);
+    assert_false(b->call.has_more);
 }
 
-static void check_one(struct bed *b)
+static void check_single_objects(struct bed *b)
 {
     assert_int_equal(bed_get(b, "one"), ERR_NOT_FOUND);
-    assert_non_null(strstr(b->call.why, b->store->url));
+    assert_non_null(strstr(b->call.error, b->store->url));
     assert_int_equal(bed_put(b, "one", "first"), 0);
     assert_int_equal(bed_put(b, "one", "second"), ERR_EXISTS);
     assert_int_equal(bed_get(b, "one"), 0);
@@ -99,14 +99,14 @@ static void check_one(struct bed *b)
     assert_int_equal(bed_get(b, "none"), 0);
     assert_int_equal(b->call.bytes->len, 0);
     check_list(b, "", NULL, false, "none one");
-    assert_int_equal(b->call.names[1].bytes, 5);
+    assert_int_equal(b->call.entries[1].bytes, 5);
     assert_int_equal(bed_remove(b, "one"), 0);
     assert_int_equal(bed_remove(b, "one"), 0);
     assert_int_equal(bed_remove(b, "none"), 0);
     check_list(b, "", NULL, false, "");
 }
 
-static void check_folders(struct bed *b)
+static void check_directories(struct bed *b)
 {
     static const char *const names[] = {"a-b", "a.b",    "a/0",   "a/1/x", "a/1/y",
                                         "a/2", "a0/one", "b/log", "c"};
@@ -129,7 +129,7 @@ static void check_folders(struct bed *b)
     check_list(b, "", NULL, true, "");
 }
 
-static void check_pages(struct bed *b)
+static void check_pagination(struct bed *b)
 {
     enum { COUNT = LIMIT_OBJECT_NAMES + 5 };
     char name[32], last[32];
@@ -139,8 +139,8 @@ static void check_pages(struct bed *b)
     }
     assert_int_equal(bed_list(b, "log", NULL, false), 0);
     assert_int_equal(b->call.count, LIMIT_OBJECT_NAMES);
-    assert_true(b->call.is_more);
-    (void)snprintf(last, sizeof(last), "%s", b->call.names[LIMIT_OBJECT_NAMES - 1].name);
+    assert_true(b->call.has_more);
+    (void)snprintf(last, sizeof(last), "%s", b->call.entries[LIMIT_OBJECT_NAMES - 1].name);
     check_list(b, "log", last, false, "log/001000 log/001001 log/001002 log/001003 log/001004");
     for (int i = 0; i < COUNT; i++) {
         (void)snprintf(name, sizeof(name), "log/%06d", i);
@@ -150,7 +150,7 @@ static void check_pages(struct bed *b)
 
 void bed_check_store(struct bed *b)
 {
-    check_one(b);
-    check_folders(b);
-    check_pages(b);
+    check_single_objects(b);
+    check_directories(b);
+    check_pagination(b);
 }

@@ -16,8 +16,8 @@
 
 struct bed {
     struct env *env;
-    struct object_store *store;
-    struct object_call call; /* the answer of the last question */
+    struct objstore *store;
+    struct objstore_call call; /* the answer of the last question */
     bool is_done;
     struct buf text; /* names of the last list: "a b/ c ..." */
 };
@@ -29,11 +29,11 @@ void bed_destroy(struct bed *b);
 /* These wait for the answer and return its err. */
 int bed_put(struct bed *b, const char *name, const char *content);
 int bed_get(struct bed *b, const char *name); /* call.bytes */
-int bed_list(struct bed *b, const char *under, const char *after, bool folders);
+int bed_list(struct bed *b, const char *dir, const char *after, bool directories);
 int bed_remove(struct bed *b, const char *name);
 /* Until the answer of a question that the test has begun with this call and on_done. */
 int bed_wait(struct bed *b);
-void bed_on_done(struct object_call *c);
+void bed_on_done(struct objstore_call *c);
 
 /* What every store must do, whatever it is made of; it is empty before and behind. */
 void bed_check_store(struct bed *b);

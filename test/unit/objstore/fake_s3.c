@@ -8,10 +8,10 @@
 enum { SKEW_MAX_S = 900, HEADERS_MAX = 16 };
 
 /* A request on its way through the bucket. */
-struct visit {
+struct pending_request {
     struct fake_s3 *fake;
     struct net_http_req *req;
-    struct object_call call;
+    struct objstore_call call;
     bool is_list;
 };
 
@@ -23,13 +23,13 @@ static void respond(struct fake_s3 *f, struct net_http_req *req, int status, con
     if (region != NULL) {
         headers[count++] = (struct net_http_header){"x-amz-bucket-region", slice_cstr(region)};
     }
-    if (f->is_closing) {
+    if (f->closes_connections) {
         headers[count++] = (struct net_http_header){"Connection", SLICE_LIT("close")};
     }
     net_http_respond(req, status, headers, count, body);
 }
 
-static void refuse(struct fake_s3 *f, struct net_http_req *req, int status, const char *code)
+static void respond_error(struct fake_s3 *f, struct net_http_req *req, int status, const char *code)
 {
     struct buf body = BUF_INIT;
     buf_printf(&body, "<Error><Code>%s</Code><Message>Because.</Message></Error>", code);
@@ -93,7 +93,7 @@ static bool is_signed(const struct net_http_req *req)
     return is_good;
 }
 
-static bool is_in_time(const struct fake_s3 *f, const struct net_http_req *req)
+static bool is_within_skew(const struct fake_s3 *f, const struct net_http_req *req)
 {
     int64_t now_s = f->env->clock->ops->wall_ns(f->env->clock) / 1000000000;
     struct slice given = net_http_header(req, "x-amz-date");
@@ -105,12 +105,12 @@ static bool is_in_time(const struct fake_s3 *f, const struct net_http_req *req)
 
 /* ---- answers of the bucket ---- */
 
-static void list_write(const struct object_call *c, struct buf *out)
+static void list_write(const struct objstore_call *c, struct buf *out)
 {
     buf_printf(out, "<?xml version=\"1.0\"?><ListBucketResult><IsTruncated>%s</IsTruncated>",
-               c->is_more ? "true" : "false");
+               c->has_more ? "true" : "false");
     for (size_t i = 0; i < c->count; i++) {
-        const struct object_name *n = &c->names[i];
+        const struct objstore_entry *n = &c->entries[i];
         if (n->name[strlen(n->name) - 1] == '/') {
             buf_printf(out, "<CommonPrefixes><Prefix>prod/%s</Prefix></CommonPrefixes>", n->name);
         } else {
@@ -118,20 +118,20 @@ static void list_write(const struct object_call *c, struct buf *out)
                        (unsigned long long)n->bytes);
         }
     }
-    if (c->is_more) {
+    if (c->has_more) {
         buf_printf(out, "<NextContinuationToken>%s</NextContinuationToken>",
-                   c->names[c->count - 1].name);
+                   c->entries[c->count - 1].name);
     }
     buf_append_cstr(out, "</ListBucketResult>");
 }
 
-static void on_done(struct object_call *c)
+static void on_done(struct objstore_call *c)
 {
-    struct visit *v = container_of(c, struct visit, call);
+    struct pending_request *v = container_of(c, struct pending_request, call);
     struct buf text = BUF_INIT;
     if (c->err != 0) {
-        refuse(v->fake, v->req, c->err == ERR_EXISTS ? 412 : 404,
-               c->err == ERR_EXISTS ? "PreconditionFailed" : "NoSuchKey");
+        respond_error(v->fake, v->req, c->err == ERR_EXISTS ? 412 : 404,
+                      c->err == ERR_EXISTS ? "PreconditionFailed" : "NoSuchKey");
     } else if (v->is_list) {
         list_write(c, &text);
         respond(v->fake, v->req, 200, NULL, buf_slice(&text));
@@ -139,15 +139,15 @@ static void on_done(struct object_call *c)
         respond(v->fake, v->req, 200, NULL, c->bytes == NULL ? SLICE_NULL : rcbuf_slice(c->bytes));
     }
     buf_deinit(&text);
-    object_call_deinit(c);
+    objstore_call_deinit(c);
     mem_free(v);
 }
 
-static void list_visit(struct fake_s3 *f, struct visit *v, struct slice query)
+static void handle_list(struct fake_s3 *f, struct pending_request *v, struct slice query)
 {
-    struct buf under = BUF_INIT, after = BUF_INIT, delimiter = BUF_INIT;
-    if (f->strangers > 0) {
-        f->strangers--;
+    struct buf prefix = BUF_INIT, after = BUF_INIT, delimiter = BUF_INIT;
+    if (f->foreign_pages > 0) {
+        f->foreign_pages--;
         respond(
             f, v->req, 200, NULL,
             SLICE_LIT("<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>"
@@ -156,128 +156,130 @@ static void list_visit(struct fake_s3 *f, struct visit *v, struct slice query)
         mem_free(v);
         return;
     }
-    ensure(net_http_query_get(query, "prefix", &under) && under.len >= 5);
-    bool folders = net_http_query_get(query, "delimiter", &delimiter);
+    ensure(net_http_query_get(query, "prefix", &prefix) && prefix.len >= 5);
+    bool directories = net_http_query_get(query, "delimiter", &delimiter);
     if (net_http_query_get(query, "start-after", &after)) {
         buf_consume(&after, 5);
     }
-    buf_consume(&under, 5); /* "prod/" */
-    under.len -= under.len > 0 ? 1 : 0;
+    buf_consume(&prefix, 5); /* "prod/" */
+    prefix.len -= prefix.len > 0 ? 1 : 0;
     v->is_list = true;
     /* A folder's end is "a0", which is behind "a/". */
-    object_list(f->truth, buf_cstr(&under), buf_cstr(&after), folders, &v->call);
-    buf_deinit(&under);
+    objstore_list(f->store, buf_cstr(&prefix), buf_cstr(&after), directories, &v->call);
+    buf_deinit(&prefix);
     buf_deinit(&after);
     buf_deinit(&delimiter);
 }
 
-static void object_visit(struct fake_s3 *f, struct visit *v)
+static void handle_object(struct fake_s3 *f, struct pending_request *v)
 {
     struct slice path = net_http_path(v->req), method = net_http_method(v->req);
     struct buf name = BUF_INIT;
     buf_append_slice(&name, slice_skip(path, strlen("/backups/prod/")));
     if (slice_equal_cstr(method, "PUT")) {
         struct rcbuf *body = rcbuf_from(net_http_body(v->req));
-        object_put(f->truth, buf_cstr(&name), body, &v->call);
+        objstore_put(f->store, buf_cstr(&name), body, &v->call);
         rcbuf_unref(body);
     } else if (slice_equal_cstr(method, "GET")) {
-        object_get(f->truth, buf_cstr(&name), &v->call);
+        objstore_get(f->store, buf_cstr(&name), &v->call);
     } else {
         ensure(slice_equal_cstr(method, "DELETE"));
-        object_remove(f->truth, buf_cstr(&name), &v->call);
+        objstore_remove(f->store, buf_cstr(&name), &v->call);
     }
     buf_deinit(&name);
 }
 
 /* ---- who gives out credentials ---- */
 
-static void gift_write(struct fake_s3 *f, const char *form, struct buf *out)
+static void issue_credentials(struct fake_s3 *f, const char *form, struct buf *out)
 {
     int64_t end_s = f->env->clock->ops->wall_ns(f->env->clock) / 1000000000 + 3600;
     char t[SIGV4_TIME_BYTES], end[32];
     sigv4_time(end_s, t);
     (void)snprintf(end, sizeof(end), "%.4s-%.2s-%.2sT%.2s:%.2s:%.2sZ", t, t + 4, t + 6, t + 9,
                    t + 11, t + 13);
-    (void)snprintf(f->gift, sizeof(f->gift), "gift-%u", ++f->gifts);
-    f->token = f->gift;
+    (void)snprintf(f->issued_token, sizeof(f->issued_token), "gift-%u", ++f->credentials_issued);
+    f->token = f->issued_token;
     if (strcmp(form, "json") == 0) {
         buf_printf(out,
                    "{\"Code\":\"Success\",\"AccessKeyId\":\"%s\",\"SecretAccessKey\":\"%s\","
                    "\"Token\":\"%s\",\"Expiration\":\"%s\"}",
-                   FAKE_S3_ACCESS, FAKE_S3_SECRET, f->gift, end);
+                   FAKE_S3_ACCESS, FAKE_S3_SECRET, f->issued_token, end);
     } else {
         buf_printf(out,
                    "<AssumeRoleWithWebIdentityResponse><Credentials><AccessKeyId>%s</AccessKeyId>"
                    "<SecretAccessKey>%s</SecretAccessKey><SessionToken>%s</SessionToken>"
                    "<Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResponse>",
-                   FAKE_S3_ACCESS, FAKE_S3_SECRET, f->gift, end);
+                   FAKE_S3_ACCESS, FAKE_S3_SECRET, f->issued_token, end);
     }
 }
 
 /* False: the question is for the bucket. */
-static bool gift_answer(struct fake_s3 *f, struct net_http_req *req)
+static bool handle_credentials(struct fake_s3 *f, struct net_http_req *req)
 {
     struct slice path = net_http_path(req), method = net_http_method(req);
-    struct buf body = BUF_INIT, proof = BUF_INIT, role = BUF_INIT;
-    bool is_proven = true;
+    struct buf body = BUF_INIT, identity_token = BUF_INIT, role = BUF_INIT;
+    bool is_authorized = true;
     if (slice_equal_cstr(path, "/latest/api/token")) {
-        is_proven = slice_equal_cstr(method, "PUT");
+        is_authorized = slice_equal_cstr(method, "PUT");
         buf_append_cstr(&body, "v2-token");
     } else if (slice_has_prefix(path, SLICE_LIT("/latest/meta-data/iam/security-credentials/"))) {
-        is_proven = slice_equal_cstr(net_http_header(req, "X-aws-ec2-metadata-token"), "v2-token");
+        is_authorized =
+            slice_equal_cstr(net_http_header(req, "X-aws-ec2-metadata-token"), "v2-token");
         if (path.data[path.len - 1] == '/') {
             buf_append_cstr(&body, "backup-role");
         } else {
-            gift_write(f, "json", &body);
+            issue_credentials(f, "json", &body);
         }
     } else if (slice_equal_cstr(path, "/container")) {
-        is_proven = slice_equal_cstr(net_http_header(req, "Authorization"), f->proof);
-        gift_write(f, "json", &body);
+        is_authorized = slice_equal_cstr(net_http_header(req, "Authorization"), f->identity_token);
+        issue_credentials(f, "json", &body);
     } else if (slice_equal_cstr(method, "POST")) {
-        is_proven = net_http_query_get(net_http_body(req), "WebIdentityToken", &proof) &&
-                    slice_equal_cstr(buf_slice(&proof), f->proof) &&
-                    net_http_query_get(net_http_body(req), "RoleArn", &role) &&
-                    slice_equal_cstr(buf_slice(&role), "arn:aws:iam::1:role/b");
-        gift_write(f, "xml", &body);
+        is_authorized =
+            net_http_query_get(net_http_body(req), "WebIdentityToken", &identity_token) &&
+            slice_equal_cstr(buf_slice(&identity_token), f->identity_token) &&
+            net_http_query_get(net_http_body(req), "RoleArn", &role) &&
+            slice_equal_cstr(buf_slice(&role), "arn:aws:iam::1:role/b");
+        issue_credentials(f, "xml", &body);
     }
-    bool is_gift = body.len > 0;
-    if (is_gift && is_proven) {
+    bool is_handled = body.len > 0;
+    if (is_handled && is_authorized) {
         respond(f, req, 200, NULL, buf_slice(&body));
-    } else if (is_gift) {
-        refuse(f, req, 401, "NoProof");
+    } else if (is_handled) {
+        respond_error(f, req, 401, "NoProof");
     }
     buf_deinit(&body);
-    buf_deinit(&proof);
+    buf_deinit(&identity_token);
     buf_deinit(&role);
-    return is_gift;
+    return is_handled;
 }
 
 static void on_request(void *arg, struct net_http_req *req)
 {
     struct fake_s3 *f = arg;
     struct slice token = net_http_header(req, "x-amz-security-token");
-    if (gift_answer(f, req)) {
+    if (handle_credentials(f, req)) {
         return;
     }
     f->requests++;
-    if (f->bad_count > 0) {
-        f->bad_count--;
-        respond(f, req, f->bad_status, f->bad_region, slice_cstr(f->bad_body));
-    } else if (!is_in_time(f, req)) {
-        refuse(f, req, 403, "RequestTimeTooSkewed");
+    if (f->injected_count > 0) {
+        f->injected_count--;
+        respond(f, req, f->injected_status, f->injected_region, slice_cstr(f->injected_body));
+    } else if (!is_within_skew(f, req)) {
+        respond_error(f, req, 403, "RequestTimeTooSkewed");
     } else if (!is_signed(req)) {
-        refuse(f, req, 403, "SignatureDoesNotMatch");
+        respond_error(f, req, 403, "SignatureDoesNotMatch");
     } else if (!slice_equal_cstr(token, f->token == NULL ? "" : f->token)) {
-        refuse(f, req, 400, "ExpiredToken");
-    } else if (f->is_old && net_http_header(req, "if-none-match").len > 0) {
-        refuse(f, req, 501, "NotImplemented");
+        respond_error(f, req, 400, "ExpiredToken");
+    } else if (f->is_legacy && net_http_header(req, "if-none-match").len > 0) {
+        respond_error(f, req, 501, "NotImplemented");
     } else {
-        struct visit *v = mem_zalloc(sizeof(*v));
-        *v = (struct visit){.fake = f, .req = req, .call = {.on_done = on_done}};
+        struct pending_request *v = mem_zalloc(sizeof(*v));
+        *v = (struct pending_request){.fake = f, .req = req, .call = {.on_done = on_done}};
         if (slice_equal_cstr(net_http_path(req), "/backups")) {
-            list_visit(f, v, net_http_query(req));
+            handle_list(f, v, net_http_query(req));
         } else {
-            object_visit(f, v);
+            handle_object(f, v);
         }
     }
 }
@@ -289,10 +291,10 @@ struct fake_s3 *fake_s3_create(struct sim *s)
     struct fake_s3 *f = mem_zalloc(sizeof(*f));
     f->env = sim_host_env(sim_host_add(s, "s3"));
     f->bucket = sim_bucket_create(s, 1);
-    f->truth = sim_bucket_open(f->bucket, f->env, true);
+    f->store = sim_bucket_open(f->bucket, f->env, true);
     f->server = net_server_create(&(struct net_server_options){.env = f->env});
     f->handler = (struct net_http_handler){
-        .prefix = "/", .is_whole = true, .on_request = on_request, .arg = f};
+        .prefix = "/", .buffers_body = true, .on_request = on_request, .arg = f};
     struct net_listen_options o = {
         .accept = NET_ACCEPT_HTTP, .has_plain = true, .handlers = &f->handler, .handler_count = 1};
     struct net_listener *l;
@@ -316,7 +318,7 @@ void fake_s3_destroy(struct fake_s3 *f)
     net_server_stop(f->server, 0, on_stopped, &is_stopped);
     ensure(sim_run_until(sim_of(f->env), is_true, &is_stopped, 10000));
     net_server_destroy(f->server);
-    object_close(f->truth);
+    objstore_close(f->store);
     sim_bucket_destroy(f->bucket);
     mem_free(f);
 }

@@ -17,20 +17,21 @@ struct fake_s3 {
     struct net_server *server;
     struct net_http_handler handler;
     struct sim_bucket *bucket;
-    struct object_store *truth;
+    struct objstore *store;
     /* For the test: */
-    const char *token;  /* x-amz-security-token that must come; NULL: none */
-    unsigned strangers; /* pages of a list that have only others' names */
-    bool is_old;        /* refuses headers of conditions and checksums */
-    bool is_closing;    /* closes each connection behind its answer */
-    unsigned bad_count; /* so many requests get the next three */
-    int bad_status;
-    const char *bad_body;
-    const char *bad_region;
+    const char *token;       /* x-amz-security-token that must come; NULL: none */
+    unsigned foreign_pages;  /* pages of a list that have only others' names */
+    bool is_legacy;          /* refuses headers of conditions and checksums */
+    bool closes_connections; /* closes each connection behind its answer */
+    unsigned injected_count; /* so many requests get the next three */
+    int injected_status;
+    const char *injected_body;
+    const char *injected_region;
     unsigned requests;
-    unsigned gifts;    /* credentials given out, each for an hour; then token is "gift-N" */
-    const char *proof; /* what must come for that from a container, or as web identity */
-    char gift[16];
+    unsigned
+        credentials_issued; /* credentials given out, each for an hour; then token is "gift-N" */
+    const char *identity_token; /* what must come for that from a container, or as web identity */
+    char issued_token[16];
 };
 
 struct fake_s3 *fake_s3_create(struct sim *s);

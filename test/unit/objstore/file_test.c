@@ -6,19 +6,19 @@
 
 static struct bed *bed;
 
-static int open_at(const char *url, struct object_store **out, struct buf *why)
+static int open_at(const char *url, struct objstore **out, struct buf *error)
 {
-    struct object_options o = {.env = bed->env, .url = url};
-    return object_open(&o, out, why);
+    struct objstore_options o = {.env = bed->env, .url = url};
+    return objstore_open(&o, out, error);
 }
 
 static int setup(void **state)
 {
     (void)state;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     bed = bed_create();
     assert_int_equal(env_mkdir_all(bed->env->disk, "/mnt/prod", 0755), 0);
-    assert_int_equal(open_at("file:///mnt/prod/", &bed->store, &why), 0);
+    assert_int_equal(open_at("file:///mnt/prod/", &bed->store, &error), 0);
     assert_string_equal(bed->store->url, "file:///mnt/prod");
     return 0;
 }
@@ -30,55 +30,55 @@ static int teardown(void **state)
     return 0;
 }
 
-static void does_what_every_store_does(void **state)
+static void passes_conformance_checks(void **state)
 {
     (void)state;
     bed_check_store(bed);
 }
 
-static void urls_that_name_no_folder_are_refused(void **state)
+static void invalid_urls_are_rejected(void **state)
 {
     (void)state;
     static const char *const urls[] = {"file://mnt/prod", "file://",   "file:///", "file:///a?b=c",
                                        "file:///a%20",    "/mnt/prod", "ftp://x/y"};
     for (size_t i = 0; i < ARRAY_LEN(urls); i++) {
-        struct object_store *s = NULL;
-        struct buf why = BUF_INIT;
-        assert_int_equal(open_at(urls[i], &s, &why), ERR_INVALID);
-        assert_non_null(strstr(buf_cstr(&why), "file://"));
+        struct objstore *s = NULL;
+        struct buf error = BUF_INIT;
+        assert_int_equal(open_at(urls[i], &s, &error), ERR_INVALID);
+        assert_non_null(strstr(buf_cstr(&error), "file://"));
         assert_null(s);
-        buf_deinit(&why);
+        buf_deinit(&error);
     }
 }
 
-static void names_have_one_form(void **state)
+static void validates_object_names(void **state)
 {
     (void)state;
     char longest[LIMIT_OBJECT_NAME_BYTES + 2];
     memset(longest, 'x', sizeof(longest));
     longest[LIMIT_OBJECT_NAME_BYTES] = '\0';
-    assert_true(object_name_is_valid(longest));
+    assert_true(objstore_name_is_valid(longest));
     longest[LIMIT_OBJECT_NAME_BYTES] = 'x';
     longest[LIMIT_OBJECT_NAME_BYTES + 1] = '\0';
-    assert_false(object_name_is_valid(longest));
+    assert_false(objstore_name_is_valid(longest));
     static const char *const good[] = {"a", "0001-9f2c/log/00-1.zst", "A_b.c"};
     static const char *const bad[] = {"",     "/",    "/a",  "a/",   "a//b", ".",   "..",      ".a",
                                       "a/.b", "a/..", "a b", "a%2f", "a\\b", "a\n", "\xc3\xa4"};
     for (size_t i = 0; i < ARRAY_LEN(good); i++) {
-        assert_true(object_name_is_valid(good[i]));
+        assert_true(objstore_name_is_valid(good[i]));
     }
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
-        assert_false(object_name_is_valid(bad[i]));
+        assert_false(objstore_name_is_valid(bad[i]));
     }
 }
 
-static void a_share_that_is_not_mounted_is_never_written_to(void **state)
+static void missing_root_is_never_created(void **state)
 {
     (void)state;
     struct env_disk *disk = bed->env->disk;
     assert_int_equal(disk->ops->rmdir(disk, "/mnt/prod"), 0);
     assert_int_equal(bed_put(bed, "about", "x"), ERR_NET);
-    assert_non_null(strstr(bed->call.why, "mount the share"));
+    assert_non_null(strstr(bed->call.error, "mount the share"));
     assert_int_equal(bed_put(bed, "a/b/c", "x"), ERR_NET);
     assert_int_equal(bed_get(bed, "a"), ERR_NET);
     assert_int_equal(bed_list(bed, "", NULL, false), ERR_NET);
@@ -92,10 +92,10 @@ struct fault {
     unsigned kinds;
     int disk_err;
     int err;
-    const char *says;
+    const char *message;
 };
 
-static void errors_of_the_disk_are_told_and_leave_nothing(void **state)
+static void disk_errors_are_reported_and_leave_no_object(void **state)
 {
     (void)state;
     static const struct fault faults[] = {
@@ -110,8 +110,8 @@ static void errors_of_the_disk_are_told_and_leave_nothing(void **state)
     for (size_t i = 0; i < ARRAY_LEN(faults); i++) {
         sim_disk_fail_match(disk, faults[i].kinds, "mnt/prod*", 1, false, faults[i].disk_err);
         assert_int_equal(bed_put(bed, "log/1", "x"), faults[i].err);
-        assert_non_null(strstr(bed->call.why, faults[i].says));
-        assert_non_null(strstr(bed->call.why, "file:///mnt/prod"));
+        assert_non_null(strstr(bed->call.error, faults[i].message));
+        assert_non_null(strstr(bed->call.error, "file:///mnt/prod"));
         assert_int_equal(bed_list(bed, "", NULL, false), 0);
         assert_string_equal(buf_cstr(&bed->text), "");
         assert_int_equal(bed_put(bed, "log/1", "x"), 0);
@@ -121,17 +121,17 @@ static void errors_of_the_disk_are_told_and_leave_nothing(void **state)
 
 /* A power cut after each operation of a put: what was answered is there, whole; what was not is
  * there whole or not at all, and can be put again. */
-static void an_object_survives_a_power_cut_whole_or_not_at_all(void **state)
+static void put_is_atomic_across_power_loss(void **state)
 {
     (void)state;
     struct sim_disk *disk = sim_disk_of(bed->env);
-    bool is_through = false;
-    for (uint64_t ops = 0; !is_through; ops++) {
+    bool is_complete = false;
+    for (uint64_t ops = 0; !is_complete; ops++) {
         assert_true(ops < 100);
         for (enum sim_crash_policy policy = 0; policy < SIM_CRASH_POLICIES_COUNT; policy++) {
             sim_disk_power_cut_after(disk, sim_disk_op_count(disk) + ops);
             bool is_put = bed_put(bed, "image/x/1", "content") == 0;
-            is_through = !sim_disk_is_cut(disk);
+            is_complete = !sim_disk_is_cut(disk);
             sim_disk_crash(disk, policy, ops * 7 + policy);
             int err = bed_get(bed, "image/x/1");
             assert_true(err == 0 || (err == ERR_NOT_FOUND && !is_put));
@@ -145,7 +145,7 @@ static void an_object_survives_a_power_cut_whole_or_not_at_all(void **state)
     }
 }
 
-static void what_killed_puts_left_goes_after_a_day(void **state)
+static void stale_temp_files_are_removed_after_a_day(void **state)
 {
     (void)state;
     struct env_disk *disk = bed->env->disk;
@@ -166,57 +166,55 @@ static void what_killed_puts_left_goes_after_a_day(void **state)
 
 /* ---- a share that hangs ---- */
 
-static void a_share_that_hangs_costs_one_time_out(void **state)
+static void hung_file_system_costs_one_timeout(void **state)
 {
     (void)state;
     struct sim *sim = sim_of(bed->env);
-    sim_lane_hold(bed->env, ENV_LANE_BACKUP, true);
+    sim_worker_hold(bed->env, ENV_THREAD_BACKUP, true);
     uint64_t begin = sim_now_ns(sim);
     assert_int_equal(bed_put(bed, "log/1", "x"), ERR_NET);
-    assert_non_null(strstr(bed->call.why, "does not answer"));
+    assert_non_null(strstr(bed->call.error, "does not answer"));
     assert_int_equal(sim_now_ns(sim) - begin, UINT64_C(1000000) * LIMIT_OBJECT_CALL_MS);
     begin = sim_now_ns(sim);
     assert_int_equal(bed_put(bed, "log/1", "x"), ERR_NET);
     assert_int_equal(sim_now_ns(sim), begin);
-    assert_int_equal(sim_lane_jobs(bed->env, ENV_LANE_BACKUP), 1);
-    sim_lane_hold(bed->env, ENV_LANE_BACKUP, false);
+    assert_int_equal(sim_worker_jobs(bed->env, ENV_THREAD_BACKUP), 1);
+    sim_worker_hold(bed->env, ENV_THREAD_BACKUP, false);
     sim_run_ready(sim);
     assert_int_equal(bed_list(bed, "", NULL, false), 0); /* it is back; the late put did nothing */
     assert_string_equal(buf_cstr(&bed->text), "");
     assert_int_equal(bed_put(bed, "log/1", "x"), 0);
 }
 
-static void cancelled_calls_never_answer_and_are_bounded(void **state)
+static void canceled_calls_never_complete_and_are_bounded(void **state)
 {
     (void)state;
-    sim_lane_hold(bed->env, ENV_LANE_BACKUP, true);
+    sim_worker_hold(bed->env, ENV_THREAD_BACKUP, true);
     for (int i = 0; i < LIMIT_OBJECT_CALLS; i++) {
-        object_get(bed->store, "a", &bed->call);
-        object_cancel(bed->store, &bed->call);
-        object_cancel(bed->store, &bed->call);
+        objstore_get(bed->store, "a", &bed->call);
+        objstore_cancel(bed->store, &bed->call);
+        objstore_cancel(bed->store, &bed->call);
     }
-    object_get(bed->store, "a", &bed->call);
-    object_cancel(bed->store, &bed->call);
+    objstore_get(bed->store, "a", &bed->call);
+    objstore_cancel(bed->store, &bed->call);
     assert_int_equal(bed_get(bed, "a"), ERR_NET);
-    assert_int_equal(sim_lane_jobs(bed->env, ENV_LANE_BACKUP), LIMIT_OBJECT_CALLS);
-    sim_lane_hold(bed->env, ENV_LANE_BACKUP, false); /* teardown closes with all of them open */
+    assert_int_equal(sim_worker_jobs(bed->env, ENV_THREAD_BACKUP), LIMIT_OBJECT_CALLS);
+    sim_worker_hold(bed->env, ENV_THREAD_BACKUP, false); /* teardown closes with all of them open */
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(does_what_every_store_does, setup, teardown),
-        cmocka_unit_test_setup_teardown(urls_that_name_no_folder_are_refused, setup, teardown),
-        cmocka_unit_test(names_have_one_form),
-        cmocka_unit_test_setup_teardown(a_share_that_is_not_mounted_is_never_written_to, setup,
+        cmocka_unit_test_setup_teardown(passes_conformance_checks, setup, teardown),
+        cmocka_unit_test_setup_teardown(invalid_urls_are_rejected, setup, teardown),
+        cmocka_unit_test(validates_object_names),
+        cmocka_unit_test_setup_teardown(missing_root_is_never_created, setup, teardown),
+        cmocka_unit_test_setup_teardown(disk_errors_are_reported_and_leave_no_object, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(errors_of_the_disk_are_told_and_leave_nothing, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(an_object_survives_a_power_cut_whole_or_not_at_all, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(what_killed_puts_left_goes_after_a_day, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_share_that_hangs_costs_one_time_out, setup, teardown),
-        cmocka_unit_test_setup_teardown(cancelled_calls_never_answer_and_are_bounded, setup,
+        cmocka_unit_test_setup_teardown(put_is_atomic_across_power_loss, setup, teardown),
+        cmocka_unit_test_setup_teardown(stale_temp_files_are_removed_after_a_day, setup, teardown),
+        cmocka_unit_test_setup_teardown(hung_file_system_costs_one_timeout, setup, teardown),
+        cmocka_unit_test_setup_teardown(canceled_calls_never_complete_and_are_bounded, setup,
                                         teardown),
     };
     return cmocka_run_group_tests_name("object/file", tests, NULL, NULL);

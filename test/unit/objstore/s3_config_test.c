@@ -20,7 +20,7 @@ static const char *variable(const char *name)
     return NULL;
 }
 
-static const char *shown(const char *text)
+static const char *or_dash(const char *text)
 {
     return text == NULL ? "-" : text;
 }
@@ -34,12 +34,12 @@ static const char config[] = "[default]\nregion = r0\n"
                              "[profile chained]\nrole_arn = x\nsource_profile = default\n"
                              "[profile web]\nrole_arn = x\nweb_identity_token_file = /t\n";
 
-static void profiles_and_variables(void **state)
+static void variables_override_profiles(void **state)
 {
     (void)state;
     static const struct {
         const char *variables[VARIABLES_MAX];
-        const char *want; /* region endpoint style keys_file role, and '!' for a problem */
+        const char *want; /* region endpoint style credentials_file role, and '!' for a problem */
     } rows[] = {
         {{"HOME=/none"}, "- - - - -"},
         {{"HOME=/h"}, "r0 - - /h/.aws/credentials -"},
@@ -55,9 +55,9 @@ static void profiles_and_variables(void **state)
     };
     struct bed *bed = bed_create();
     struct env_disk *disk = bed->env->disk;
-    const struct object_options o = {.env = bed->env, .url = "file:///h", .variable = variable};
+    const struct objstore_options o = {.env = bed->env, .url = "file:///h", .get_env = variable};
     struct buf got = BUF_INIT;
-    assert_int_equal(object_open(&o, &bed->store, &got), 0);
+    assert_int_equal(objstore_open(&o, &bed->store, &got), 0);
     assert_int_equal(env_mkdir_all(disk, "/h/.aws", 0700), 0);
     assert_int_equal(env_write_file(disk, "/h/.aws/config", slice_cstr(config), 0600), 0);
     assert_int_equal(env_write_file(disk, "/h/.aws/credentials",
@@ -68,8 +68,9 @@ static void profiles_and_variables(void **state)
         variables = rows[i].variables;
         s3_config_load(&o, &c);
         buf_clear(&got);
-        buf_printf(&got, "%s %s %s %s %s%s", shown(c.region), shown(c.endpoint), shown(c.style),
-                   shown(c.keys_file), shown(c.role), c.problem.len > 0 ? "!" : "");
+        buf_printf(&got, "%s %s %s %s %s%s", or_dash(c.region), or_dash(c.endpoint),
+                   or_dash(c.style), or_dash(c.credentials_file), or_dash(c.role),
+                   c.error.len > 0 ? "!" : "");
         assert_string_equal(buf_cstr(&got), rows[i].want);
         s3_config_deinit(&c);
     }
@@ -77,7 +78,7 @@ static void profiles_and_variables(void **state)
     bed_destroy(bed);
 }
 
-static void proxies(void **state)
+static void selects_proxy_from_environment(void **state)
 {
     (void)state;
     static const struct {
@@ -101,19 +102,19 @@ static void proxies(void **state)
         {{"HTTPS_PROXY=p:1"}, "127.0.0.1:443", "- -"},
         {{"HTTPS_PROXY=localhost:1"}, "127.0.0.1:443", "localhost:1 -"},
     };
-    const struct object_options o = {.variable = variable};
+    const struct objstore_options o = {.get_env = variable};
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        struct object_proxy p;
+        struct objstore_proxy p;
         struct buf got = BUF_INIT;
         variables = rows[i].variables;
-        int err = object_proxy_select(&o, rows[i].addr, true, &p, &got);
+        int err = objstore_proxy_select(&o, rows[i].addr, true, &p, &got);
         assert_int_equal(err, rows[i].want == NULL ? ERR_INVALID : 0);
-        buf_printf(&got, "%s %s", shown(p.addr), shown(p.authorization));
+        buf_printf(&got, "%s %s", or_dash(p.addr), or_dash(p.authorization));
         assert_null(strstr(buf_cstr(&got), "HUSH"));
         if (err == 0) {
             assert_string_equal(buf_cstr(&got), rows[i].want);
         }
-        object_proxy_deinit(&p);
+        objstore_proxy_deinit(&p);
         buf_deinit(&got);
     }
 }
@@ -121,8 +122,8 @@ static void proxies(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(profiles_and_variables),
-        cmocka_unit_test(proxies),
+        cmocka_unit_test(variables_override_profiles),
+        cmocka_unit_test(selects_proxy_from_environment),
     };
     return cmocka_run_group_tests_name("object/s3_config", tests, NULL, NULL);
 }

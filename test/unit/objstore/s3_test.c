@@ -27,13 +27,13 @@ static const char *variable(const char *name)
     return NULL;
 }
 
-static struct object_store *open_with(const char *credentials_file)
+static struct objstore *open_with(const char *credentials_file)
 {
-    struct object_options o = {
-        .env = bed->env, .url = URL, .variable = variable, .credentials_file = credentials_file};
-    struct object_store *s;
-    struct buf why = BUF_INIT;
-    assert_int_equal(object_open(&o, &s, &why), 0);
+    struct objstore_options o = {
+        .env = bed->env, .url = URL, .get_env = variable, .credentials_file = credentials_file};
+    struct objstore *s;
+    struct buf error = BUF_INIT;
+    assert_int_equal(objstore_open(&o, &s, &error), 0);
     return s;
 }
 
@@ -50,20 +50,20 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
-    assert_null(strstr(bed->call.why, "HUSH"));
+    assert_null(strstr(bed->call.error, "HUSH"));
     fake_s3_destroy(fake);
     bed_destroy(bed);
     return 0;
 }
 
-static void does_what_every_store_does(void **state)
+static void passes_conformance_checks(void **state)
 {
     (void)state;
     bed_check_store(bed);
-    assert_true(bed->call.store_ms > INT64_C(1767225600000));
+    assert_true(bed->call.server_time_ms > INT64_C(1767225600000));
 }
 
-static void large_bodies_go_in_pieces(void **state)
+static void large_object_round_trips(void **state)
 {
     (void)state;
     enum { BYTES = 3 << 20 };
@@ -72,14 +72,14 @@ static void large_bodies_go_in_pieces(void **state)
         body->data[i] = (uint8_t)(i * 31 >> 3);
     }
     body->len = BYTES;
-    object_put(bed->store, "image/1", body, &bed->call);
+    objstore_put(bed->store, "image/1", body, &bed->call);
     assert_int_equal(bed_wait(bed), 0);
     assert_int_equal(bed_get(bed, "image/1"), 0);
     assert_true(slice_equal(rcbuf_slice(bed->call.bytes), rcbuf_slice(body)));
     rcbuf_unref(body);
 }
 
-static void a_wrong_clock_costs_one_question(void **state)
+static void clock_skew_costs_one_retry(void **state)
 {
     (void)state;
     sim_wall_offset_set(bed->env, INT64_C(-86400) * 1000000000);
@@ -89,47 +89,47 @@ static void a_wrong_clock_costs_one_question(void **state)
     assert_int_equal(fake->requests, 3);
 }
 
-static void a_store_without_conditions_is_asked_plainly(void **state)
+static void falls_back_without_conditional_writes(void **state)
 {
     (void)state;
-    fake->is_old = true;
+    fake->is_legacy = true;
     assert_int_equal(bed_put(bed, "a", "x"), 0);
-    assert_true(bed->store->lacks_conditions);
+    assert_true(bed->store->lacks_conditional_put);
     fake->requests = 0;
     assert_int_equal(bed_put(bed, "b", "x"), 0);
     assert_int_equal(fake->requests, 2); /* GET, PUT */
     assert_int_equal(bed_put(bed, "b", "y"), ERR_EXISTS);
     assert_int_equal(fake->requests, 3); /* no PUT */
-    fake->is_old = false;
+    fake->is_legacy = false;
     sim_advance_ms(sim_of(bed->env), UINT64_C(3600) * 1000);
     assert_int_equal(bed_put(bed, "c", "x"), 0);
-    assert_false(bed->store->lacks_conditions);
+    assert_false(bed->store->lacks_conditional_put);
 }
 
-static void lists_go_on_past_what_others_have_there(void **state)
+static void listing_skips_pages_of_foreign_names(void **state)
 {
     (void)state;
     assert_int_equal(bed_put(bed, "log/1", "x"), 0);
-    fake->strangers = 4;
+    fake->foreign_pages = 4;
     assert_int_equal(bed_list(bed, "", NULL, false), 0);
     assert_string_equal(buf_cstr(&bed->text), "log/1");
-    assert_int_equal(fake->strangers, 0);
+    assert_int_equal(fake->foreign_pages, 0);
 }
 
 /* ---- what goes wrong ---- */
 
-struct refusal {
+struct error_case {
     int status;
     const char *body;
     const char *region;
     int err;
-    const char *says;
+    const char *message;
 };
 
-static void refusals_say_what_to_do(void **state)
+static void errors_suggest_a_remedy(void **state)
 {
     (void)state;
-    static const struct refusal rows[] = {
+    static const struct error_case rows[] = {
         {404, "<Error><Code>NoSuchBucket</Code></Error>", NULL, ERR_NET, "make the bucket"},
         {403, "<Error><Code>InvalidAccessKeyId</Code></Error>", NULL, ERR_ACCESS, "renew"},
         {403, "<Error><Code>AccessDenied</Code></Error>", "us-east-1", ERR_ACCESS, "s3:PutObject"},
@@ -143,52 +143,52 @@ static void refusals_say_what_to_do(void **state)
         {418, "", NULL, ERR_IO, "is this S3?"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        fake->bad_count = 1;
-        fake->bad_status = rows[i].status;
-        fake->bad_body = rows[i].body;
-        fake->bad_region = rows[i].region;
+        fake->injected_count = 1;
+        fake->injected_status = rows[i].status;
+        fake->injected_body = rows[i].body;
+        fake->injected_region = rows[i].region;
         assert_int_equal(bed_put(bed, "a", "x"), rows[i].err);
-        assert_non_null(strstr(bed->call.why, rows[i].says));
-        assert_non_null(strstr(bed->call.why, "s3://backups/prod"));
+        assert_non_null(strstr(bed->call.error, rows[i].message));
+        assert_non_null(strstr(bed->call.error, "s3://backups/prod"));
     }
 }
 
-static void a_missing_object_may_be_removed_everywhere(void **state)
+static void only_no_such_key_means_missing(void **state)
 {
     (void)state;
-    fake->bad_count = 1;
-    fake->bad_status = 404;
-    fake->bad_body = "<Error><Code>NoSuchKey</Code></Error>";
+    fake->injected_count = 1;
+    fake->injected_status = 404;
+    fake->injected_body = "<Error><Code>NoSuchKey</Code></Error>";
     assert_int_equal(bed_remove(bed, "a"), 0);
-    fake->bad_count = 1;
-    fake->bad_body = "<html>Not Found";
+    fake->injected_count = 1;
+    fake->injected_body = "<html>Not Found";
     assert_int_equal(bed_get(bed, "a"), ERR_NET); /* that is not S3's "no" */
 }
 
-static void a_page_of_something_else_is_no_list(void **state)
+static void html_response_is_not_a_listing(void **state)
 {
     (void)state;
-    fake->bad_count = 1;
-    fake->bad_status = 200;
-    fake->bad_body = "<html>Please log in</html>";
+    fake->injected_count = 1;
+    fake->injected_status = 200;
+    fake->injected_body = "<html>Please log in</html>";
     assert_int_equal(bed_list(bed, "", NULL, false), ERR_IO);
-    assert_non_null(strstr(bed->call.why, "is the endpoint right"));
+    assert_non_null(strstr(bed->call.error, "is the endpoint right"));
 }
 
 static void connections_that_were_closed_are_replaced(void **state)
 {
     (void)state;
     struct sim_host *us = sim_host_of(bed->env), *them = sim_host_of(fake->env);
-    fake->is_closing = true;
+    fake->closes_connections = true;
     assert_int_equal(bed_put(bed, "a", "x"), 0);
     assert_int_equal(bed_put(bed, "b", "x"), 0);
-    fake->is_closing = false;
+    fake->closes_connections = false;
     assert_int_equal(bed_put(bed, "c", "x"), 0);
     sim_net_reset_between(us, them);
     assert_int_equal(bed_put(bed, "d", "x"), 0);
 }
 
-static void a_connection_that_somebody_forgot_is_not_used(void **state)
+static void idle_connection_is_not_reused(void **state)
 {
     (void)state;
     struct sim *sim = sim_of(bed->env);
@@ -196,12 +196,12 @@ static void a_connection_that_somebody_forgot_is_not_used(void **state)
     unsigned conns = (unsigned)net_server_stats(fake->server)->conns_accepted;
     assert_int_equal(bed_put(bed, "b", "x"), 0);
     assert_int_equal(net_server_stats(fake->server)->conns_accepted, conns);
-    sim_advance_ms(sim, OBJECT_HTTP_IDLE_MS);
+    sim_advance_ms(sim, OBJSTORE_HTTP_IDLE_MS);
     assert_int_equal(bed_put(bed, "c", "x"), 0);
     assert_int_equal(net_server_stats(fake->server)->conns_accepted, conns + 1);
 }
 
-static void a_store_out_of_reach_ends_by_its_time(void **state)
+static void unreachable_store_times_out(void **state)
 {
     (void)state;
     struct sim *sim = sim_of(bed->env);
@@ -210,28 +210,28 @@ static void a_store_out_of_reach_ends_by_its_time(void **state)
     uint64_t begin = sim_now_ns(sim);
     assert_int_equal(bed_put(bed, "b", "x"), ERR_NET);
     assert_true(sim_now_ns(sim) - begin <= UINT64_C(1000000) * LIMIT_OBJECT_CALL_MS);
-    object_get(bed->store, "a", &bed->call);
+    objstore_get(bed->store, "a", &bed->call);
     sim_advance_ms(sim, 100);
-    object_cancel(bed->store, &bed->call);
+    objstore_cancel(bed->store, &bed->call);
     sim_net_cut(sim, sim_host_name(sim_host_of(bed->env)), "s3", false);
     assert_int_equal(bed_get(bed, "a"), 0);
-    object_get(bed->store, "a", &bed->call);
-    object_cancel(bed->store, &bed->call); /* it is on the lane when the store is closed */
+    objstore_get(bed->store, "a", &bed->call);
+    objstore_cancel(bed->store, &bed->call); /* it is on the lane when the store is closed */
 }
 
 /* ---- credentials ---- */
 
-static void credentials_may_change_at_any_time(void **state)
+static void credentials_file_is_reloaded(void **state)
 {
     (void)state;
-    struct object_store *own = bed->store;
+    struct objstore *own = bed->store;
     struct env_disk *disk = bed->env->disk;
     bed->store = open_with("/credentials");
     assert_int_equal(bed_put(bed, "a", "x"), ERR_ACCESS);
-    assert_non_null(strstr(bed->call.why, "/credentials"));
+    assert_non_null(strstr(bed->call.error, "/credentials"));
     assert_int_equal(env_write_file(disk, "/credentials", SLICE_LIT("[other]\n"), 0600), 0);
     assert_int_equal(bed_put(bed, "a", "x"), ERR_ACCESS);
-    assert_non_null(strstr(bed->call.why, "[default]"));
+    assert_non_null(strstr(bed->call.error, "[default]"));
     static const char text[] = "[other]\naws_access_key_id=z\n; comment\n[default]\r\n"
                                "aws_access_key_id = " FAKE_S3_ACCESS "\r\n"
                                "aws_secret_access_key=" FAKE_S3_SECRET "\n"
@@ -241,18 +241,18 @@ static void credentials_may_change_at_any_time(void **state)
     assert_int_equal(bed_put(bed, "a", "x"), 0);
     fake->token = "second";
     assert_int_equal(bed_put(bed, "b", "x"), ERR_ACCESS);
-    object_close(bed->store);
+    objstore_close(bed->store);
     bed->store = own;
 }
 
-static void store_again(const char *const *with)
+static void reopen_store(const char *const *with)
 {
-    object_close(bed->store);
+    objstore_close(bed->store);
     variables = with;
     bed->store = open_with(NULL);
 }
 
-static void a_token_of_a_variable_is_sent(void **state)
+static void session_token_from_environment_is_sent(void **state)
 {
     (void)state;
     static const char *const with[] = {"AWS_ACCESS_KEY_ID",
@@ -264,43 +264,43 @@ static void a_token_of_a_variable_is_sent(void **state)
                                        NULL};
     fake->token = "second";
     assert_int_equal(bed_put(bed, "a", "x"), ERR_ACCESS);
-    store_again(with);
+    reopen_store(with);
     assert_int_equal(bed_put(bed, "a", "x"), 0);
 }
 
-static void on_other(struct object_call *c)
+static void on_other(struct objstore_call *c)
 {
     assert_int_not_equal(c->err, 0);
 }
 
-static void a_machine_gives_credentials_for_some_time(void **state)
+static void instance_credentials_are_cached_and_refreshed(void **state)
 {
     (void)state;
     static const char *const with[] = {"AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://s3:9000/",
                                        NULL};
-    store_again(with);
-    struct object_call given_up = {.on_done = on_other}, other = {.on_done = on_other};
+    reopen_store(with);
+    struct objstore_call canceled = {.on_done = on_other}, other = {.on_done = on_other};
     const char *us = sim_host_name(sim_host_of(bed->env));
     sim_net_cut(sim_of(bed->env), us, "s3", true);
-    object_get(bed->store, "z", &given_up); /* all wait for the same answer */
-    object_get(bed->store, "z", &other);
+    objstore_get(bed->store, "z", &canceled); /* all wait for the same answer */
+    objstore_get(bed->store, "z", &other);
     sim_advance_ms(sim_of(bed->env), 100);
-    object_cancel(bed->store, &given_up);
+    objstore_cancel(bed->store, &canceled);
     sim_net_cut(sim_of(bed->env), us, "s3", false);
     assert_int_equal(bed_put(bed, "a", "x"), 0);
     assert_int_equal(other.err, ERR_NOT_FOUND);
     assert_int_equal(bed_put(bed, "b", "x"), 0);
-    assert_int_equal(fake->gifts, 1);
+    assert_int_equal(fake->credentials_issued, 1);
     sim_advance_ms(sim_of(bed->env), 3400 * 1000); /* soon they end */
     assert_int_equal(bed_put(bed, "c", "x"), 0);
-    assert_int_equal(fake->gifts, 2);
+    assert_int_equal(fake->credentials_issued, 2);
     fake->token = "another"; /* taken back before their time */
     assert_int_equal(bed_put(bed, "d", "x"), ERR_ACCESS);
     assert_int_equal(bed_put(bed, "d", "x"), 0);
-    assert_int_equal(fake->gifts, 3);
+    assert_int_equal(fake->credentials_issued, 3);
 }
 
-static void containers_and_web_identities_prove_themselves(void **state)
+static void container_and_web_identity_send_token(void **state)
 {
     (void)state;
     static const char *const container[] = {
@@ -316,55 +316,52 @@ static void containers_and_web_identities_prove_themselves(void **state)
     static const char *const *const both[] = {container, web};
     for (size_t i = 0; i < ARRAY_LEN(both); i++) {
         struct env_disk *disk = bed->env->disk;
-        store_again(both[i]);
+        reopen_store(both[i]);
         assert_int_equal(bed_get(bed, "a"), ERR_ACCESS);
-        assert_non_null(strstr(bed->call.why, "/proof"));
+        assert_non_null(strstr(bed->call.error, "/proof"));
         assert_int_equal(env_write_file(disk, "/proof", SLICE_LIT("ey.J0/+=\n"), 0600), 0);
-        fake->proof = "another";
+        fake->identity_token = "another";
         assert_int_equal(bed_get(bed, "a"), ERR_ACCESS);
-        assert_non_null(strstr(bed->call.why, "401 NoProof"));
-        fake->proof = "ey.J0/+=";
+        assert_non_null(strstr(bed->call.error, "401 NoProof"));
+        fake->identity_token = "ey.J0/+=";
         assert_int_equal(bed_get(bed, "a"), ERR_NOT_FOUND);
         assert_int_equal(disk->ops->unlink(disk, "/proof"), 0);
     }
 }
 
-static void without_credentials_it_is_said_what_to_do(void **state)
+static void missing_credentials_suggest_a_remedy(void **state)
 {
     (void)state;
     static const char *const nowhere[] = {"AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://x:1", NULL};
     static const char *const disabled[] = {"AWS_EC2_METADATA_DISABLED", "true", NULL};
-    store_again(nowhere);
+    reopen_store(nowhere);
     assert_int_equal(bed_get(bed, "a"), ERR_ACCESS);
-    assert_non_null(strstr(bed->call.why, "AWS_ACCESS_KEY_ID"));
-    store_again(disabled);
+    assert_non_null(strstr(bed->call.error, "AWS_ACCESS_KEY_ID"));
+    reopen_store(disabled);
     assert_int_equal(bed_get(bed, "a"), ERR_ACCESS);
-    assert_non_null(strstr(bed->call.why, "name a file"));
+    assert_non_null(strstr(bed->call.error, "name a file"));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(does_what_every_store_does, setup, teardown),
-        cmocka_unit_test_setup_teardown(large_bodies_go_in_pieces, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_wrong_clock_costs_one_question, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_store_without_conditions_is_asked_plainly, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(lists_go_on_past_what_others_have_there, setup, teardown),
-        cmocka_unit_test_setup_teardown(refusals_say_what_to_do, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_missing_object_may_be_removed_everywhere, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_page_of_something_else_is_no_list, setup, teardown),
+        cmocka_unit_test_setup_teardown(passes_conformance_checks, setup, teardown),
+        cmocka_unit_test_setup_teardown(large_object_round_trips, setup, teardown),
+        cmocka_unit_test_setup_teardown(clock_skew_costs_one_retry, setup, teardown),
+        cmocka_unit_test_setup_teardown(falls_back_without_conditional_writes, setup, teardown),
+        cmocka_unit_test_setup_teardown(listing_skips_pages_of_foreign_names, setup, teardown),
+        cmocka_unit_test_setup_teardown(errors_suggest_a_remedy, setup, teardown),
+        cmocka_unit_test_setup_teardown(only_no_such_key_means_missing, setup, teardown),
+        cmocka_unit_test_setup_teardown(html_response_is_not_a_listing, setup, teardown),
         cmocka_unit_test_setup_teardown(connections_that_were_closed_are_replaced, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_connection_that_somebody_forgot_is_not_used, setup,
+        cmocka_unit_test_setup_teardown(idle_connection_is_not_reused, setup, teardown),
+        cmocka_unit_test_setup_teardown(unreachable_store_times_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(credentials_file_is_reloaded, setup, teardown),
+        cmocka_unit_test_setup_teardown(session_token_from_environment_is_sent, setup, teardown),
+        cmocka_unit_test_setup_teardown(instance_credentials_are_cached_and_refreshed, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(a_store_out_of_reach_ends_by_its_time, setup, teardown),
-        cmocka_unit_test_setup_teardown(credentials_may_change_at_any_time, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_token_of_a_variable_is_sent, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_machine_gives_credentials_for_some_time, setup, teardown),
-        cmocka_unit_test_setup_teardown(containers_and_web_identities_prove_themselves, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(without_credentials_it_is_said_what_to_do, setup, teardown),
+        cmocka_unit_test_setup_teardown(container_and_web_identity_send_token, setup, teardown),
+        cmocka_unit_test_setup_teardown(missing_credentials_suggest_a_remedy, setup, teardown),
     };
     return cmocka_run_group_tests_name("object/s3", tests, NULL, NULL);
 }

@@ -54,7 +54,7 @@ static const struct example examples[] = {
      "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7"},
 };
 
-static void signatures_are_amazons(void **state)
+static void signatures_match_aws_examples(void **state)
 {
     (void)state;
     static const struct sigv4_key key = {
@@ -68,7 +68,7 @@ static void signatures_are_amazons(void **state)
     }
 }
 
-static void the_whole_header(void **state)
+static void formats_authorization_header(void **state)
 {
     (void)state;
     static const struct sigv4_key key = {
@@ -86,7 +86,7 @@ static void the_whole_header(void **state)
     buf_deinit(&out);
 }
 
-static void hashes_of_bytes(void **state)
+static void hashes_payloads(void **state)
 {
     (void)state;
     uint8_t hash[SHA256_BYTES];
@@ -102,9 +102,9 @@ static void hashes_of_bytes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(signatures_are_amazons),
-        cmocka_unit_test(the_whole_header),
-        cmocka_unit_test(hashes_of_bytes),
+        cmocka_unit_test(signatures_match_aws_examples),
+        cmocka_unit_test(formats_authorization_header),
+        cmocka_unit_test(hashes_payloads),
     };
     return cmocka_run_group_tests_name("object/sigv4", tests, NULL, NULL);
 }

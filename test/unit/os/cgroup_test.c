@@ -24,7 +24,7 @@
 static const struct layout {
     const char *name, *cgroup, *mountinfo;
     const char *files[5][2];
-    uint64_t limit, left;
+    uint64_t limit, available;
 } layouts[] = {
     {"no cgroups", "", "", {{NULL}}, UINT64_MAX, UINT64_MAX},
     {"v2 without a limit",
@@ -94,10 +94,10 @@ static void write_file(struct env *env, const char *root, const char *name, cons
     mem_free(path);
 }
 
-static void test_layouts(void **state)
+static void test_finds_limit_in_each_layout(void **state)
 {
     (void)state;
-    const struct os_options options = {.no_lanes = true, .no_sync = true};
+    const struct os_options options = {.no_workers = true, .no_sync = true};
     struct env *env;
     assert_int_equal(os_env_create(&options, &env), 0);
     for (size_t i = 0; i < ARRAY_LEN(layouts); i++) {
@@ -111,9 +111,9 @@ static void test_layouts(void **state)
         }
         struct os_cgroup_memory m = os_cgroup_memory(root);
         assert_int_equal(env_remove_all(env->disk, root), 0);
-        if (m.limit_bytes != l->limit || m.left_bytes != l->left) {
+        if (m.limit_bytes != l->limit || m.available_bytes != l->available) {
             fail_msg("%s: limit %llu, left %llu", l->name, (unsigned long long)m.limit_bytes,
-                     (unsigned long long)m.left_bytes);
+                     (unsigned long long)m.available_bytes);
         }
     }
     os_env_destroy(env);
@@ -121,6 +121,6 @@ static void test_layouts(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_layouts)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_finds_limit_in_each_layout)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

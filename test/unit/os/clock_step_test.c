@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "os/late_file.h"
+#include "os/async_log.h"
 
 enum { STEP_S = 3600, POLL_US = 10000, POLLS_MAX = 2000 };
 
@@ -34,21 +34,21 @@ static void test_audit_lines_are_written(void **state)
     (void)state;
     char path[] = "/tmp/cairn-clock-XXXXXX";
     assert_int_equal(close(mkstemp(path)), 0);
-    const struct os_late_options options = {
+    const struct os_async_log_options options = {
         .path = path, .file_bytes_max = 1 << 20, .files_max = 1, .queue_bytes_max = 1 << 20};
-    struct os_late_file *f;
-    struct buf why = BUF_INIT;
+    struct os_async_log *f;
+    struct buf error = BUF_INIT;
     struct stat st = {0};
-    assert_int_equal(os_late_file_open(&options, &f, &why), 0);
-    os_late_file_put(f, SLICE_LIT("line\n"));
+    assert_int_equal(os_async_log_open(&options, &f, &error), 0);
+    os_async_log_write(f, SLICE_LIT("line\n"));
     for (int i = 0; i < POLLS_MAX && st.st_size == 0; i++) {
         (void)usleep(POLL_US);
         assert_int_equal(stat(path, &st), 0);
     }
-    os_late_file_close(f);
+    os_async_log_close(f);
     assert_int_equal(unlink(path), 0);
     assert_int_equal(st.st_size, 5);
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 int main(void)

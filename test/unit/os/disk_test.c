@@ -20,7 +20,7 @@ static struct env *env;
 static int setup(void **state)
 {
     (void)state;
-    struct os_options opts = {.no_lanes = true};
+    struct os_options opts = {.no_workers = true};
     test_dir_make();
     return os_env_create(&opts, &env);
 }
@@ -78,7 +78,7 @@ static void writes_many_parts_and_reads_back(void **state)
 }
 
 /* Also where pieces are larger and smaller than a step, and one comes again. */
-static void a_gentle_file_has_what_was_written(void **state)
+static void background_writes_round_trip(void **state)
 {
     (void)state;
     enum { BYTES = 3 << 20 };
@@ -87,7 +87,7 @@ static void a_gentle_file_has_what_was_written(void **state)
         data[i] = (uint8_t)(i * 31 + i / 4096);
     }
     struct env_file *f =
-        must_open("f", ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_GENTLE);
+        must_open("f", ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_BACKGROUND);
     for (size_t at = 0, len = 1; at < BYTES; at += len, len = len * 5 + 3) {
         len = len < BYTES - at ? len : BYTES - at;
         struct slice part = slice_make(data + at, len);
@@ -106,18 +106,18 @@ static void a_gentle_file_has_what_was_written(void **state)
 }
 
 /* Whoever has it open sees what nobody else may: that it goes a piece at a time. */
-static void a_gentle_file_without_a_name_is_freed_in_steps(void **state)
+static void unlinked_background_file_is_freed_in_chunks(void **state)
 {
     (void)state;
     enum { BYTES = 9 << 20 };
-    struct env_file *f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_GENTLE);
+    struct env_file *f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_BACKGROUND);
     struct env_file *other = must_open("f", ENV_OPEN_READ);
     uint64_t size = 0;
     assert_int_equal(f->ops->truncate(f, BYTES), 0);
     f->ops->close(f);
     assert_int_equal(other->ops->size(other, &size), 0);
     assert_int_equal(size, BYTES); /* it has its name */
-    f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_GENTLE);
+    f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_BACKGROUND);
     assert_int_equal(env->disk->ops->unlink(env->disk, test_path("f")), 0);
     f->ops->close(f);
     assert_int_equal(other->ops->size(other, &size), 0);
@@ -125,14 +125,14 @@ static void a_gentle_file_without_a_name_is_freed_in_steps(void **state)
     other->ops->close(other);
 }
 
-static void errors_have_numbers_and_texts(void **state)
+static void errors_have_codes_and_texts(void **state)
 {
     (void)state;
     struct env_disk *d = env->disk;
     struct env_file *f;
     assert_int_equal(d->ops->open(d, test_path("no"), ENV_OPEN_READ, 0, &f), ERR_NOT_FOUND);
-    assert_string_equal(d->ops->last_text(d), "No such file or directory");
-    assert_string_equal(os_last_text_go(), "no such file or directory");
+    assert_string_equal(d->ops->last_error_text(d), "No such file or directory");
+    assert_string_equal(os_last_error_text_go(), "no such file or directory");
     f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL);
     struct env_file *g;
     assert_int_equal(
@@ -159,7 +159,7 @@ static void errors_have_numbers_and_texts(void **state)
     f->ops->close(f);
 }
 
-static void running_out_of_descriptors_is_an_error_of_its_own(void **state)
+static void descriptor_exhaustion_has_its_own_error(void **state)
 {
     (void)state;
     struct rlimit old, low;
@@ -174,7 +174,7 @@ static void running_out_of_descriptors_is_an_error_of_its_own(void **state)
     assert_int_equal(err, ERR_TOO_MANY_FILES);
 }
 
-static void file_size_limit_is_too_large(void **state)
+static void write_beyond_size_limit_fails(void **state)
 {
     (void)state;
     struct env_file *f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_CREATE);
@@ -221,7 +221,7 @@ static void lists_are_sorted_and_can_be_stopped(void **state)
     assert_int_equal(d->ops->list(d, test_path("no"), collect, text), ERR_NOT_FOUND);
 }
 
-static void whole_files_come_and_go(void **state)
+static void writes_reads_renames_and_unlinks(void **state)
 {
     (void)state;
     struct env_disk *d = env->disk;
@@ -256,16 +256,15 @@ int os_disk_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(writes_many_parts_and_reads_back, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_gentle_file_has_what_was_written, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_gentle_file_without_a_name_is_freed_in_steps, setup,
+        cmocka_unit_test_setup_teardown(background_writes_round_trip, setup, teardown),
+        cmocka_unit_test_setup_teardown(unlinked_background_file_is_freed_in_chunks, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(errors_have_numbers_and_texts, setup, teardown),
-        cmocka_unit_test_setup_teardown(running_out_of_descriptors_is_an_error_of_its_own, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(file_size_limit_is_too_large, setup, teardown),
+        cmocka_unit_test_setup_teardown(errors_have_codes_and_texts, setup, teardown),
+        cmocka_unit_test_setup_teardown(descriptor_exhaustion_has_its_own_error, setup, teardown),
+        cmocka_unit_test_setup_teardown(write_beyond_size_limit_fails, setup, teardown),
         cmocka_unit_test_setup_teardown(locks_exclude_other_handles, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_are_sorted_and_can_be_stopped, setup, teardown),
-        cmocka_unit_test_setup_teardown(whole_files_come_and_go, setup, teardown),
+        cmocka_unit_test_setup_teardown(writes_reads_renames_and_unlinks, setup, teardown),
         cmocka_unit_test_setup_teardown(descriptors_are_closed_in_children, setup, teardown),
     };
     return cmocka_run_group_tests_name("os/disk", tests, NULL, NULL);

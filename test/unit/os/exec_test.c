@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/exec, os/lanes, os/env: order of jobs, timers, deferred calls, signals, clock, randomness.
+ * os/exec, os/workers, os/env: order of jobs, timers, deferred calls, signals, clock, randomness.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,7 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "os/impl.h"
+#include "os/internal.h"
 #include "test/unit/os/tests.h"
 
 enum { JOBS = 2000 };
@@ -26,10 +26,10 @@ static int setup(void **state)
     return os_env_create(NULL, &env);
 }
 
-static int setup_without_lanes(void **state)
+static int setup_without_workers(void **state)
 {
     (void)state;
-    struct os_options opts = {.no_lanes = true};
+    struct os_options opts = {.no_workers = true};
     return os_env_create(&opts, &env);
 }
 
@@ -43,7 +43,7 @@ static int teardown(void **state)
 struct counted_job {
     struct env_job job;
     int number;
-    bool ran_elsewhere;
+    bool ran_on_worker;
 };
 
 static struct counted_job jobs[JOBS];
@@ -54,13 +54,13 @@ static pthread_t main_thread;
 static void job_run(struct env_job *job)
 {
     struct counted_job *j = container_of(job, struct counted_job, job);
-    j->ran_elsewhere = !pthread_equal(pthread_self(), main_thread);
+    j->ran_on_worker = !pthread_equal(pthread_self(), main_thread);
     run_order[run_count++] = j->number; /* one thread a lane: no race */
 }
 
 static void job_run_nothing(struct env_job *job)
 {
-    container_of(job, struct counted_job, job)->ran_elsewhere = true;
+    container_of(job, struct counted_job, job)->ran_on_worker = true;
 }
 
 static void job_done(struct env_job *job)
@@ -72,33 +72,33 @@ static void job_done(struct env_job *job)
     }
 }
 
-static void submit_all(enum env_lane lane, void (*run)(struct env_job *job))
+static void submit_all(enum env_thread worker, void (*run)(struct env_job *job))
 {
     main_thread = pthread_self();
     run_count = done_count = 0;
     done_target = JOBS;
     for (int i = 0; i < JOBS; i++) {
         jobs[i] = (struct counted_job){.job = {.run = run, .done = job_done}, .number = i};
-        env->exec->ops->submit(env->exec, lane, &jobs[i].job);
+        env->exec->ops->submit(env->exec, worker, &jobs[i].job);
     }
     os_loop_run(env);
     assert_int_equal(done_count, JOBS);
 }
 
-static void a_lane_keeps_the_order(void **state)
+static void worker_runs_jobs_in_order(void **state)
 {
     (void)state;
-    submit_all(ENV_LANE_LOG, job_run);
+    submit_all(ENV_THREAD_WAL, job_run);
     for (int i = 0; i < JOBS; i++) {
         assert_int_equal(run_order[i], i);
-        assert_true(jobs[i].ran_elsewhere);
+        assert_true(jobs[i].ran_on_worker);
     }
-    submit_all(ENV_LANE_BACKEND, job_run);
-    submit_all(ENV_LANE_BACKUP, job_run);
-    submit_all(ENV_LANE_WORK, job_run_nothing);
+    submit_all(ENV_THREAD_BACKEND, job_run);
+    submit_all(ENV_THREAD_BACKUP, job_run);
+    submit_all(ENV_THREAD_WORKER, job_run_nothing);
 }
 
-static uint64_t slices[ENV_LANE_COUNT];
+static uint64_t slices[ENV_THREAD_COUNT];
 
 static void slice_run(struct env_job *job)
 {
@@ -107,7 +107,7 @@ static void slice_run(struct env_job *job)
 }
 
 /* Who is woken for every write does not wait behind the full slices of others; who computes does. */
-static void the_loop_and_the_log_have_their_turn_soon(void **state)
+static void main_and_wal_threads_have_short_time_slices(void **state)
 {
     (void)state;
     uint64_t own = os_thread_slice();
@@ -117,24 +117,24 @@ static void the_loop_and_the_log_have_their_turn_soon(void **state)
     main_thread = pthread_self();
     done_count = 0;
     done_target = 3;
-    const enum env_lane lanes[] = {ENV_LANE_LOG, ENV_LANE_BACKEND, ENV_LANE_WORK};
+    const enum env_thread workers[] = {ENV_THREAD_WAL, ENV_THREAD_BACKEND, ENV_THREAD_WORKER};
     for (int i = 0; i < done_target; i++) {
         jobs[i] =
-            (struct counted_job){.job = {.run = slice_run, .done = job_done}, .number = lanes[i]};
-        env->exec->ops->submit(env->exec, lanes[i], &jobs[i].job);
+            (struct counted_job){.job = {.run = slice_run, .done = job_done}, .number = workers[i]};
+        env->exec->ops->submit(env->exec, workers[i], &jobs[i].job);
     }
     os_loop_run(env);
-    assert_int_equal(slices[ENV_LANE_LOG], own);
-    assert_true(slices[ENV_LANE_BACKEND] > own);
-    assert_true(slices[ENV_LANE_WORK] > own);
+    assert_int_equal(slices[ENV_THREAD_WAL], own);
+    assert_true(slices[ENV_THREAD_BACKEND] > own);
+    assert_true(slices[ENV_THREAD_WORKER] > own);
 }
 
-static void without_lanes_jobs_run_on_the_loop(void **state)
+static void without_workers_jobs_run_on_the_loop(void **state)
 {
     (void)state;
-    submit_all(ENV_LANE_LOG, job_run);
+    submit_all(ENV_THREAD_WAL, job_run);
     assert_int_equal(run_order[JOBS - 1], JOBS - 1);
-    assert_false(jobs[0].ran_elsewhere);
+    assert_false(jobs[0].ran_on_worker);
 }
 
 static int ping_count;
@@ -144,21 +144,21 @@ static void ping_done(struct env_job *job)
     if (++ping_count == 500) {
         os_loop_stop(env);
     } else {
-        env->exec->ops->submit(env->exec, ENV_LANE_LOG, job);
+        env->exec->ops->submit(env->exec, ENV_THREAD_WAL, job);
     }
 }
 
-static void a_job_may_be_submitted_again_by_its_done(void **state)
+static void job_can_be_resubmitted_from_its_completion(void **state)
 {
     (void)state;
     ping_count = 0;
     struct counted_job j = {.job = {.run = job_run_nothing, .done = ping_done}};
-    env->exec->ops->submit(env->exec, ENV_LANE_LOG, &j.job);
+    env->exec->ops->submit(env->exec, ENV_THREAD_WAL, &j.job);
     os_loop_run(env);
     assert_int_equal(ping_count, 500);
 }
 
-static void queued_jobs_run_before_the_end(void **state)
+static void queued_jobs_run_before_shutdown(void **state)
 {
     (void)state;
     struct env *own;
@@ -166,7 +166,7 @@ static void queued_jobs_run_before_the_end(void **state)
     run_count = 0;
     for (int i = 0; i < 100; i++) {
         jobs[i] = (struct counted_job){.job = {.run = job_run, .done = job_done}, .number = i};
-        own->exec->ops->submit(own->exec, ENV_LANE_LOG, &jobs[i].job);
+        own->exec->ops->submit(own->exec, ENV_THREAD_WAL, &jobs[i].job);
     }
     os_env_destroy(own);
     assert_int_equal(run_count, 100);
@@ -177,11 +177,11 @@ static int hang_pipe[2];
 static void job_hang(struct env_job *job)
 {
     char byte;
-    container_of(job, struct counted_job, job)->ran_elsewhere = true;
+    container_of(job, struct counted_job, job)->ran_on_worker = true;
     assert_int_equal(read(hang_pipe[0], &byte, 1), 1);
 }
 
-static void a_hanging_backup_job_holds_up_nobody(void **state)
+static void hung_backup_job_blocks_nothing_else(void **state)
 {
     (void)state;
     struct env *own;
@@ -190,16 +190,16 @@ static void a_hanging_backup_job_holds_up_nobody(void **state)
     static struct counted_job hangs, waits; /* the thread may look at them when the test is over */
     hangs = (struct counted_job){.job = {.run = job_hang, .done = job_done}};
     waits = (struct counted_job){.job = {.run = job_run_nothing, .done = job_done}};
-    own->exec->ops->submit(own->exec, ENV_LANE_BACKUP, &hangs.job);
-    own->exec->ops->submit(own->exec, ENV_LANE_BACKUP, &waits.job);
+    own->exec->ops->submit(own->exec, ENV_THREAD_BACKUP, &hangs.job);
+    own->exec->ops->submit(own->exec, ENV_THREAD_BACKUP, &waits.job);
     struct env *other = env;
     env = own;
-    submit_all(ENV_LANE_LOG, job_run);
-    submit_all(ENV_LANE_WORK, job_run_nothing);
+    submit_all(ENV_THREAD_WAL, job_run);
+    submit_all(ENV_THREAD_WORKER, job_run_nothing);
     env = other;
     os_env_destroy(own); /* returns, which is the test */
     assert_int_equal(write(hang_pipe[1], "x", 1), 1);
-    assert_false(waits.ran_elsewhere);
+    assert_false(waits.ran_on_worker);
 }
 
 /* ---- timers ---- */
@@ -270,7 +270,7 @@ static void defer_from_timer(struct env_timer *t)
     strcat(fired, "t");
 }
 
-static void deferred_calls_run_at_the_end_of_the_turn(void **state)
+static void deferred_calls_run_at_end_of_iteration(void **state)
 {
     (void)state;
     fired[0] = 0;
@@ -300,7 +300,7 @@ static void stop_now(void *arg)
     os_loop_stop(arg);
 }
 
-static void a_timer_that_starts_itself_lets_others_go_on(void **state)
+static void rearming_timer_does_not_starve_the_loop(void **state)
 {
     (void)state;
     again_count = 0;
@@ -340,7 +340,7 @@ static void signals_arrive_on_the_loop(void **state)
     assert_int_equal(signal_seen, SIGUSR2);
 }
 
-static void dying_by_a_signal_looks_like_it(void **state)
+static void die_by_signal_sets_wait_status(void **state)
 {
     (void)state;
     pid_t pid = fork();
@@ -352,7 +352,7 @@ static void dying_by_a_signal_looks_like_it(void **state)
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGTERM);
 }
 
-static void *stop_from_elsewhere(void *arg)
+static void *stop_from_other_thread(void *arg)
 {
     os_loop_stop_async(arg);
     return NULL;
@@ -362,7 +362,7 @@ static void the_loop_stops_from_another_thread_and_by_time(void **state)
 {
     (void)state;
     pthread_t t;
-    pthread_create(&t, NULL, stop_from_elsewhere, env);
+    pthread_create(&t, NULL, stop_from_other_thread, env);
     os_loop_run(env);
     pthread_join(t, NULL);
     uint64_t begin = env_mono_ms(env);
@@ -370,7 +370,7 @@ static void the_loop_stops_from_another_thread_and_by_time(void **state)
     assert_true(env_mono_ms(env) - begin >= 19);
 }
 
-static void clocks_and_randomness(void **state)
+static void clocks_and_randomness_are_plausible(void **state)
 {
     (void)state;
     uint64_t a = env->clock->ops->mono_ns(env->clock), b = env->clock->ops->mono_ns(env->clock);
@@ -385,23 +385,24 @@ static void clocks_and_randomness(void **state)
 int os_exec_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_lane_keeps_the_order, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_loop_and_the_log_have_their_turn_soon, setup, teardown),
-        cmocka_unit_test_setup_teardown(without_lanes_jobs_run_on_the_loop, setup_without_lanes,
+        cmocka_unit_test_setup_teardown(worker_runs_jobs_in_order, setup, teardown),
+        cmocka_unit_test_setup_teardown(main_and_wal_threads_have_short_time_slices, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(a_job_may_be_submitted_again_by_its_done, setup, teardown),
-        cmocka_unit_test(queued_jobs_run_before_the_end),
-        cmocka_unit_test(a_hanging_backup_job_holds_up_nobody),
+        cmocka_unit_test_setup_teardown(without_workers_jobs_run_on_the_loop, setup_without_workers,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(job_can_be_resubmitted_from_its_completion, setup,
+                                        teardown),
+        cmocka_unit_test(queued_jobs_run_before_shutdown),
+        cmocka_unit_test(hung_backup_job_blocks_nothing_else),
         cmocka_unit_test_setup_teardown(timers_fire_in_the_order_of_their_deadlines, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(deferred_calls_run_at_the_end_of_the_turn, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_timer_that_starts_itself_lets_others_go_on, setup,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(deferred_calls_run_at_end_of_iteration, setup, teardown),
+        cmocka_unit_test_setup_teardown(rearming_timer_does_not_starve_the_loop, setup, teardown),
         cmocka_unit_test_setup_teardown(signals_arrive_on_the_loop, setup, teardown),
-        cmocka_unit_test(dying_by_a_signal_looks_like_it),
+        cmocka_unit_test(die_by_signal_sets_wait_status),
         cmocka_unit_test_setup_teardown(the_loop_stops_from_another_thread_and_by_time, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(clocks_and_randomness, setup, teardown),
+        cmocka_unit_test_setup_teardown(clocks_and_randomness_are_plausible, setup, teardown),
     };
     return cmocka_run_group_tests_name("os/exec", tests, NULL, NULL);
 }

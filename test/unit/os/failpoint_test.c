@@ -37,7 +37,7 @@ static int arm(const char *name, const char *terms)
     return os_failpoint_arm(points, slice_cstr(name), slice_cstr(terms));
 }
 
-static unsigned fires_of(unsigned times)
+static unsigned count_fires(unsigned times)
 {
     unsigned fired = 0;
     for (unsigned i = 0; i < times; i++) {
@@ -46,16 +46,16 @@ static unsigned fires_of(unsigned times)
     return fired;
 }
 
-static void test_disarmed_nothing(void **state)
+static void test_disarmed_failpoint_never_fires(void **state)
 {
     (void)state;
-    assert_int_equal(fires_of(10), 0);
+    assert_int_equal(count_fires(10), 0);
     assert_int_equal(os_failpoint_disarm(points, SLICE_LIT("walBeforeSync")), ERR_AGAIN);
     assert_int_equal(os_failpoint_disarm(points, SLICE_LIT("none")), ERR_NOT_FOUND);
     assert_int_equal(arm("none", "panic"), ERR_NOT_FOUND);
 }
 
-static void test_terms_good_and_bad(void **state)
+static void test_validates_terms(void **state)
 {
     static const char *const good[] = {
         "off",
@@ -109,35 +109,35 @@ static void test_terms_good_and_bad(void **state)
     buf_deinit(&text);
 }
 
-static void test_counts_and_chances(void **state)
+static void test_honors_counts_and_probabilities(void **state)
 {
     struct buf text = BUF_INIT;
     uint64_t count = 0;
     (void)state;
     assert_int_equal(arm("walBeforeSync", "2*off->3*return"), 0);
-    assert_int_equal(fires_of(2), 0);
-    assert_int_equal(fires_of(10), 3);
+    assert_int_equal(count_fires(2), 0);
+    assert_int_equal(count_fires(10), 3);
     assert_int_equal(os_failpoint_get(points, SLICE_LIT("walBeforeSync"), &text, &count), 0);
     assert_int_equal(count, 5);
     assert_int_equal(arm("walBeforeSync", "25%return"), 0);
-    unsigned fired = fires_of(4000);
+    unsigned fired = count_fires(4000);
     assert_in_range(fired, 800, 1200);
     assert_int_equal(arm("walBeforeSync", "0%return"), 0);
-    assert_int_equal(fires_of(100), 0);
+    assert_int_equal(count_fires(100), 0);
     assert_int_equal(arm("walBeforeSync", "100%return"), 0);
-    assert_int_equal(fires_of(100), 100);
+    assert_int_equal(count_fires(100), 100);
     assert_int_equal(os_failpoint_disarm(points, SLICE_LIT("walBeforeSync")), 0);
-    assert_int_equal(fires_of(10), 0);
+    assert_int_equal(count_fires(10), 0);
     buf_deinit(&text);
 }
 
-static void test_sleep_at_least(void **state)
+static void test_sleep_delays(void **state)
 {
     struct timespec a, b;
     (void)state;
     assert_int_equal(arm("walBeforeSync", "sleep(\"20ms\")"), 0);
     clock_gettime(CLOCK_MONOTONIC, &a);
-    assert_int_equal(fires_of(1), 0);
+    assert_int_equal(count_fires(1), 0);
     clock_gettime(CLOCK_MONOTONIC, &b);
     int64_t ns = (b.tv_sec - a.tv_sec) * INT64_C(1000000000) + (b.tv_nsec - a.tv_nsec);
     assert_true(ns >= INT64_C(20000000));
@@ -171,7 +171,7 @@ static int count_pair(void *arg, struct slice name, struct slice terms)
     return name.len == 0 || terms.len == 0 ? ERR_INVALID : 0;
 }
 
-static void test_many_at_once(void **state)
+static void test_parses_failpoint_lists(void **state)
 {
     struct slice bad = SLICE_NULL;
     unsigned count = 0;
@@ -198,12 +198,12 @@ static void test_names_sorted(void **state)
 int os_failpoint_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_disarmed_nothing, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_terms_good_and_bad, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_counts_and_chances, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_sleep_at_least, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_disarmed_failpoint_never_fires, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_validates_terms, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_honors_counts_and_probabilities, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_sleep_delays, setup, teardown),
         cmocka_unit_test_setup_teardown(test_panic_ends_the_process, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_many_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_parses_failpoint_lists, setup, teardown),
         cmocka_unit_test(test_names_sorted),
     };
     return cmocka_run_group_tests_name("os/failpoint", tests, NULL, NULL);

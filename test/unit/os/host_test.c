@@ -34,7 +34,7 @@ static void usage_is_plausible(void **state)
     assert_true(age > -5 && age < 3600);
 }
 
-static void limits_and_names(void **state)
+static void limits_and_names_are_plausible(void **state)
 {
     (void)state;
     uint64_t before = os_fd_limit_get();
@@ -48,7 +48,7 @@ static void limits_and_names(void **state)
     mem_free(cwd);
     mem_free(self);
     assert_true(os_cpu_count() >= 1);
-    assert_true(os_memory_left() > 1 << 20 && os_memory_left() < UINT64_C(1) << 50);
+    assert_true(os_memory_available() > 1 << 20 && os_memory_available() < UINT64_C(1) << 50);
     assert_int_equal(os_pid(), getpid());
     uint32_t old = os_umask(027);
     assert_int_equal(os_umask(old), 027);
@@ -58,7 +58,7 @@ static void limits_and_names(void **state)
 }
 
 /* What every machine knows of itself; names that lead nowhere are no. */
-static void addresses_and_names(void **state)
+static void matches_address_against_dns_names(void **state)
 {
     (void)state;
     static const char local[] = "nowhere.invalid\0localhost";
@@ -81,7 +81,7 @@ static int find_var(void *arg, const char *name, const char *value)
     return 0;
 }
 
-static void the_environment_is_walked(void **state)
+static void iterates_over_environment(void **state)
 {
     (void)state;
     char value[32] = "";
@@ -93,7 +93,7 @@ static void the_environment_is_walked(void **state)
     assert_int_equal(os_getenv_each(find_var, value), 0);
 }
 
-static void names_become_addresses(void **state)
+static void resolves_host_names(void **state)
 {
     (void)state;
     static const char *const rows[][2] = {{"127.0.0.1:2380", "127.0.0.1:2380"},
@@ -113,7 +113,7 @@ static void names_become_addresses(void **state)
     buf_deinit(&out);
 }
 
-static void systemd_is_told(void **state)
+static void notifies_systemd(void **state)
 {
     (void)state;
     unsetenv("NOTIFY_SOCKET");
@@ -198,7 +198,7 @@ static void stdin_is_read_whole_and_by_lines(void **state)
     restore(OS_STDIN, saved);
 }
 
-static void too_much_on_stdin_is_refused(void **state)
+static void oversized_stdin_is_rejected(void **state)
 {
     (void)state;
     int in;
@@ -211,7 +211,7 @@ static void too_much_on_stdin_is_refused(void **state)
     restore(OS_STDIN, saved);
 }
 
-static void a_password_is_asked_on_stdout(void **state)
+static void password_prompt_goes_to_stdout(void **state)
 {
     (void)state;
     int in, shown;
@@ -239,7 +239,7 @@ static void a_closed_reader_is_an_error_not_a_signal(void **state)
 {
     (void)state;
     struct env *env;
-    struct os_options opts = {.no_lanes = true};
+    struct os_options opts = {.no_workers = true};
     assert_int_equal(os_env_create(&opts, &env), 0);
     int shown;
     fflush(stdout);
@@ -251,7 +251,7 @@ static void a_closed_reader_is_an_error_not_a_signal(void **state)
     os_env_destroy(env);
 }
 
-static void programs_run(void **state)
+static void spawns_child_processes(void **state)
 {
     (void)state;
     struct os_exit end = {.code = -1};
@@ -282,37 +282,37 @@ static void programs_run(void **state)
     buf_deinit(&text);
 }
 
-struct heard {
+struct collected_lines {
     struct env *env;
     struct buf text;
     int err;
     int ends;
 };
 
-static void on_heard(void *arg, struct slice line)
+static void on_line(void *arg, struct slice line)
 {
-    struct heard *h = arg;
+    struct collected_lines *h = arg;
     buf_append_slice(&h->text, line);
     buf_append_byte(&h->text, '|');
 }
 
-static void on_heard_end(void *arg, int err)
+static void on_lines_end(void *arg, int err)
 {
-    struct heard *h = arg;
+    struct collected_lines *h = arg;
     h->err = err;
     h->ends++;
     os_loop_stop(h->env);
 }
 
 /* What lines come out of text on stdin, a pipe or a file. */
-static void hear(const char *text, bool is_file, size_t max, struct heard *h)
+static void collect_stdin(const char *text, bool is_file, size_t max, struct collected_lines *h)
 {
-    struct os_options opts = {.no_lanes = true};
-    struct os_lines *lines;
+    struct os_options opts = {.no_workers = true};
+    struct os_stdin_reader *lines;
     char name[] = "/tmp/cairn-lines-XXXXXX";
     int fd = -1;
     int saved;
-    *h = (struct heard){.text = BUF_INIT};
+    *h = (struct collected_lines){.text = BUF_INIT};
     if (is_file) {
         fd = mkstemp(name);
         saved = dup(OS_STDIN);
@@ -328,9 +328,9 @@ static void hear(const char *text, bool is_file, size_t max, struct heard *h)
         close(fd);
     }
     assert_int_equal(os_env_create(&opts, &h->env), 0);
-    assert_int_equal(os_lines_start(h->env, max, on_heard, on_heard_end, h, &lines), 0);
+    assert_int_equal(os_stdin_reader_start(h->env, max, on_line, on_lines_end, h, &lines), 0);
     os_loop_run(h->env);
-    os_lines_stop(lines);
+    os_stdin_reader_stop(lines);
     os_env_destroy(h->env);
     restore(OS_STDIN, saved);
     if (is_file) {
@@ -343,13 +343,13 @@ static void lines_of_stdin_are_events(void **state)
 {
     (void)state;
     for (int is_file = 0; is_file <= 1; is_file++) {
-        struct heard h;
-        hear("one\n\ntwo\nthree", is_file != 0, 100, &h);
+        struct collected_lines h;
+        collect_stdin("one\n\ntwo\nthree", is_file != 0, 100, &h);
         assert_string_equal((char *)h.text.data, "one||two|");
         assert_int_equal(h.err, ERR_END);
         assert_int_equal(h.ends, 1);
         buf_deinit(&h.text);
-        hear("one\n12345678\nx\n", is_file != 0, 7, &h);
+        collect_stdin("one\n12345678\nx\n", is_file != 0, 7, &h);
         assert_string_equal((char *)h.text.data, "one|");
         assert_int_equal(h.err, ERR_TOO_LARGE);
         assert_int_equal(h.ends, 1);
@@ -361,17 +361,17 @@ int os_host_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(usage_is_plausible),
-        cmocka_unit_test(limits_and_names),
-        cmocka_unit_test(addresses_and_names),
-        cmocka_unit_test(the_environment_is_walked),
-        cmocka_unit_test(names_become_addresses),
-        cmocka_unit_test(systemd_is_told),
+        cmocka_unit_test(limits_and_names_are_plausible),
+        cmocka_unit_test(matches_address_against_dns_names),
+        cmocka_unit_test(iterates_over_environment),
+        cmocka_unit_test(resolves_host_names),
+        cmocka_unit_test(notifies_systemd),
         cmocka_unit_test(times_are_local_with_microseconds),
         cmocka_unit_test(stdin_is_read_whole_and_by_lines),
-        cmocka_unit_test(too_much_on_stdin_is_refused),
-        cmocka_unit_test(a_password_is_asked_on_stdout),
+        cmocka_unit_test(oversized_stdin_is_rejected),
+        cmocka_unit_test(password_prompt_goes_to_stdout),
         cmocka_unit_test(a_closed_reader_is_an_error_not_a_signal),
-        cmocka_unit_test(programs_run),
+        cmocka_unit_test(spawns_child_processes),
         cmocka_unit_test(lines_of_stdin_are_events),
     };
     return cmocka_run_group_tests_name("os/host", tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/log_file, os/log_old: no line is lost, whatever happens to the files; which old files stay.
+ * os/log_file, os/log_retention: no line is lost, whatever happens to the files; which old files stay.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,7 +28,7 @@ static struct env *env;
 
 static int setup(void **state)
 {
-    const struct os_options opts = {.no_lanes = true};
+    const struct os_options opts = {.no_workers = true};
     (void)state;
     test_dir_make();
     return os_env_create(&opts, &env);
@@ -136,7 +136,7 @@ static void rotations_lose_no_line(void **state)
     }
 }
 
-static void a_start_goes_on_in_the_file_with_its_mode(void **state)
+static void restart_appends_and_keeps_file_mode(void **state)
 {
     (void)state;
     const struct os_log_rotation r = {.bytes_max = 10};
@@ -175,21 +175,21 @@ static void a_file_that_cannot_be_renamed_grows(void **state)
 /* stderr into the file "err" of the test's directory; what to give back to stderr_restore. */
 static int stderr_divert(void)
 {
-    int screen = dup(STDERR_FILENO);
+    int saved_fd = dup(STDERR_FILENO);
     int err = open(test_path("err"), O_WRONLY | O_CREAT | O_APPEND, 0600);
-    assert_true(screen >= 0 && err >= 0 && dup2(err, STDERR_FILENO) >= 0);
+    assert_true(saved_fd >= 0 && err >= 0 && dup2(err, STDERR_FILENO) >= 0);
     (void)close(err);
-    return screen;
+    return saved_fd;
 }
 
-static void stderr_restore(int screen)
+static void stderr_restore(int saved_fd)
 {
-    assert_true(dup2(screen, STDERR_FILENO) >= 0);
-    (void)close(screen);
+    assert_true(dup2(saved_fd, STDERR_FILENO) >= 0);
+    (void)close(saved_fd);
 }
 
 /* A limit on the size of files stands in for the full disk: the second line fits by half. */
-static void without_room_lines_go_to_stderr(void **state)
+static void full_disk_diverts_lines_to_stderr(void **state)
 {
     (void)state;
     const struct os_log_rotation r = {.bytes_max = 1000};
@@ -197,14 +197,14 @@ static void without_room_lines_go_to_stderr(void **state)
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &old), 0);
     void (*on_signal)(int) = signal(SIGXFSZ, SIG_IGN);
     struct os_log_file *f = os_log_file_open(test_path("x.log"), &r);
-    int screen = stderr_divert();
+    int saved_fd = stderr_divert();
     limit = (struct rlimit){.rlim_cur = 12, .rlim_max = old.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
     write_line(f, "line 1\n");
     write_line(f, "line 2\n");
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &old), 0);
     write_line(f, "line 3\n");
-    stderr_restore(screen);
+    stderr_restore(saved_fd);
     os_log_file_close(f);
     (void)signal(SIGXFSZ, on_signal);
     assert_string_equal(content("err"), "line 2\n");
@@ -217,11 +217,11 @@ static void without_a_file_lines_go_to_stderr(void **state)
     const struct os_log_rotation r = {.bytes_max = 1000};
     put_file("dir", "");
     struct os_log_file *f = os_log_file_open(test_path("dir/sub/x.log"), &r);
-    int screen = stderr_divert();
+    int saved_fd = stderr_divert();
     write_line(f, "one\n");
     assert_int_equal(unlink(test_path("dir")), 0);
     write_line(f, "two\n");
-    stderr_restore(screen);
+    stderr_restore(saved_fd);
     os_log_file_close(f);
     assert_string_equal(content("err"), "one\n");
     assert_string_equal(content("dir/sub/x.log"), "two\n");
@@ -247,10 +247,10 @@ static void only_regular_files_are_renamed(void **state)
 
 #define NOW INT64_C(1767323045678901000) /* 2026-01-02T03:04:05.678 */
 
-static void tidy(const struct os_log_rotation *r)
+static void prune(const struct os_log_rotation *r)
 {
     const atomic_bool is_stopping = false;
-    os_log_old_tidy(test_path("x.log"), r, NOW, &is_stopping);
+    os_log_retention_prune(test_path("x.log"), r, NOW, &is_stopping);
 }
 
 static void put_old_files(void)
@@ -280,30 +280,30 @@ static void put_old_files(void)
     "x-2025-12-01T00-00-00.log "
 #define OTHERS_BETWEEN "x-2025-13-01T00-00-00.000.log "
 #define OTHERS OTHERS_BEFORE OTHERS_BETWEEN
-#define OTHERS_BEHIND "x-y-2025-12-01T00-00-00.000.log x.log xx-2025-12-01T00-00-00.000.log "
+#define OTHERS_AFTER "x-y-2025-12-01T00-00-00.000.log x.log xx-2025-12-01T00-00-00.000.log "
 
-static void the_newest_files_stay(void **state)
+static void retention_keeps_newest_files(void **state)
 {
     (void)state;
     put_old_files();
-    tidy(&(struct os_log_rotation){.files_max = 4});
+    prune(&(struct os_log_rotation){.files_max = 4});
     assert_non_null(strstr(names(), "x-2025-12-01T00-00-00.000.log "));
-    tidy(&(struct os_log_rotation){.files_max = 2});
+    prune(&(struct os_log_rotation){.files_max = 2});
     assert_string_equal(names(), OTHERS "x-2026-01-01T03-04-05.678.log "
                                         "x-2026-01-02T00-00-00.000.log "
-                                        "x-2026-01-02T00-00-00.000.log.gz " OTHERS_BEHIND);
+                                        "x-2026-01-02T00-00-00.000.log.gz " OTHERS_AFTER);
 }
 
-static void old_files_go_by_age(void **state)
+static void retention_removes_files_by_age(void **state)
 {
     (void)state;
     put_old_files();
-    tidy(&(struct os_log_rotation){.days_max = UINT32_MAX});
+    prune(&(struct os_log_rotation){.days_max = UINT32_MAX});
     assert_non_null(strstr(names(), "x-2025-12-01T00-00-00.000.log "));
-    tidy(&(struct os_log_rotation){.days_max = 1}); /* one is a day old to the millisecond */
+    prune(&(struct os_log_rotation){.days_max = 1}); /* one is a day old to the millisecond */
     assert_string_equal(names(), OTHERS "x-2026-01-01T03-04-05.678.log "
                                         "x-2026-01-02T00-00-00.000.log "
-                                        "x-2026-01-02T00-00-00.000.log.gz " OTHERS_BEHIND);
+                                        "x-2026-01-02T00-00-00.000.log.gz " OTHERS_AFTER);
 }
 
 static void old_files_are_compressed(void **state)
@@ -314,13 +314,13 @@ static void old_files_are_compressed(void **state)
     assert_int_equal(chmod(test_path("x-2025-12-01T00-00-00.000.log"), 0640), 0);
     const atomic_bool is_stopping = true;
     const struct os_log_rotation r = {.is_compressed = true};
-    os_log_old_tidy(test_path("x.log"), &r, NOW, &is_stopping);
+    os_log_retention_prune(test_path("x.log"), &r, NOW, &is_stopping);
     assert_non_null(strstr(names(), "x-2025-12-01T00-00-00.000.log "));
-    tidy(&r);
+    prune(&r);
     assert_string_equal(names(), "x-2025-12-01T00-00-00.000.log.gz " OTHERS_BEFORE
                                  "x-2025-12-31T23-00-00.000.log.gz " OTHERS_BETWEEN
                                  "x-2026-01-01T03-04-05.678.log.gz "
-                                 "x-2026-01-02T00-00-00.000.log.gz " OTHERS_BEHIND);
+                                 "x-2026-01-02T00-00-00.000.log.gz " OTHERS_AFTER);
     assert_string_equal(content("x-2025-12-01T00-00-00.000.log.gz"),
                         "x-2025-12-01T00-00-00.000.log");
     /* What a crash left half done is made again from the whole one. */
@@ -330,7 +330,7 @@ static void old_files_are_compressed(void **state)
     assert_int_equal(st.st_mode & 0777, 0640);
 }
 
-static void names_are_those_of_lumberjack(void **state)
+static void rotated_names_match_lumberjack(void **state)
 {
     (void)state;
     static const char *const cases[][2] = {
@@ -338,7 +338,7 @@ static void names_are_those_of_lumberjack(void **state)
         {"x.y.log", "x.y-S.log"},       {".log", "-S.log"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        char *old = os_log_old_path(cases[i][0], "S");
+        char *old = os_log_rotated_path(cases[i][0], "S");
         assert_string_equal(old, cases[i][1]);
         mem_free(old);
     }
@@ -381,15 +381,15 @@ int os_log_file_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(rotations_lose_no_line, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_start_goes_on_in_the_file_with_its_mode, setup, teardown),
+        cmocka_unit_test_setup_teardown(restart_appends_and_keeps_file_mode, setup, teardown),
         cmocka_unit_test_setup_teardown(a_file_that_cannot_be_renamed_grows, setup, teardown),
-        cmocka_unit_test_setup_teardown(without_room_lines_go_to_stderr, setup, teardown),
+        cmocka_unit_test_setup_teardown(full_disk_diverts_lines_to_stderr, setup, teardown),
         cmocka_unit_test_setup_teardown(without_a_file_lines_go_to_stderr, setup, teardown),
         cmocka_unit_test_setup_teardown(only_regular_files_are_renamed, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_newest_files_stay, setup, teardown),
-        cmocka_unit_test_setup_teardown(old_files_go_by_age, setup, teardown),
+        cmocka_unit_test_setup_teardown(retention_keeps_newest_files, setup, teardown),
+        cmocka_unit_test_setup_teardown(retention_removes_files_by_age, setup, teardown),
         cmocka_unit_test_setup_teardown(old_files_are_compressed, setup, teardown),
-        cmocka_unit_test_setup_teardown(names_are_those_of_lumberjack, setup, teardown),
+        cmocka_unit_test_setup_teardown(rotated_names_match_lumberjack, setup, teardown),
         cmocka_unit_test_setup_teardown(a_sink_rotates_its_file, setup, teardown),
     };
     return cmocka_run_group_tests_name("os/log_file", tests, NULL, NULL);

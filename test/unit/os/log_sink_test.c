@@ -24,7 +24,7 @@ static const char *format(enum os_log_format f, const struct log_line *line)
     return buf_cstr(&out);
 }
 
-static void lines_have_the_shape_of_zap(void **state)
+static void lines_match_zap_format(void **state)
 {
     (void)state;
     setenv("TZ", "UTC", 1);
@@ -53,12 +53,12 @@ static void lines_have_the_shape_of_zap(void **state)
 }
 
 /* Quotes as they are, what cannot be seen escaped; a message that ends in a colon has its list. */
-static void people_read_plain_text(void **state)
+static void plain_format_is_human_readable(void **state)
 {
     (void)state;
-    static const char *const words[] = {"cairn", "--name", "m\n1"};
+    static const char *const args[] = {"cairn", "--name", "m\n1"};
     const struct log_field fields[] = {LOG_STR("error", "\"x\" is \\ \033no flag")};
-    const struct log_field list[] = {LOG_STRS("args", words, 3)};
+    const struct log_field list[] = {LOG_STRS("args", args, 3)};
     struct log_line line = {LOG_WARN, NULL, "core/core.c", 12, "it ends", fields, 1};
     assert_non_null(strstr(format(OS_LOG_PLAIN, &line), "error=\"x\" is \\ \\u001bno flag\n"));
     line.msg = "Running: ";
@@ -97,7 +97,7 @@ static void threads_do_not_mix_their_lines(void **state)
     os_log_sink_destroy(sink);
     log_error("nowhere");
 
-    struct os_options opts = {.no_lanes = true};
+    struct os_options opts = {.no_workers = true};
     struct env *env;
     struct buf a = BUF_INIT, b = BUF_INIT;
     assert_int_equal(os_env_create(&opts, &env), 0);
@@ -118,7 +118,7 @@ static void threads_do_not_mix_their_lines(void **state)
     test_dir_remove();
 }
 
-static void levels_have_names(void **state)
+static void parses_levels_and_outputs(void **state)
 {
     (void)state;
     static const struct {
@@ -149,10 +149,10 @@ static void levels_have_names(void **state)
 int os_log_sink_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lines_have_the_shape_of_zap),
-        cmocka_unit_test(people_read_plain_text),
+        cmocka_unit_test(lines_match_zap_format),
+        cmocka_unit_test(plain_format_is_human_readable),
         cmocka_unit_test(threads_do_not_mix_their_lines),
-        cmocka_unit_test(levels_have_names),
+        cmocka_unit_test(parses_levels_and_outputs),
     };
     return cmocka_run_group_tests_name("os/log_sink", tests, NULL, NULL);
 }

@@ -23,7 +23,7 @@ const char *test_dir_make(void)
 
 void test_dir_remove(void)
 {
-    struct os_options opts = {.no_lanes = true};
+    struct os_options opts = {.no_workers = true};
     struct env *env;
     assert_int_equal(os_env_create(&opts, &env), 0);
     assert_int_equal(env_remove_all(env->disk, dir), 0);
@@ -41,9 +41,9 @@ const char *test_path(const char *name)
 
 int main(void)
 {
-    int failed = os_disk_tests() + os_exec_tests() + os_net_tests() + os_out_tests() +
+    int failed = os_disk_tests() + os_exec_tests() + os_net_tests() + os_send_queue_tests() +
                  os_host_tests() + os_log_sink_tests() + os_log_file_tests() +
-                 os_late_file_tests() + os_thread_tests() + os_srv_tests() + os_failpoint_tests() +
-                 os_turns_tests();
+                 os_async_log_tests() + os_thread_tests() + os_srv_tests() + os_failpoint_tests() +
+                 os_loop_monitor_tests();
     return failed == 0 ? 0 : 1;
 }

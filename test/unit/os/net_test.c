@@ -19,16 +19,16 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "os/net.h"
+#include "os/net_internal.h"
 #include "os/os.h"
 #include "test/unit/os/tests.h"
 
-enum { BIG_BYTES = 8 << 20, PATIENCE_MS = 5000 };
+enum { BIG_BYTES = 8 << 20, TIMEOUT_MS = 5000 };
 
 static struct env *env;
 
 /* One end of a stream, with everything that happened to it. */
-struct end {
+struct endpoint {
     struct env_conn *conn;
     struct buf got;
     size_t got_bytes; /* also when got is not kept */
@@ -43,7 +43,7 @@ struct end {
 
 static void end_data(void *arg, struct slice bytes)
 {
-    struct end *e = arg;
+    struct endpoint *e = arg;
     assert_int_equal(e->closes, 0);
     e->got_bytes += bytes.len;
     if (e->keeps_bytes) {
@@ -59,7 +59,7 @@ static void end_data(void *arg, struct slice bytes)
 
 static void end_eof(void *arg)
 {
-    struct end *e = arg;
+    struct endpoint *e = arg;
     e->eofs++;
     if (e->closes_on_eof) {
         e->conn->ops->close(e->conn, 100);
@@ -68,12 +68,12 @@ static void end_eof(void *arg)
 
 static void end_drain(void *arg)
 {
-    ((struct end *)arg)->drains++;
+    ((struct endpoint *)arg)->drains++;
 }
 
 static void end_close(void *arg, int err)
 {
-    struct end *e = arg;
+    struct endpoint *e = arg;
     e->closes++;
     e->close_err = err;
     e->conn = NULL;
@@ -84,14 +84,14 @@ static void end_close(void *arg, int err)
 
 static const struct env_conn_events end_events = {end_data, end_eof, end_drain, end_close};
 
-static struct end client, server;
+static struct endpoint client, server;
 static struct env_listener *listener;
-static bool refuses;
+static bool rejects_connections;
 
 static void on_accept(void *arg, struct env_conn *conn)
 {
     assert_ptr_equal(arg, &server);
-    if (refuses) {
+    if (rejects_connections) {
         return; /* no events: dropped */
     }
     assert_null(server.conn);
@@ -108,7 +108,7 @@ static int setup(void **state)
     memset(&server, 0, sizeof(server));
     client.keeps_bytes = server.keeps_bytes = true;
     listener = NULL;
-    refuses = false;
+    rejects_connections = false;
     return os_env_create(NULL, &env);
 }
 
@@ -124,103 +124,104 @@ static int teardown(void **state)
 
 /* ---- connections that may wait ---- */
 
-enum { CROWD = 12, WORK_MS = LIMIT_LOOP_TURN_MS / 2 + 1 };
+enum { BURST = 12, WORK_MS = LIMIT_LOOP_ITERATION_MS / 2 + 1 };
 
-struct crowd {
+struct burst {
     struct env_listener *listener;
     size_t count;
-    size_t heard; /* of those that may wait */
-    size_t turn;  /* of them, in this turn of the loop */
-    size_t turn_max;
+    size_t handled;      /* of those that may wait */
+    size_t in_iteration; /* of them, in this turn of the loop */
+    size_t iteration_max;
     size_t before; /* heard before the one that may not */
     bool has_urgent;
 };
 
-static struct crowd crowd;
+static struct burst burst;
 
-static void turn_over(void *arg)
+static void iteration_done(void *arg)
 {
     (void)arg;
-    crowd.turn = 0;
+    burst.in_iteration = 0;
 }
 
-static void crowd_data(void *arg, struct slice bytes)
+static void burst_data(void *arg, struct slice bytes)
 {
     bool may_wait = *(bool *)arg;
     assert_int_equal(bytes.len, 1);
     if (!may_wait) {
-        crowd.has_urgent = true;
-        crowd.before = crowd.heard;
+        burst.has_urgent = true;
+        burst.before = burst.handled;
         return;
     }
-    if (crowd.turn++ == 0) {
-        env->exec->ops->defer(env->exec, turn_over, NULL);
+    if (burst.in_iteration++ == 0) {
+        env->exec->ops->defer(env->exec, iteration_done, NULL);
     }
-    crowd.turn_max = crowd.turn > crowd.turn_max ? crowd.turn : crowd.turn_max;
+    burst.iteration_max =
+        burst.in_iteration > burst.iteration_max ? burst.in_iteration : burst.iteration_max;
     for (uint64_t end_ns = os_mono_ns() + WORK_MS * 1000000; os_mono_ns() < end_ns;) {
     }
-    if (++crowd.heard == CROWD) {
+    if (++burst.handled == BURST) {
         os_loop_stop(env);
     }
 }
 
-static void crowd_event(void *arg)
+static void burst_event(void *arg)
 {
     (void)arg;
 }
 
-static void crowd_close(void *arg, int err)
+static void burst_close(void *arg, int err)
 {
     (void)arg;
     (void)err;
 }
 
-static const struct env_conn_events crowd_events = {crowd_data, crowd_event, crowd_event,
-                                                    crowd_close};
+static const struct env_conn_events burst_events = {burst_data, burst_event, burst_event,
+                                                    burst_close};
 
-static void crowd_accept(void *arg, struct env_conn *conn)
+static void burst_accept(void *arg, struct env_conn *conn)
 {
     (void)arg;
-    conn->events = &crowd_events;
+    conn->events = &burst_events;
     struct os_conn *c = container_of(conn, struct os_conn, base);
-    assert_true(c->may_wait);
-    c->may_wait = crowd.count != CROWD; /* the last one may not */
-    conn->arg = &c->may_wait;
-    crowd.count++;
-    if (crowd.count == CROWD + 1) {
+    assert_true(c->can_postpone);
+    c->can_postpone = burst.count != BURST; /* the last one may not */
+    conn->arg = &c->can_postpone;
+    burst.count++;
+    if (burst.count == BURST + 1) {
         os_loop_stop(env);
     }
 }
 
 /* All send at once, and each is work for half a turn: some are heard in each turn, and who cannot
  * wait does not wait for all of them. */
-static void all_send_at_once(void **state)
+static void burst_is_spread_over_iterations(void **state)
 {
     (void)state;
-    int fds[CROWD + 1];
+    int fds[BURST + 1];
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    memset(&crowd, 0, sizeof(crowd));
+    memset(&burst, 0, sizeof(burst));
     assert_int_equal(
-        env->net->ops->listen(env->net, "127.0.0.1:0", NULL, crowd_accept, NULL, &crowd.listener),
+        env->net->ops->listen(env->net, "127.0.0.1:0", NULL, burst_accept, NULL, &burst.listener),
         0);
-    const char *name = crowd.listener->ops->local_name(crowd.listener);
+    const char *name = burst.listener->ops->local_name(burst.listener);
     to.sin_port = htons((uint16_t)atoi(strrchr(name, ':') + 1));
-    for (size_t i = 0; i <= CROWD; i++) {
+    for (size_t i = 0; i <= BURST; i++) {
         fds[i] = socket(AF_INET, SOCK_STREAM, 0);
         assert_int_equal(connect(fds[i], (struct sockaddr *)&to, sizeof(to)), 0);
     }
     os_loop_run(env);
-    for (size_t i = 0; i <= CROWD; i++) {
+    for (size_t i = 0; i <= BURST; i++) {
         assert_int_equal(write(fds[i], "x", 1), 1);
     }
     os_loop_run(env);
-    assert_int_equal(crowd.heard, CROWD);
-    assert_true(crowd.has_urgent && crowd.before < CROWD / 2);
-    assert_true(crowd.turn_max < CROWD / 2);
-    for (size_t i = 0; i <= CROWD; i++) {
+    assert_int_equal(burst.handled, BURST);
+    assert_true(burst.has_urgent && burst.before < BURST / 2);
+    assert_true(burst.iteration_max < BURST / 2);
+    for (size_t i = 0; i <= BURST; i++) {
         (void)close(fds[i]);
     }
-    crowd.listener->ops->close(crowd.listener);
+    burst.listener->ops->close(burst.listener);
 }
 
 static void listen_at(const char *addr)
@@ -240,7 +241,7 @@ static void connect_pair(const char *addr)
     char where[300];
     snprintf(where, sizeof(where), "%s%s", addr[0] == 'u' ? "unix:" : "",
              listener->ops->local_name(listener));
-    connect_to(where, PATIENCE_MS);
+    connect_to(where, TIMEOUT_MS);
     for (int i = 0; i < 500 && (server.conn == NULL || client.drains == 0); i++) {
         os_loop_run_for(env, 10);
     }
@@ -248,7 +249,7 @@ static void connect_pair(const char *addr)
     assert_int_equal(client.drains, 1);
 }
 
-static void write_text(struct end *e, const char *text)
+static void write_text(struct endpoint *e, const char *text)
 {
     struct slice s = slice_cstr(text);
     e->conn->ops->write(e->conn, &s, 1);
@@ -258,7 +259,7 @@ static void run_until_closes(int count)
 {
     int left = count;
     client.stop_at_closes = server.stop_at_closes = &left;
-    os_loop_run_for(env, PATIENCE_MS);
+    os_loop_run_for(env, TIMEOUT_MS);
     client.stop_at_closes = server.stop_at_closes = NULL;
     assert_int_equal(left, 0);
 }
@@ -271,7 +272,7 @@ static void echo_over(const char *addr)
     client.stop_at_bytes = 11;
     client.conn->ops->write(client.conn, parts, 3);
     assert_int_equal(client.conn->ops->queued(client.conn), 0);
-    os_loop_run_for(env, PATIENCE_MS);
+    os_loop_run_for(env, TIMEOUT_MS);
     assert_true(slice_equal_cstr(buf_slice(&client.got), "hello world"));
     server.closes_on_eof = true;
     client.conn->ops->close(client.conn, 1000);
@@ -283,12 +284,12 @@ static void echo_over(const char *addr)
     assert_int_equal(client.drains, 1);
 }
 
-static void who_connects_while_held_is_served_later(void **state)
+static void paused_listener_accepts_later(void **state)
 {
     (void)state;
     listen_at("127.0.0.1:0");
-    listener->ops->hold(listener, true);
-    connect_to(listener->ops->local_name(listener), PATIENCE_MS);
+    listener->ops->set_paused(listener, true);
+    connect_to(listener->ops->local_name(listener), TIMEOUT_MS);
     for (int i = 0; i < 500 && client.drains == 0; i++) {
         os_loop_run_for(env, 10);
     }
@@ -296,8 +297,8 @@ static void who_connects_while_held_is_served_later(void **state)
     os_loop_run_for(env, 10);
     assert_null(server.conn);
     server.stop_at_bytes = 5;
-    listener->ops->hold(listener, false);
-    os_loop_run_for(env, PATIENCE_MS);
+    listener->ops->set_paused(listener, false);
+    os_loop_run_for(env, TIMEOUT_MS);
     assert_true(slice_equal_cstr(buf_slice(&server.got), "early"));
 }
 
@@ -343,31 +344,31 @@ static void a_host_name_is_resolved(void **state)
     char addr[64];
     snprintf(addr, sizeof(addr), "localhost:%s",
              strrchr(listener->ops->local_name(listener), ':') + 1);
-    connect_to(addr, PATIENCE_MS);
+    connect_to(addr, TIMEOUT_MS);
     write_text(&client, "early"); /* before it is connected */
     server.stop_at_bytes = 5;
-    os_loop_run_for(env, PATIENCE_MS);
+    os_loop_run_for(env, TIMEOUT_MS);
     assert_true(slice_equal_cstr(buf_slice(&server.got), "early"));
     assert_memory_equal(server.conn->ops->peer_name(server.conn), "127.0.0.1:", 10);
     assert_string_equal(client.conn->ops->peer_name(client.conn),
                         listener->ops->local_name(listener));
 }
 
-static void a_wildcard_takes_both_families(void **state)
+static void wildcard_listener_accepts_ipv4(void **state)
 {
     (void)state;
     listen_at("0.0.0.0:0");
     char addr[64];
     snprintf(addr, sizeof(addr), "127.0.0.1:%s",
              strrchr(listener->ops->local_name(listener), ':') + 1);
-    connect_to(addr, PATIENCE_MS);
+    connect_to(addr, TIMEOUT_MS);
     write_text(&client, "x");
     server.stop_at_bytes = 1;
-    os_loop_run_for(env, PATIENCE_MS);
+    os_loop_run_for(env, TIMEOUT_MS);
     assert_memory_equal(server.conn->ops->peer_name(server.conn), "127.0.0.1:", 10);
 }
 
-static void connections_begin_at_the_source(void **state)
+static void connects_from_source_address(void **state)
 {
     (void)state;
     assert_int_equal(os_env_source_set(env, "localhost"), ERR_INVALID);
@@ -384,17 +385,17 @@ static void a_source_of_another_family_is_not_used(void **state)
     assert_memory_equal(server.conn->ops->peer_name(server.conn), "127.0.0.1:", 10);
 }
 
-static void a_source_that_is_not_ours_fails(void **state)
+static void non_local_source_address_fails(void **state)
 {
     (void)state;
     assert_int_equal(os_env_source_set(env, "203.0.113.1"), 0);
     listen_at("127.0.0.1:0");
-    connect_to(listener->ops->local_name(listener), PATIENCE_MS);
+    connect_to(listener->ops->local_name(listener), TIMEOUT_MS);
     run_until_closes(1);
     assert_int_not_equal(client.close_err, 0);
 }
 
-static void more_than_the_kernel_takes_is_queued(void **state)
+static void writes_beyond_socket_buffer_are_queued(void **state)
 {
     (void)state;
     connect_pair("127.0.0.1:0");
@@ -415,7 +416,7 @@ static void more_than_the_kernel_takes_is_queued(void **state)
     assert_int_equal(client.drains, 1);
     server.conn->ops->read_resume(server.conn);
     server.stop_at_bytes = BIG_BYTES + 4;
-    os_loop_run_for(env, PATIENCE_MS);
+    os_loop_run_for(env, TIMEOUT_MS);
     assert_int_equal(server.got.len, BIG_BYTES + 4);
     assert_memory_equal(server.got.data, big, BIG_BYTES);
     assert_memory_equal(server.got.data + BIG_BYTES, "tail", 4);
@@ -433,7 +434,7 @@ static void close_flushes_what_is_queued(void **state)
     server.keeps_bytes = false;
     server.closes_on_eof = true;
     client.conn->ops->write(client.conn, &all, 1);
-    client.conn->ops->close(client.conn, PATIENCE_MS);
+    client.conn->ops->close(client.conn, TIMEOUT_MS);
     client.conn->ops->write(client.conn, &all, 1); /* too late: dropped */
     run_until_closes(2);
     assert_int_equal(server.got_bytes, BIG_BYTES);
@@ -442,7 +443,7 @@ static void close_flushes_what_is_queued(void **state)
     mem_free(big);
 }
 
-static void the_flush_has_an_end(void **state)
+static void flush_on_close_times_out(void **state)
 {
     (void)state;
     connect_pair("127.0.0.1:0");
@@ -458,7 +459,7 @@ static void the_flush_has_an_end(void **state)
     mem_free(big);
 }
 
-static void an_answer_survives_unread_bytes_of_the_peer(void **state)
+static void response_survives_close_with_unread_input(void **state)
 {
     (void)state;
     connect_pair("127.0.0.1:0");
@@ -476,7 +477,7 @@ static void an_answer_survives_unread_bytes_of_the_peer(void **state)
     assert_int_equal(server.got_bytes, 0);
 }
 
-static void after_a_half_close_the_answer_still_comes(void **state)
+static void response_arrives_after_half_close(void **state)
 {
     (void)state;
     static uint8_t big[BIG_BYTES];
@@ -485,7 +486,7 @@ static void after_a_half_close_the_answer_still_comes(void **state)
     server.keeps_bytes = false;
     client.conn->ops->write(client.conn, &bytes, 1);
     assert_true(client.conn->ops->queued(client.conn) > 0);
-    client.conn->ops->finish(client.conn);
+    client.conn->ops->half_close(client.conn);
     write_text(&client, "too late");
     for (int i = 0; i < 500 && server.eofs == 0; i++) {
         os_loop_run_for(env, 10);
@@ -512,7 +513,7 @@ static void a_reset_is_an_error(void **state)
     assert_int_equal(server.close_err, 0);
 }
 
-static void connecting_fails_in_its_own_ways(void **state)
+static void connect_errors_are_distinguished(void **state)
 {
     (void)state;
     listen_at("127.0.0.1:0");
@@ -520,14 +521,14 @@ static void connecting_fails_in_its_own_ways(void **state)
     snprintf(addr, sizeof(addr), "%s", listener->ops->local_name(listener));
     listener->ops->close(listener);
     os_loop_run_for(env, 5);
-    connect_to(addr, PATIENCE_MS);
+    connect_to(addr, TIMEOUT_MS);
     run_until_closes(1);
     assert_int_equal(client.close_err, ERR_REFUSED);
     assert_int_equal(client.drains, 0);
 
     char path[300];
     snprintf(path, sizeof(path), "unix:%s", test_path("nobody"));
-    connect_to(path, PATIENCE_MS);
+    connect_to(path, TIMEOUT_MS);
     run_until_closes(1);
     assert_int_equal(client.close_err, ERR_NOT_FOUND);
 
@@ -540,7 +541,7 @@ static void connecting_fails_in_its_own_ways(void **state)
     }
 }
 
-static void connecting_has_a_time_limit(void **state)
+static void connect_times_out(void **state)
 {
     (void)state;
     /* A listener of our own with a full backlog: further SYNs are not answered. */
@@ -572,17 +573,17 @@ static void a_conn_may_be_closed_while_it_connects(void **state)
 {
     (void)state;
     listen_at("127.0.0.1:0");
-    connect_to(listener->ops->local_name(listener), PATIENCE_MS);
+    connect_to(listener->ops->local_name(listener), TIMEOUT_MS);
     client.conn->ops->close(client.conn, 100);
     run_until_closes(1);
-    connect_to("localhost:1", PATIENCE_MS); /* in the resolver */
+    connect_to("localhost:1", TIMEOUT_MS); /* in the resolver */
     client.conn->ops->close(client.conn, 0);
     run_until_closes(1);
     assert_int_equal(client.close_err, 0);
-    connect_to("localhost:1", PATIENCE_MS); /* left to os_env_destroy */
+    connect_to("localhost:1", TIMEOUT_MS); /* left to os_env_destroy */
 }
 
-static void listening_fails_in_its_own_ways(void **state)
+static void listen_errors_are_distinguished(void **state)
 {
     (void)state;
     struct env_listener *l;
@@ -590,7 +591,7 @@ static void listening_fails_in_its_own_ways(void **state)
     assert_int_equal(env->net->ops->listen(env->net, listener->ops->local_name(listener), NULL,
                                            on_accept, &server, &l),
                      ERR_EXISTS);
-    assert_string_equal(os_last_text_go(), "address already in use");
+    assert_string_equal(os_last_error_text_go(), "address already in use");
     assert_int_equal(env->net->ops->listen(env->net, "192.0.2.1:0", NULL, on_accept, &server, &l),
                      ERR_NET);
     assert_int_equal(env->net->ops->listen(env->net, "127.0.0.1", NULL, on_accept, &server, &l),
@@ -624,13 +625,13 @@ static void a_stale_unix_socket_is_replaced_a_live_one_not(void **state)
                      ERR_EXISTS);
 }
 
-static void a_refused_conn_is_dropped(void **state)
+static void a_rejected_conn_is_dropped(void **state)
 {
     (void)state;
-    refuses = true;
+    rejects_connections = true;
     listen_at("127.0.0.1:0");
     client.closes_on_eof = true;
-    connect_to(listener->ops->local_name(listener), PATIENCE_MS);
+    connect_to(listener->ops->local_name(listener), TIMEOUT_MS);
     run_until_closes(1);
     assert_int_equal(client.eofs, 1);
 }
@@ -655,7 +656,7 @@ static void accepting_survives_running_out_of_descriptors(void **state)
     assert_false(was_accepted);
     assert_int_equal(write(fd, "x", 1), 1);
     server.stop_at_bytes = 1;
-    os_loop_run_for(env, PATIENCE_MS);
+    os_loop_run_for(env, TIMEOUT_MS);
     assert_non_null(server.conn);
     close(fd);
 }
@@ -664,13 +665,13 @@ static void accepting_survives_running_out_of_descriptors(void **state)
 
 enum { MANY = 200 };
 
-static struct end many_clients[MANY], many_servers[MANY];
+static struct endpoint many_clients[MANY], many_servers[MANY];
 static int accepted;
 
 static void on_accept_many(void *arg, struct env_conn *conn)
 {
     (void)arg;
-    struct end *e = &many_servers[accepted++];
+    struct endpoint *e = &many_servers[accepted++];
     e->conn = conn;
     e->is_echo = true;
     e->closes_on_eof = true;
@@ -678,7 +679,7 @@ static void on_accept_many(void *arg, struct env_conn *conn)
     conn->arg = e;
 }
 
-static void many_connections_at_once(void **state)
+static void serves_many_concurrent_connections(void **state)
 {
     (void)state;
     memset(many_clients, 0, sizeof(many_clients));
@@ -689,28 +690,28 @@ static void many_connections_at_once(void **state)
                      0);
     int left = 2 * MANY;
     for (int i = 0; i < MANY; i++) {
-        struct end *e = &many_clients[i];
+        struct endpoint *e = &many_clients[i];
         e->stop_at_closes = many_servers[i].stop_at_closes = &left;
-        assert_int_equal(env->net->ops->connect(env->net, l->ops->local_name(l), PATIENCE_MS,
+        assert_int_equal(env->net->ops->connect(env->net, l->ops->local_name(l), TIMEOUT_MS,
                                                 &end_events, e, &e->conn),
                          0);
         write_text(e, "ping");
     }
-    for (int turn = 0; turn < 200; turn++) {
+    for (int round = 0; round < 200; round++) {
         os_loop_run_for(env, 5);
-        int through = 0;
+        int echoed = 0;
         for (int i = 0; i < MANY; i++) {
-            struct end *e = &many_clients[i];
-            through += e->got_bytes == 4;
+            struct endpoint *e = &many_clients[i];
+            echoed += e->got_bytes == 4;
             if (e->got_bytes == 4 && e->conn != NULL) {
                 e->conn->ops->close(e->conn, 1000);
             }
         }
-        if (through == MANY) {
+        if (echoed == MANY) {
             break;
         }
     }
-    os_loop_run_for(env, PATIENCE_MS);
+    os_loop_run_for(env, TIMEOUT_MS);
     assert_int_equal(left, 0);
     assert_int_equal(accepted, MANY);
     for (int i = 0; i < MANY; i++) {
@@ -723,35 +724,34 @@ static void many_connections_at_once(void **state)
 int os_net_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(who_connects_while_held_is_served_later, setup, teardown),
-        cmocka_unit_test_setup_teardown(all_send_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(paused_listener_accepts_later, setup, teardown),
+        cmocka_unit_test_setup_teardown(burst_is_spread_over_iterations, setup, teardown),
         cmocka_unit_test_setup_teardown(echo_over_ipv4, setup, teardown),
         cmocka_unit_test_setup_teardown(echo_over_ipv6, setup, teardown),
         cmocka_unit_test_setup_teardown(echo_over_localhost, setup, teardown),
         cmocka_unit_test_setup_teardown(echo_over_unix, setup, teardown),
         cmocka_unit_test_setup_teardown(a_host_name_is_resolved, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_wildcard_takes_both_families, setup, teardown),
-        cmocka_unit_test_setup_teardown(connections_begin_at_the_source, setup, teardown),
+        cmocka_unit_test_setup_teardown(wildcard_listener_accepts_ipv4, setup, teardown),
+        cmocka_unit_test_setup_teardown(connects_from_source_address, setup, teardown),
         cmocka_unit_test_setup_teardown(a_source_of_another_family_is_not_used, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_source_that_is_not_ours_fails, setup, teardown),
-        cmocka_unit_test_setup_teardown(more_than_the_kernel_takes_is_queued, setup, teardown),
+        cmocka_unit_test_setup_teardown(non_local_source_address_fails, setup, teardown),
+        cmocka_unit_test_setup_teardown(writes_beyond_socket_buffer_are_queued, setup, teardown),
         cmocka_unit_test_setup_teardown(close_flushes_what_is_queued, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_flush_has_an_end, setup, teardown),
-        cmocka_unit_test_setup_teardown(an_answer_survives_unread_bytes_of_the_peer, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(after_a_half_close_the_answer_still_comes, setup, teardown),
+        cmocka_unit_test_setup_teardown(flush_on_close_times_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(response_survives_close_with_unread_input, setup, teardown),
+        cmocka_unit_test_setup_teardown(response_arrives_after_half_close, setup, teardown),
         cmocka_unit_test_setup_teardown(a_reset_is_an_error, setup, teardown),
-        cmocka_unit_test_setup_teardown(connecting_fails_in_its_own_ways, setup, teardown),
-        cmocka_unit_test_setup_teardown(connecting_has_a_time_limit, setup, teardown),
+        cmocka_unit_test_setup_teardown(connect_errors_are_distinguished, setup, teardown),
+        cmocka_unit_test_setup_teardown(connect_times_out, setup, teardown),
         cmocka_unit_test_setup_teardown(a_conn_may_be_closed_while_it_connects, setup, teardown),
-        cmocka_unit_test_setup_teardown(listening_fails_in_its_own_ways, setup, teardown),
+        cmocka_unit_test_setup_teardown(listen_errors_are_distinguished, setup, teardown),
         cmocka_unit_test_setup_teardown(reuse_port_lets_two_listen, setup, teardown),
         cmocka_unit_test_setup_teardown(a_stale_unix_socket_is_replaced_a_live_one_not, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(a_refused_conn_is_dropped, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_rejected_conn_is_dropped, setup, teardown),
         cmocka_unit_test_setup_teardown(accepting_survives_running_out_of_descriptors, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(many_connections_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(serves_many_concurrent_connections, setup, teardown),
     };
     return cmocka_run_group_tests_name("os/net", tests, NULL, NULL);
 }

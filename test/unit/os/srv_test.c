@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#include "os/impl.h"
+#include "os/internal.h"
 #include "test/unit/os/tests.h"
 
 enum { TYPE_CNAME = 5, TYPE_SRV = 33, HEADER_BYTES = 12, SEEDS = 1000 };
@@ -55,7 +55,7 @@ static void put_srv(struct buf *b, unsigned priority, unsigned port, const char 
 }
 
 /* An answer without a question; the records follow. */
-static struct buf begin(unsigned records)
+static struct buf response_header(unsigned records)
 {
     struct buf b = BUF_INIT;
     put16(&b, 1);
@@ -79,7 +79,7 @@ static void records_are_read(void **state)
 {
     (void)state;
     struct os_srv_list l;
-    struct buf b = begin(4), alias = BUF_INIT;
+    struct buf b = response_header(4), alias = BUF_INIT;
     put_name(&alias, "other.example");
     put_record(&b, TYPE_CNAME, &alias);
     put_srv(&b, 1, 2380, "m1.example");
@@ -109,41 +109,41 @@ static void targets_must_be_host_names(void **state)
     static const char *const good[] = {"1.example", "a", "xn--a.example", "a--b", "3com"};
     struct os_srv_list l;
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
-        struct buf b = begin(2);
+        struct buf b = response_header(2);
         put_srv(&b, 0, 1, "good.example");
         put_srv(&b, 0, 1, bad[i]);
         assert_int_equal(parse(&b, &l), ERR_INVALID);
     }
     for (size_t i = 0; i < ARRAY_LEN(good); i++) {
-        struct buf b = begin(1);
+        struct buf b = response_header(1);
         put_srv(&b, 0, 1, good[i]);
         assert_int_equal(parse(&b, &l), 0);
     }
 }
 
-static void bad_answers_are_refused(void **state)
+static void bad_responses_are_rejected(void **state)
 {
     (void)state;
     struct os_srv_list l;
-    struct buf b = begin(0), data = BUF_INIT;
+    struct buf b = response_header(0), data = BUF_INIT;
     assert_int_equal(parse(&b, &l), ERR_NOT_FOUND);
-    b = begin(OS_SRV_MAX + 1);
+    b = response_header(OS_SRV_MAX + 1);
     for (int i = 0; i <= OS_SRV_MAX; i++) {
         put_srv(&b, 0, 1, "a.example");
     }
     assert_int_equal(parse(&b, &l), ERR_LIMIT);
     /* Something behind the target. */
     buf_append(&data, "\0\0\0\0\0\1\1a\0x", 10);
-    b = begin(1);
+    b = response_header(1);
     put_record(&b, TYPE_SRV, &data);
     assert_int_equal(parse(&b, &l), ERR_MALFORMED);
     /* No target. */
     data.len = 6;
-    b = begin(1);
+    b = response_header(1);
     put_record(&b, TYPE_SRV, &data);
     assert_int_equal(parse(&b, &l), ERR_MALFORMED);
     /* A target that points to itself. */
-    b = begin(1);
+    b = response_header(1);
     put16(&data, 0xc000 | (HEADER_BYTES + 17 + 10 + 6));
     put_record(&b, TYPE_SRV, &data);
     assert_int_equal(b.data[b.len - 1], b.len - 2);
@@ -189,7 +189,7 @@ int os_srv_tests(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(records_are_read),
         cmocka_unit_test(targets_must_be_host_names),
-        cmocka_unit_test(bad_answers_are_refused),
+        cmocka_unit_test(bad_responses_are_rejected),
         cmocka_unit_test(records_are_ordered),
     };
     return cmocka_run_group_tests_name("os/srv", tests, NULL, NULL);

@@ -8,15 +8,15 @@
 int os_disk_tests(void);
 int os_exec_tests(void);
 int os_net_tests(void);
-int os_out_tests(void);
+int os_send_queue_tests(void);
 int os_host_tests(void);
 int os_log_sink_tests(void);
 int os_log_file_tests(void);
-int os_late_file_tests(void);
+int os_async_log_tests(void);
 int os_thread_tests(void);
 int os_srv_tests(void);
 int os_failpoint_tests(void);
-int os_turns_tests(void);
+int os_loop_monitor_tests(void);
 
 /* A fresh directory below TMPDIR or /tmp; valid until the next call. */
 const char *test_dir_make(void);

@@ -14,7 +14,7 @@
 #include "os/os.h"
 #include "test/unit/os/tests.h"
 
-enum { PATIENCE_MS = 20000 };
+enum { TIMEOUT_MS = 20000 };
 
 static struct env *env;
 
@@ -33,9 +33,9 @@ static int teardown(void **state)
 
 /* ---- a start that fails ---- */
 
-static int failing_setup(void *arg, struct env *its)
+static int failing_setup(void *arg, struct env *thread_env)
 {
-    (void)its;
+    (void)thread_env;
     ++*(int *)arg;
     return ERR_LIMIT;
 }
@@ -45,7 +45,7 @@ static void never_teardown(void *arg)
     *(int *)arg = 100;
 }
 
-static void a_failing_setup_leaves_nothing(void **state)
+static void failed_setup_skips_teardown(void **state)
 {
     (void)state;
     int calls = 0;
@@ -61,13 +61,13 @@ static struct {
     pthread_t thread;
     struct env_listener *listener;
     char name[64]; /* written before start returns */
-    int taken;     /* on the other thread until it is joined */
-} shop;
+    int accepted;  /* on the other thread until it is joined */
+} echo_server;
 
 static void echo_data(void *arg, struct slice bytes)
 {
     struct env_conn *c = arg;
-    assert_false(pthread_equal(pthread_self(), shop.thread));
+    assert_false(pthread_equal(pthread_self(), echo_server.thread));
     c->ops->write(c, &bytes, 1);
 }
 
@@ -92,27 +92,28 @@ static const struct env_conn_events echo_events = {echo_data, echo_eof, echo_not
 
 static void on_accept(void *arg, struct env_conn *conn)
 {
-    assert_ptr_equal(arg, &shop);
-    shop.taken++;
+    assert_ptr_equal(arg, &echo_server);
+    echo_server.accepted++;
     conn->events = &echo_events;
     conn->arg = conn;
 }
 
-static int shop_setup(void *arg, struct env *its)
+static int echo_server_setup(void *arg, struct env *thread_env)
 {
     static const struct env_listen_options lo;
-    int err = its->net->ops->listen(its->net, "127.0.0.1:0", &lo, on_accept, arg, &shop.listener);
+    int err = thread_env->net->ops->listen(thread_env->net, "127.0.0.1:0", &lo, on_accept, arg,
+                                           &echo_server.listener);
     if (err == 0) {
-        (void)snprintf(shop.name, sizeof(shop.name), "%s",
-                       shop.listener->ops->local_name(shop.listener));
+        (void)snprintf(echo_server.name, sizeof(echo_server.name), "%s",
+                       echo_server.listener->ops->local_name(echo_server.listener));
     }
     return err;
 }
 
-static void shop_teardown(void *arg)
+static void echo_server_teardown(void *arg)
 {
     (void)arg;
-    shop.listener->ops->close(shop.listener);
+    echo_server.listener->ops->close(echo_server.listener);
 }
 
 struct caller {
@@ -157,22 +158,23 @@ static void another_loop_serves_streams(void **state)
     enum { CALLERS = 50 };
     static struct caller callers[CALLERS];
     int left = CALLERS;
-    memset(&shop, 0, sizeof(shop));
+    memset(&echo_server, 0, sizeof(echo_server));
     memset(callers, 0, sizeof(callers));
-    shop.thread = pthread_self();
-    struct os_thread_options o = {"test-net", shop_setup, shop_teardown, &shop};
+    echo_server.thread = pthread_self();
+    struct os_thread_options o = {"test-net", echo_server_setup, echo_server_teardown,
+                                  &echo_server};
     struct os_thread *t;
     assert_int_equal(os_thread_start(&o, &t), 0);
     for (int i = 0; i < CALLERS; i++) {
         callers[i].left = &left;
-        assert_int_equal(env->net->ops->connect(env->net, shop.name, PATIENCE_MS, &caller_events,
-                                                &callers[i], &callers[i].conn),
+        assert_int_equal(env->net->ops->connect(env->net, echo_server.name, TIMEOUT_MS,
+                                                &caller_events, &callers[i], &callers[i].conn),
                          0);
     }
-    os_loop_run_for(env, PATIENCE_MS);
+    os_loop_run_for(env, TIMEOUT_MS);
     assert_int_equal(left, 0);
     os_thread_join(t);
-    assert_int_equal(shop.taken, CALLERS);
+    assert_int_equal(echo_server.accepted, CALLERS);
     for (int i = 0; i < CALLERS; i++) {
         assert_int_equal(callers[i].got, 5);
     }
@@ -181,7 +183,7 @@ static void another_loop_serves_streams(void **state)
 int os_thread_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_failing_setup_leaves_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(failed_setup_skips_teardown, setup, teardown),
         cmocka_unit_test_setup_teardown(another_loop_serves_streams, setup, teardown),
     };
     return cmocka_run_group_tests_name("os/thread", tests, NULL, NULL);

@@ -16,34 +16,34 @@
 
 enum { NODES = 4, CLUSTER_ID = 0xc1, HANG_MS = 120000 };
 
-struct bed {
+struct fixture {
     struct sim *sim;
     struct env *env[NODES];
     struct peer_node *node[NODES]; /* id = place + 1 */
     size_t count;
     size_t snapshot_bytes;
-    struct peer_node *before; /* of the life before a crash */
+    struct peer_node *crashed; /* of the life before a crash */
 };
 
 static const char *const HOSTS[NODES] = {"m1", "m2", "m3", "m4"};
 static const char *const LISTEN[NODES] = {"m1:2380", "m2:2380", "m3:2380", "m4:2380"};
 static const char *const URLS[NODES] = {"http://m1:2380", "http://m2:2380", "http://m3:2380",
                                         "http://m4:2380"};
-static const enum level LEVELS[NODES] = {LEVEL_3_5, LEVEL_3_6, LEVEL_3_7, LEVEL_3_6};
+static const enum compat_version VERSIONS[NODES] = {COMPAT_3_5, COMPAT_3_6, COMPAT_3_7, COMPAT_3_6};
 
-static void node_start(struct bed *b, size_t i)
+static void node_start(struct fixture *b, size_t i)
 {
     struct peer_node_options o = {
         .env = b->env[i],
         .id = i + 1,
         .cluster_id = CLUSTER_ID,
-        .level = LEVELS[i],
+        .level = VERSIONS[i],
         .listen = LISTEN[i],
         .url = URLS[i],
         .snap_dir = "/snap",
         .heartbeat_ms = 100,
         .snapshot_bytes = b->snapshot_bytes,
-        .store = b->before == NULL ? NULL : &b->before->store,
+        .store = b->crashed == NULL ? NULL : &b->crashed->store,
     };
     struct raft_conf_state conf = {.voters = {.count = 3, .ids = {1, 2, 3}}};
     b->node[i] = peer_node_create(&o, &conf);
@@ -54,9 +54,9 @@ static void node_start(struct bed *b, size_t i)
     }
 }
 
-static void bed_make(struct bed *b, uint64_t seed, bool is_fifo)
+static void fixture_init(struct fixture *b, uint64_t seed, bool is_fifo)
 {
-    *b = (struct bed){.sim = sim_create(seed), .count = 3, .snapshot_bytes = 100};
+    *b = (struct fixture){.sim = sim_create(seed), .count = 3, .snapshot_bytes = 100};
     sim_order_set(b->sim, is_fifo ? SIM_ORDER_FIFO : SIM_ORDER_SEED);
     sim_net_options_set(b->sim, &(struct sim_net_options){.latency_min_ns = 100000,
                                                           .latency_max_ns = 2000000,
@@ -73,7 +73,7 @@ static void bed_make(struct bed *b, uint64_t seed, bool is_fifo)
 
 static bool all_stopped(void *arg)
 {
-    const struct bed *b = arg;
+    const struct fixture *b = arg;
     for (size_t i = 0; i < NODES; i++) {
         if (b->node[i] != NULL && (!b->node[i]->net_stopped || b->node[i]->is_deferred)) {
             return false;
@@ -82,7 +82,7 @@ static bool all_stopped(void *arg)
     return true;
 }
 
-static void bed_free(struct bed *b)
+static void fixture_deinit(struct fixture *b)
 {
     for (size_t i = 0; i < NODES; i++) {
         if (b->node[i] != NULL) {
@@ -100,7 +100,7 @@ static void bed_free(struct bed *b)
     sim_destroy(b->sim);
 }
 
-static struct peer_node *leader(struct bed *b)
+static struct peer_node *leader(struct fixture *b)
 {
     struct peer_node *found = NULL;
     uint64_t best = 0;
@@ -125,7 +125,7 @@ static bool has_leader(void *arg)
 
 static bool streams_are_up(void *arg)
 {
-    struct bed *b = arg;
+    struct fixture *b = arg;
     for (size_t i = 0; i < b->count; i++) {
         struct peer_status s[NODES];
         size_t n = peer_statuses(b->node[i]->transport, s, NODES);
@@ -141,7 +141,7 @@ static bool streams_are_up(void *arg)
 }
 
 struct goal {
-    struct bed *b;
+    struct fixture *b;
     uint64_t count;
 };
 
@@ -162,7 +162,7 @@ static bool all_equal(void *arg)
     return true;
 }
 
-static void wait_equal(struct bed *b, uint64_t count)
+static void wait_equal(struct fixture *b, uint64_t count)
 {
     struct goal g = {b, count};
     assert_true(sim_run_until(b->sim, all_equal, &g, HANG_MS));
@@ -170,7 +170,7 @@ static void wait_equal(struct bed *b, uint64_t count)
 
 /* Proposals until `count` more are applied by the leader; those lost with a leader are not missed.
  */
-static uint64_t write_some(struct bed *b, uint64_t count, size_t bytes)
+static uint64_t write_some(struct fixture *b, uint64_t count, size_t bytes)
 {
     uint8_t *data = mem_zalloc(bytes);
     for (uint64_t i = 0; i < count; i++) {
@@ -190,12 +190,12 @@ static uint64_t write_some(struct bed *b, uint64_t count, size_t bytes)
     return leader(b)->count;
 }
 
-static void three_levels(void **state)
+static void mixed_versions_replicate(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
-        struct bed b;
-        bed_make(&b, seed, seed % 2 == 0);
+        struct fixture b;
+        fixture_init(&b, seed, seed % 2 == 0);
         assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
         wait_equal(&b, write_some(&b, 300, 200));
         assert_true(b.node[0]->count >= 290); /* a follower that knows no leader drops */
@@ -203,41 +203,41 @@ static void three_levels(void **state)
         assert_int_equal(peer_status(b.node[0]->transport, 3, &s), 0);
         assert_int_equal(s.version.minor, 7);
         assert_true(s.is_active && s.active_since_ms != 0 && s.stats.sent_failures == 0);
-        bed_free(&b);
+        fixture_deinit(&b);
     }
 }
 
-static void big_entries(void **state)
+static void large_entries_replicate(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b, 11, true); /* split streams of that length cost the simulator minutes */
+    struct fixture b;
+    fixture_init(&b, 11, true); /* split streams of that length cost the simulator minutes */
     assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
     wait_equal(&b, write_some(&b, 12, 1500000));
     assert_true(b.node[0]->count >= 10);
-    bed_free(&b);
+    fixture_deinit(&b);
 }
 
-static void probes_measure(void **state)
+static void probes_measure_round_trip_time(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b, 12, true);
+    struct fixture b;
+    fixture_init(&b, 12, true);
     sim_advance_ms(b.sim, 10000);
     struct peer_status s;
     assert_int_equal(peer_status(b.node[0]->transport, 2, &s), 0);
     assert_true(s.is_probe_ok && s.rtt_ns > 0);
     assert_int_equal(peer_status(b.node[0]->transport, 9, &s), ERR_NOT_FOUND);
-    bed_free(&b);
+    fixture_deinit(&b);
 }
 
 /* Cuts come and go while writing; afterwards everybody has the same. */
-static void cuts(void **state)
+static void members_converge_after_partitions(void **state)
 {
     (void)state;
     for (uint64_t seed = 21; seed < 27; seed++) {
-        struct bed b;
-        bed_make(&b, seed, false);
+        struct fixture b;
+        fixture_init(&b, seed, false);
         assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
         for (int round = 0; round < 4; round++) {
             size_t x = (size_t)(seed + (uint64_t)round) % 3, y = (x + 1) % 3;
@@ -252,23 +252,23 @@ static void cuts(void **state)
             assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
         }
         wait_equal(&b, write_some(&b, 20, 100));
-        bed_free(&b);
+        fixture_deinit(&b);
     }
 }
 
 /* What it was cannot be stopped in order: its memory is given up with the host. */
-static struct peer_node *volatile given_up;
+static struct peer_node *volatile leaked;
 
 /* A host loses power and comes back with its log: its peers find it again. */
-static void host_dies(void **state)
+static void crashed_host_reconnects(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b, 31, false);
+    struct fixture b;
+    fixture_init(&b, 31, false);
     assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
     (void)write_some(&b, 50, 100);
     sim_host_crash(sim_host_of(b.env[2]));
-    given_up = b.before = b.node[2];
+    leaked = b.crashed = b.node[2];
     b.node[2] = NULL;
     sim_advance_ms(b.sim, 15000);
     assert_true(sim_run_until(b.sim, has_leader, &b, HANG_MS));
@@ -280,7 +280,7 @@ static void host_dies(void **state)
     node_start(&b, 2);
     assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
     wait_equal(&b, write_some(&b, 20, 100));
-    bed_free(&b);
+    fixture_deinit(&b);
 }
 
 static bool leader_is_not_4(void *arg)
@@ -289,11 +289,11 @@ static bool leader_is_not_4(void *arg)
     return n != NULL && n->o.id != 4;
 }
 
-static void join_and_remove(void **state)
+static void member_joins_and_is_removed(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b, 41, false);
+    struct fixture b;
+    fixture_init(&b, 41, false);
     assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
     uint64_t count = write_some(&b, 30, 100);
     struct raft_conf_change cc = {.type = RAFT_CONF_ADD_NODE,
@@ -321,17 +321,17 @@ static void join_and_remove(void **state)
     sim_net_cut(b.sim, "m4", "m2", false);
     sim_net_cut(b.sim, "m4", "m3", false);
     sim_advance_ms(b.sim, 12000);
-    assert_int_equal(b.node[3]->told_removed, 1);
-    bed_free(&b);
+    assert_int_equal(b.node[3]->removal_reports, 1);
+    fixture_deinit(&b);
 }
 
 static bool had_snapshot(void *arg)
 {
-    struct bed *b = arg;
+    struct fixture *b = arg;
     return b->node[2]->snapshots_in > 0;
 }
 
-static void lag(struct bed *b)
+static void lag(struct fixture *b)
 {
     sim_net_cut(b->sim, "m3", "m1", true);
     sim_net_cut(b->sim, "m3", "m2", true);
@@ -343,19 +343,19 @@ static void lag(struct bed *b)
     peer_node_compact(b->node[1], 5);
 }
 
-static void heal(struct bed *b)
+static void heal(struct fixture *b)
 {
     sim_net_cut(b->sim, "m3", "m1", false);
     sim_net_cut(b->sim, "m3", "m2", false);
 }
 
-static void snapshots(void **state)
+static void lagging_member_gets_a_snapshot(void **state)
 {
     (void)state;
     static const size_t sizes[] = {16, 4096, 3 << 20};
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
-        struct bed b;
-        bed_make(&b, 51 + i, sizes[i] > 65536);
+        struct fixture b;
+        fixture_init(&b, 51 + i, sizes[i] > 65536);
         b.snapshot_bytes = sizes[i];
         for (size_t k = 0; k < 3; k++) {
             b.node[k]->o.snapshot_bytes = sizes[i];
@@ -366,13 +366,13 @@ static void snapshots(void **state)
         assert_true(sim_run_until(b.sim, had_snapshot, &b, HANG_MS));
         wait_equal(&b, write_some(&b, 20, 100));
         assert_true(b.node[0]->snapshots_ok + b.node[1]->snapshots_ok >= 1);
-        bed_free(&b);
+        fixture_deinit(&b);
     }
 }
 
 static bool snapshot_begun(void *arg)
 {
-    struct bed *b = arg;
+    struct fixture *b = arg;
     struct peer_node *n = leader(b);
     struct peer_status s;
     return n != NULL && n != b->node[2] && peer_status(n->transport, 3, &s) == 0 &&
@@ -381,11 +381,11 @@ static bool snapshot_begun(void *arg)
 
 /* The line is cut in the middle of the file: reported, the half file goes, the next try succeeds.
  */
-static void snapshot_cut(void **state)
+static void interrupted_snapshot_is_retried(void **state)
 {
     (void)state;
-    struct bed b;
-    bed_make(&b, 61, true);
+    struct fixture b;
+    fixture_init(&b, 61, true);
     for (size_t k = 0; k < 3; k++) {
         b.node[k]->o.snapshot_bytes = 16 << 20;
     }
@@ -401,16 +401,20 @@ static void snapshot_cut(void **state)
     heal(&b);
     assert_true(sim_run_until(b.sim, had_snapshot, &b, HANG_MS));
     wait_equal(&b, write_some(&b, 20, 100));
-    bed_free(&b);
+    fixture_deinit(&b);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(three_levels),   cmocka_unit_test(big_entries),
-        cmocka_unit_test(probes_measure), cmocka_unit_test(cuts),
-        cmocka_unit_test(host_dies),      cmocka_unit_test(join_and_remove),
-        cmocka_unit_test(snapshots),      cmocka_unit_test(snapshot_cut),
+        cmocka_unit_test(mixed_versions_replicate),
+        cmocka_unit_test(large_entries_replicate),
+        cmocka_unit_test(probes_measure_round_trip_time),
+        cmocka_unit_test(members_converge_after_partitions),
+        cmocka_unit_test(crashed_host_reconnects),
+        cmocka_unit_test(member_joins_and_is_removed),
+        cmocka_unit_test(lagging_member_gets_a_snapshot),
+        cmocka_unit_test(interrupted_snapshot_is_retried),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

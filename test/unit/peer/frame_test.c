@@ -20,12 +20,12 @@
 struct got {
     struct buf bytes;
     size_t count;
-    int answer;
+    int result;
 };
 
-static void note(struct buf *out, const struct raft_message *m)
+static void record(struct buf *out, const struct raft_message *m)
 {
-    peer_message_encode(out, m, NULL, level_rules(LEVEL_3_6));
+    peer_message_encode(out, m, NULL, compat_rules(COMPAT_3_6));
     for (size_t i = 0; i < m->entry_count; i++) {
         assert_true(m->entries[i].data.len == 0 || m->entries[i].owner != NULL);
     }
@@ -34,9 +34,9 @@ static void note(struct buf *out, const struct raft_message *m)
 static int on_message(void *arg, const struct raft_message *m)
 {
     struct got *g = arg;
-    note(&g->bytes, m);
+    record(&g->bytes, m);
     g->count++;
-    return g->answer;
+    return g->result;
 }
 
 static void decoder_make(struct peer_decoder *d, enum peer_channel channel, struct got *g)
@@ -48,7 +48,7 @@ static void decoder_make(struct peer_decoder *d, enum peer_channel channel, stru
     d->arg = g;
 }
 
-static void fixed_bytes(void **state)
+static void frames_match_known_bytes(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
@@ -63,7 +63,7 @@ static void fixed_bytes(void **state)
                              .commit = 3,
                              .entries = e,
                              .entry_count = 1};
-    const struct level_rules *rules = level_rules(LEVEL_3_7);
+    const struct compat_rules *rules = compat_rules(COMPAT_3_7);
     peer_frame_msgapp(&b, &pos, &m, rules);
     assert_true(pos.term == 2 && pos.index == 5);
     m = (struct raft_message){.type = RAFT_MSG_APP,
@@ -133,7 +133,7 @@ static void feed_in_pieces(struct peer_decoder *d, struct slice all, struct prng
     }
 }
 
-static void msgapp_any_pieces(void **state)
+static void msgapp_stream_decodes_in_any_split(void **state)
 {
     (void)state;
     static const size_t pieces[] = {1, 7, 300, 5000, 100000};
@@ -146,17 +146,17 @@ static void msgapp_any_pieces(void **state)
         prng_init(&l.p, i);
         for (int k = 0; k < 200; k++) {
             struct raft_message m = leader_next(&l);
-            peer_frame_msgapp(&wire, &pos, &m, level_rules(LEVEL_3_5));
-            peer_message_encode(&want, &m, NULL, level_rules(LEVEL_3_6));
+            peer_frame_msgapp(&wire, &pos, &m, compat_rules(COMPAT_3_5));
+            peer_message_encode(&want, &m, NULL, compat_rules(COMPAT_3_6));
             if (k % 9 == 0) {
-                peer_frame_link_heartbeat(&wire, PEER_CHANNEL_MSGAPP, level_rules(LEVEL_3_5));
+                peer_frame_link_heartbeat(&wire, PEER_CHANNEL_MSGAPP, compat_rules(COMPAT_3_5));
             }
         }
         decoder_make(&d, PEER_CHANNEL_MSGAPP, &g);
         feed_in_pieces(&d, buf_slice(&wire), &l.p, pieces[i]);
         assert_int_equal(g.count, 200);
         assert_true(slice_equal(buf_slice(&g.bytes), buf_slice(&want)));
-        assert_int_equal(d.held.len, 0);
+        assert_int_equal(d.partial.len, 0);
         peer_decoder_deinit(&d);
         buf_deinit(&g.bytes);
         buf_deinit(&wire);
@@ -164,7 +164,7 @@ static void msgapp_any_pieces(void **state)
     }
 }
 
-static void message_any_pieces(void **state)
+static void message_stream_decodes_in_any_split(void **state)
 {
     (void)state;
     struct prng p;
@@ -175,10 +175,11 @@ static void message_any_pieces(void **state)
     for (uint64_t k = 0; k < 300; k++) {
         struct raft_message m = {
             .type = RAFT_MSG_HEARTBEAT_RESP, .to = 1, .from = 2, .term = k, .commit = k * k};
-        peer_frame_message(&wire, &m, level_rules(LEVEL_3_7));
-        peer_message_encode(&want, &m, NULL, level_rules(LEVEL_3_6));
-        for (int v = LEVEL_3_5; v <= LEVEL_3_7; v++) {
-            peer_frame_link_heartbeat(&wire, PEER_CHANNEL_MESSAGE, level_rules((enum level)v));
+        peer_frame_message(&wire, &m, compat_rules(COMPAT_3_7));
+        peer_message_encode(&want, &m, NULL, compat_rules(COMPAT_3_6));
+        for (int v = COMPAT_3_5; v <= COMPAT_3_7; v++) {
+            peer_frame_link_heartbeat(&wire, PEER_CHANNEL_MESSAGE,
+                                      compat_rules((enum compat_version)v));
         }
     }
     decoder_make(&d, PEER_CHANNEL_MESSAGE, &g);
@@ -204,7 +205,7 @@ static int feed_hex(enum peer_channel channel, const char *text)
     return err;
 }
 
-static void rubbish(void **state)
+static void malformed_frames_are_rejected(void **state)
 {
     (void)state;
     assert_int_equal(feed_hex(PEER_CHANNEL_MSGAPP, "03"), ERR_MALFORMED);
@@ -224,15 +225,15 @@ static void rubbish(void **state)
 }
 
 /* The receiver's refusal ends the stream, and nothing behind it is told. */
-static void refusal_stops(void **state)
+static void callback_error_stops_decoding(void **state)
 {
     (void)state;
-    struct got g = {.bytes = BUF_INIT, .answer = ERR_CLOSED};
+    struct got g = {.bytes = BUF_INIT, .result = ERR_CLOSED};
     struct peer_decoder d;
     struct buf wire = BUF_INIT;
     struct raft_message m = {.type = RAFT_MSG_VOTE, .to = 1, .from = 2, .term = 1};
-    peer_frame_message(&wire, &m, level_rules(LEVEL_3_7));
-    peer_frame_message(&wire, &m, level_rules(LEVEL_3_7));
+    peer_frame_message(&wire, &m, compat_rules(COMPAT_3_7));
+    peer_frame_message(&wire, &m, compat_rules(COMPAT_3_7));
     decoder_make(&d, PEER_CHANNEL_MESSAGE, &g);
     assert_int_equal(peer_decoder_feed(&d, buf_slice(&wire)), ERR_CLOSED);
     assert_int_equal(g.count, 1);
@@ -244,9 +245,11 @@ static void refusal_stops(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(fixed_bytes),        cmocka_unit_test(msgapp_any_pieces),
-        cmocka_unit_test(message_any_pieces), cmocka_unit_test(rubbish),
-        cmocka_unit_test(refusal_stops),
+        cmocka_unit_test(frames_match_known_bytes),
+        cmocka_unit_test(msgapp_stream_decodes_in_any_split),
+        cmocka_unit_test(message_stream_decodes_in_any_split),
+        cmocka_unit_test(malformed_frames_are_rejected),
+        cmocka_unit_test(callback_error_stops_decoding),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,32 +14,35 @@
 #include "peer/message.h"
 #include "test/lib/hex.h"
 
-static const enum level LEVELS[] = {LEVEL_3_5, LEVEL_3_6, LEVEL_3_7};
+static const enum compat_version VERSIONS[] = {COMPAT_3_5, COMPAT_3_6, COMPAT_3_7};
 
-static void encodes(const struct raft_message *m, enum level level, const char *want)
+static void expect_encoding(const struct raft_message *m, enum compat_version version,
+                            const char *want)
 {
     struct buf b = BUF_INIT;
-    peer_message_encode(&b, m, NULL, level_rules(level));
+    peer_message_encode(&b, m, NULL, compat_rules(version));
     expect_hex(buf_slice(&b), want);
     buf_deinit(&b);
 }
 
 /* Captured from etcd (peer-protocol 3.2, 2.6). */
-static void what_each_version_writes(void **state)
+static void encoding_matches_each_etcd_version(void **state)
 {
     (void)state;
     struct raft_message heartbeat = {.type = RAFT_MSG_HEARTBEAT};
-    encodes(&heartbeat, LEVEL_3_7, "0808");
-    encodes(&heartbeat, LEVEL_3_6, "0808100018002000280030004000500058006800");
-    encodes(&heartbeat, LEVEL_3_5, "08081000180020002800300040004a0a12080a0228001000180050005800");
+    expect_encoding(&heartbeat, COMPAT_3_7, "0808");
+    expect_encoding(&heartbeat, COMPAT_3_6, "0808100018002000280030004000500058006800");
+    expect_encoding(&heartbeat, COMPAT_3_5,
+                    "08081000180020002800300040004a0a12080a0228001000180050005800");
     struct raft_message pre = {
         .type = RAFT_MSG_VOTE, .term = 2, .log_term = 1, .index = 3, .to = 0x10, .from = 0x11};
-    encodes(&pre, LEVEL_3_7, "0805 1010 1811 2002 2801 3003");
-    encodes(&pre, LEVEL_3_6, "0805 1010 1811 2002 2801 3003 4000 5000 5800 6800");
-    encodes(&pre, LEVEL_3_5, "0805 1010 1811 2002 2801 3003 4000 4a0a12080a0228001000180050005800");
+    expect_encoding(&pre, COMPAT_3_7, "0805 1010 1811 2002 2801 3003");
+    expect_encoding(&pre, COMPAT_3_6, "0805 1010 1811 2002 2801 3003 4000 5000 5800 6800");
+    expect_encoding(&pre, COMPAT_3_5,
+                    "0805 1010 1811 2002 2801 3003 4000 4a0a12080a0228001000180050005800");
 }
 
-static void entries_and_reads(void **state)
+static void entries_and_read_contexts_are_encoded(void **state)
 {
     (void)state;
     struct raft_entry e = {.term = 2, .index = 5, .data = SLICE_LIT("ab")};
@@ -52,12 +55,12 @@ static void entries_and_reads(void **state)
                                .commit = 3,
                                .entries = &e,
                                .entry_count = 1};
-    encodes(&app, LEVEL_3_7, "0803 1001 1802 2002 2802 3004 3a08 1002180522026162 4003");
-    encodes(&app, LEVEL_3_6,
-            "0803 1001 1802 2002 2802 3004 3a0a 08001002180522026162 4003 5000 5800 6800");
+    expect_encoding(&app, COMPAT_3_7, "0803 1001 1802 2002 2802 3004 3a08 1002180522026162 4003");
+    expect_encoding(&app, COMPAT_3_6,
+                    "0803 1001 1802 2002 2802 3004 3a0a 08001002180522026162 4003 5000 5800 6800");
     struct raft_message read = {.type = RAFT_MSG_READ_INDEX, .to = 1, .from = 2};
     read.context = (struct raft_context){.len = 2, .bytes = "xy"};
-    encodes(&read, LEVEL_3_7, "080f 1001 1802 3a08 1000180022027879");
+    expect_encoding(&read, COMPAT_3_7, "080f 1001 1802 3a08 1000180022027879");
 }
 
 static uint64_t small_or_big(struct prng *p)
@@ -103,7 +106,7 @@ static struct raft_message any_message(struct prng *p, struct raft_entry *entrie
     return m;
 }
 
-static void same(const struct raft_message *a, const struct raft_message *b)
+static void expect_equal(const struct raft_message *a, const struct raft_message *b)
 {
     assert_int_equal(a->type, b->type);
     assert_true(a->to == b->to && a->from == b->from && a->term == b->term);
@@ -119,7 +122,7 @@ static void same(const struct raft_message *a, const struct raft_message *b)
     }
 }
 
-static void round_trip(void **state)
+static void random_messages_round_trip(void **state)
 {
     (void)state;
     struct prng p;
@@ -130,13 +133,13 @@ static void round_trip(void **state)
         struct raft_entry entries[8];
         struct raft_message m = any_message(&p, entries);
         struct buf b = BUF_INIT;
-        peer_message_encode(&b, &m, NULL, level_rules(LEVELS[i % 3]));
+        peer_message_encode(&b, &m, NULL, compat_rules(VERSIONS[i % 3]));
         assert_true(b.len <= peer_message_size_hint(&m) + 64);
         assert_int_equal(peer_message_decode(buf_slice(&b), &d), 0);
-        same(&m, &d.m);
-        assert_int_equal(peer_decoded_own(&d, buf_slice(&b)), 0);
+        expect_equal(&m, &d.m);
+        assert_int_equal(peer_decoded_copy_data(&d, buf_slice(&b)), 0);
         memset(b.data, 0xee, b.len); /* what is owned does not need the input */
-        same(&m, &d.m);
+        expect_equal(&m, &d.m);
         buf_deinit(&b);
     }
     peer_decoded_deinit(&d);
@@ -151,9 +154,9 @@ static void snapshot_round_trip(void **state)
     struct peer_snapshot_part part = {.meta = &meta, .v2_json = SLICE_LIT("{\"a\":1}")};
     struct peer_decoded d;
     peer_decoded_init(&d);
-    for (size_t i = 0; i < ARRAY_LEN(LEVELS); i++) {
+    for (size_t i = 0; i < ARRAY_LEN(VERSIONS); i++) {
         struct buf b = BUF_INIT;
-        peer_message_encode(&b, &m, &part, level_rules(LEVELS[i]));
+        peer_message_encode(&b, &m, &part, compat_rules(VERSIONS[i]));
         assert_int_equal(peer_message_decode(buf_slice(&b), &d), 0);
         assert_non_null(d.m.snapshot);
         assert_int_equal(d.m.snapshot->meta.index, 9);
@@ -172,7 +175,7 @@ static int decode(const char *text, struct peer_decoded *d)
     return err;
 }
 
-static void taken_and_refused(void **state)
+static void decoder_accepts_and_rejects_edge_cases(void **state)
 {
     (void)state;
     struct peer_decoded d;
@@ -208,7 +211,7 @@ static void taken_and_refused(void **state)
     peer_decoded_deinit(&d);
 }
 
-static void entries_have_a_bound(void **state)
+static void entry_count_is_limited(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
@@ -222,7 +225,7 @@ static void entries_have_a_bound(void **state)
     b.len -= 2;
     assert_int_equal(peer_message_decode(buf_slice(&b), &d), 0);
     assert_int_equal(d.m.entry_count, PEER_ENTRIES_MAX);
-    assert_int_equal(peer_decoded_own(&d, buf_slice(&b)), 0);
+    assert_int_equal(peer_decoded_copy_data(&d, buf_slice(&b)), 0);
     assert_null(d.owner); /* no data, nothing to own */
     peer_decoded_deinit(&d);
     buf_deinit(&b);
@@ -231,12 +234,12 @@ static void entries_have_a_bound(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_each_version_writes),
-        cmocka_unit_test(entries_and_reads),
-        cmocka_unit_test(round_trip),
+        cmocka_unit_test(encoding_matches_each_etcd_version),
+        cmocka_unit_test(entries_and_read_contexts_are_encoded),
+        cmocka_unit_test(random_messages_round_trip),
         cmocka_unit_test(snapshot_round_trip),
-        cmocka_unit_test(taken_and_refused),
-        cmocka_unit_test(entries_have_a_bound),
+        cmocka_unit_test(decoder_accepts_and_rejects_edge_cases),
+        cmocka_unit_test(entry_count_is_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,7 +12,7 @@
 
 #include "base/limits.h"
 #include "peer/frame.h"
-#include "test/unit/peer/bed.h"
+#include "test/unit/peer/fixture.h"
 
 static const char STREAM_OK[] = "HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.1\r\n"
                                 "X-Etcd-Cluster-Id: c1\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -26,7 +26,7 @@ static int count_one(void *arg, const struct raft_message *m)
     return 0;
 }
 
-static size_t count_messages(const struct raw *r, enum peer_channel channel)
+static size_t count_messages(const struct raw_conn *r, enum peer_channel channel)
 {
     struct buf body = raw_chunks(r);
     struct peer_decoder d;
@@ -42,9 +42,9 @@ static size_t count_messages(const struct raw *r, enum peer_channel channel)
 
 static void stream_carries_messages(void **state)
 {
-    struct bed *b = *state;
-    struct raw msg, app;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    struct raw_conn msg, app;
+    fixture_peer_add(b);
     stream_open(b, &msg, "message");
     stream_open(b, &app, "msgapp");
     assert_true(raw_has(&msg, "X-Etcd-Cluster-Id: c1\r\n"));
@@ -77,11 +77,11 @@ static void stream_carries_messages(void **state)
     assert_int_equal(b->inactives, 1);
 }
 
-static void newer_stream_replaces(void **state)
+static void newer_stream_replaces_the_old_one(void **state)
 {
-    struct bed *b = *state;
-    struct raw old, new;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    struct raw_conn old, new;
+    fixture_peer_add(b);
     stream_open(b, &old, "message");
     stream_open(b, &new, "message");
     assert_true(raw_has(&old, "\r\n0\r\n\r\n")); /* a clean end */
@@ -94,11 +94,11 @@ static void newer_stream_replaces(void **state)
 }
 
 /* Acknowledgements that a later one of the same call covers are not sent; a refusal always is. */
-static void acknowledgements_melt(void **state)
+static void append_responses_are_coalesced(void **state)
 {
-    struct bed *b = *state;
-    struct raw msg;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    struct raw_conn msg;
+    fixture_peer_add(b);
     stream_open(b, &msg, "message");
     struct raft_message m[5];
     for (size_t i = 0; i < 5; i++) {
@@ -112,7 +112,7 @@ static void acknowledgements_melt(void **state)
     raw_close(&msg);
 }
 
-static void send_data(struct bed *b, enum raft_message_type type, size_t bytes)
+static void send_data(struct peer_fixture *b, enum raft_message_type type, size_t bytes)
 {
     struct rcbuf *data = rcbuf_create(bytes);
     memset(data->data, 'd', bytes);
@@ -125,11 +125,11 @@ static void send_data(struct bed *b, enum raft_message_type type, size_t bytes)
     rcbuf_unref(data);
 }
 
-static void slow_reader(void **state)
+static void slow_reader_is_disconnected(void **state)
 {
-    struct bed *b = *state;
-    struct raw app;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    struct raw_conn app;
+    fixture_peer_add(b);
     stream_open(b, &app, "msgapp");
     app.conn->ops->read_pause(app.conn);
     for (int i = 0; i < 100; i++) {
@@ -183,9 +183,9 @@ static size_t bytes_before(struct slice body, enum raft_message_type type)
 
 static void heartbeats_overtake_data(void **state)
 {
-    struct bed *b = *state;
-    struct raw msg;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    struct raw_conn msg;
+    fixture_peer_add(b);
     stream_open(b, &msg, "message");
     msg.conn->ops->read_pause(msg.conn);
     for (int i = 0; i < 30; i++) {
@@ -204,11 +204,11 @@ static void heartbeats_overtake_data(void **state)
     raw_close(&msg);
 }
 
-static void urgent_has_a_bound(void **state)
+static void urgent_queue_is_limited(void **state)
 {
-    struct bed *b = *state;
-    struct raw msg;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    struct raw_conn msg;
+    fixture_peer_add(b);
     stream_open(b, &msg, "message");
     msg.conn->ops->read_pause(msg.conn);
     struct raft_message m = message_to_2(RAFT_MSG_HEARTBEAT);
@@ -223,14 +223,14 @@ static void urgent_has_a_bound(void **state)
 
 /* ---- streams that we dial ---- */
 
-static void dialled_as_etcd_does(void **state)
+static void dial_request_matches_etcd(void **state)
 {
-    struct bed *b = *state;
-    b->auto_answer = STREAM_OK;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    b->auto_response = STREAM_OK;
+    fixture_peer_add(b);
     sim_advance_ms(b->sim, 200);
-    assert_int_equal(raw_count_asked(b, "GET /raft/stream/message/1 HTTP/1.1\r\n"), 1);
-    assert_int_equal(raw_count_asked(b, "GET /raft/stream/msgapp/1 HTTP/1.1\r\n"), 1);
+    assert_int_equal(raw_count_requests(b, "GET /raft/stream/message/1 HTTP/1.1\r\n"), 1);
+    assert_int_equal(raw_count_requests(b, "GET /raft/stream/msgapp/1 HTTP/1.1\r\n"), 1);
     assert_true(raw_has(&b->accepted[0], "X-Raft-To: 2\r\n"));
     assert_true(raw_has(&b->accepted[0], "X-Server-From: 1\r\n"));
     assert_true(raw_has(&b->accepted[0], "X-Server-Version: 3.6.14\r\n"));
@@ -243,7 +243,7 @@ static void dialled_as_etcd_does(void **state)
     assert_int_equal(s.version.minor, 7);
 }
 
-static struct raw *asked(struct bed *b, const char *path)
+static struct raw_conn *find_request(struct peer_fixture *b, const char *path)
 {
     for (size_t i = b->accepted_count; i > 0; i--) {
         if (raw_has(&b->accepted[i - 1], path)) {
@@ -254,7 +254,7 @@ static struct raw *asked(struct bed *b, const char *path)
     return NULL;
 }
 
-static void chunk_send(struct bed *b, struct raw *r, struct slice bytes)
+static void chunk_send(struct peer_fixture *b, struct raw_conn *r, struct slice bytes)
 {
     struct buf chunk = BUF_INIT;
     buf_printf(&chunk, "%zx\r\n", bytes.len);
@@ -264,152 +264,152 @@ static void chunk_send(struct bed *b, struct raw *r, struct slice bytes)
     buf_deinit(&chunk);
 }
 
-static void messages_arrive(void **state)
+static void received_messages_are_filtered(void **state)
 {
-    struct bed *b = *state;
-    b->auto_answer = STREAM_OK;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    b->auto_response = STREAM_OK;
+    fixture_peer_add(b);
     sim_advance_ms(b->sim, 200);
-    struct raw *r = asked(b, "GET /raft/stream/message");
+    struct raw_conn *r = find_request(b, "GET /raft/stream/message");
     struct buf frame = BUF_INIT;
     struct raft_message m = {.type = RAFT_MSG_HEARTBEAT, .to = 1, .from = 2, .term = 5};
-    peer_frame_message(&frame, &m, level_rules(LEVEL_3_7));
+    peer_frame_message(&frame, &m, compat_rules(COMPAT_3_7));
     m.to = 3; /* not for us: dropped */
-    peer_frame_message(&frame, &m, level_rules(LEVEL_3_7));
+    peer_frame_message(&frame, &m, compat_rules(COMPAT_3_7));
     m.to = 1;
     m.from = 9; /* removed */
     b->removed = 9;
-    peer_frame_message(&frame, &m, level_rules(LEVEL_3_7));
+    peer_frame_message(&frame, &m, compat_rules(COMPAT_3_7));
     m.from = 2;
     m.index = 4;
-    peer_frame_message(&frame, &m, level_rules(LEVEL_3_7));
+    peer_frame_message(&frame, &m, compat_rules(COMPAT_3_7));
     chunk_send(b, r, buf_slice(&frame));
     assert_string_equal(buf_cstr(&b->messages), "8 2 0;8 2 4;");
     /* What no correct member sends ends the stream. */
-    b->message_answer = ERR_MALFORMED;
+    b->message_result = ERR_MALFORMED;
     chunk_send(b, r, buf_slice(&frame));
     assert_true(r->is_eof || r->is_closed);
     buf_deinit(&frame);
 }
 
-static void rubbish_is_redialled(void **state)
+static void malformed_stream_is_redialed(void **state)
 {
-    struct bed *b = *state;
-    b->auto_answer = STREAM_OK;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    b->auto_response = STREAM_OK;
+    fixture_peer_add(b);
     sim_advance_ms(b->sim, 200);
-    struct raw *r = asked(b, "GET /raft/stream/msgapp");
+    struct raw_conn *r = find_request(b, "GET /raft/stream/msgapp");
     chunk_send(b, r, SLICE_LIT("\x07rubbish"));
     assert_true(r->is_eof || r->is_closed);
     assert_int_equal(b->inactives, 1);
     sim_advance_ms(b->sim, 500);
-    assert_int_equal(raw_count_asked(b, "GET /raft/stream/msgapp"), 2);
+    assert_int_equal(raw_count_requests(b, "GET /raft/stream/msgapp"), 2);
     assert_int_equal(b->actives, 2);
 }
 
-static void not_http_is_redialled(void **state)
+static void non_http_response_is_redialed(void **state)
 {
-    struct bed *b = *state;
-    b->auto_answer = "SSH-2.0-OpenSSH_9.2\r\n";
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    b->auto_response = "SSH-2.0-OpenSSH_9.2\r\n";
+    fixture_peer_add(b);
     sim_advance_ms(b->sim, 3000);
     assert_in_range(b->accepted_count, 6, 30);
     assert_int_equal(b->actives, 0);
 }
 
-static void silence_is_redialled(void **state)
+static void silent_stream_is_redialed(void **state)
 {
-    struct bed *b = *state;
-    b->auto_answer = STREAM_OK;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    b->auto_response = STREAM_OK;
+    fixture_peer_add(b);
     sim_advance_ms(b->sim, 7000);
-    assert_int_equal(raw_count_asked(b, "GET /raft/stream/msgapp"), 1);
+    assert_int_equal(raw_count_requests(b, "GET /raft/stream/msgapp"), 1);
     sim_advance_ms(b->sim, 3000);
-    assert_int_equal(raw_count_asked(b, "GET /raft/stream/msgapp"), 2);
+    assert_int_equal(raw_count_requests(b, "GET /raft/stream/msgapp"), 2);
 }
 
 /* Attempts get rarer, to a bound; a sign of life makes the next one come soon. */
-static void refused_backs_off(void **state)
+static void rejected_dial_backs_off(void **state)
 {
-    struct bed *b = *state;
-    b->auto_answer = "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n";
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    b->auto_response = "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n";
+    fixture_peer_add(b);
     sim_advance_ms(b->sim, 10000);
     size_t n = b->accepted_count; /* two streams, and three probes */
     assert_in_range(n, 25, 45);
-    assert_int_equal(b->told_removed, 0);
-    struct raw msg;
+    assert_int_equal(b->removed_events, 0);
+    struct raw_conn msg;
     stream_open(b, &msg, "message");
     sim_advance_ms(b->sim, 150);
     assert_true(b->accepted_count >= n + 2);
     raw_close(&msg);
 }
 
-static void gone_is_removed(void **state)
+static void status_410_reports_removal(void **state)
 {
-    struct bed *b = *state;
-    b->auto_answer = "HTTP/1.1 410 Gone\r\nContent-Length: 15\r\n\r\nremoved member\n";
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    b->auto_response = "HTTP/1.1 410 Gone\r\nContent-Length: 15\r\n\r\nremoved member\n";
+    fixture_peer_add(b);
     sim_advance_ms(b->sim, 3000);
-    assert_int_equal(b->told_removed, 1); /* once */
+    assert_int_equal(b->removed_events, 1); /* once */
 }
 
-static void nobody_listens(void **state)
+static void dial_tries_each_url(void **state)
 {
-    struct bed *b = *state;
-    struct strs urls = {NULL, 0};
-    strs_add(&urls, SLICE_LIT("http://us:9"));
-    strs_add(&urls, SLICE_LIT("https://us:10")); /* no TLS here */
-    strs_add(&urls, SLICE_LIT("http://them:2380"));
-    b->auto_answer = STREAM_OK;
+    struct peer_fixture *b = *state;
+    struct strv urls = {NULL, 0};
+    strv_add(&urls, SLICE_LIT("http://us:9"));
+    strv_add(&urls, SLICE_LIT("https://us:10")); /* no TLS here */
+    strv_add(&urls, SLICE_LIT("http://them:2380"));
+    b->auto_response = STREAM_OK;
     peer_add(b->t, 2, &urls);
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     sim_advance_ms(b->sim, 2000);
     struct peer_status s;
     assert_int_equal(peer_status(b->t, 2, &s), 0);
     assert_true(s.can_receive[0] && s.can_receive[1]); /* the third URL */
 }
 
-static void streams_end(struct bed *b)
+static void streams_end(struct peer_fixture *b)
 {
-    raw_close(asked(b, "GET /raft/stream/message"));
-    raw_close(asked(b, "GET /raft/stream/msgapp"));
+    raw_close(find_request(b, "GET /raft/stream/message"));
+    raw_close(find_request(b, "GET /raft/stream/msgapp"));
     sim_advance_ms(b->sim, 500);
 }
 
 /* Streams that end say nothing, nor does a port where nobody listens: both do, once. */
-static void a_process_that_has_ended(void **state)
+static void dead_peer_process_is_detected(void **state)
 {
-    struct bed *b = *state;
-    b->auto_answer = STREAM_OK;
-    bed_peer_add(b);
+    struct peer_fixture *b = *state;
+    b->auto_response = STREAM_OK;
+    fixture_peer_add(b);
     sim_advance_ms(b->sim, 200);
     streams_end(b);
-    (void)asked(b, "GET /raft/stream/msgapp"); /* dialled anew */
-    b->them->ops->close(b->them);
-    b->them = NULL;
+    (void)find_request(b, "GET /raft/stream/msgapp"); /* dialled anew */
+    b->remote_listener->ops->close(b->remote_listener);
+    b->remote_listener = NULL;
     sim_advance_ms(b->sim, 500);
-    assert_int_equal(b->gones, 0);
+    assert_int_equal(b->peer_down_events, 0);
     streams_end(b);
-    assert_int_equal(b->gones, 1);
+    assert_int_equal(b->peer_down_events, 1);
     sim_advance_ms(b->sim, 5000);
-    assert_int_equal(b->gones, 1);
+    assert_int_equal(b->peer_down_events, 1);
 }
 
 /* ---- posts ---- */
 
-static void post_when_no_stream(void **state)
+static void pipeline_is_used_without_a_stream(void **state)
 {
-    struct bed *b = *state;
-    struct strs urls = {NULL, 0};
-    strs_add(&urls, SLICE_LIT("http://them:2380"));
+    struct peer_fixture *b = *state;
+    struct strv urls = {NULL, 0};
+    strv_add(&urls, SLICE_LIT("http://them:2380"));
     peer_remote_add(b->t, 2, &urls);
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     struct raft_message m = message_to_2(RAFT_MSG_HEARTBEAT_RESP);
     peer_send(b->t, &m, 1);
     sim_advance_ms(b->sim, 100);
     assert_int_equal(b->accepted_count, 1); /* a remote has no streams */
-    struct raw *r = &b->accepted[0];
+    struct raw_conn *r = &b->accepted[0];
     assert_true(raw_has(r, "POST /raft HTTP/1.1\r\n"));
     assert_true(raw_has(r, "Content-Type: application/protobuf\r\n"));
     assert_true(raw_has(r, "X-Server-From: 1\r\n"));
@@ -426,16 +426,16 @@ static void post_when_no_stream(void **state)
     peer_send(b->t, &m, 1);
     sim_advance_ms(b->sim, 100);
     raw_send(b, &b->accepted[1], "HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n");
-    assert_int_equal(b->told_removed, 1);
+    assert_int_equal(b->removed_events, 1);
 }
 
-static void posts_have_a_bound(void **state)
+static void pipeline_queue_is_limited(void **state)
 {
-    struct bed *b = *state;
-    struct strs urls = {NULL, 0};
-    strs_add(&urls, SLICE_LIT("http://them:2380"));
+    struct peer_fixture *b = *state;
+    struct strv urls = {NULL, 0};
+    strv_add(&urls, SLICE_LIT("http://them:2380"));
     peer_remote_add(b->t, 2, &urls);
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     struct raft_message m = message_to_2(RAFT_MSG_HEARTBEAT_RESP);
     for (int i = 0; i < 80; i++) {
         peer_send(b->t, &m, 1);
@@ -453,17 +453,17 @@ static void posts_have_a_bound(void **state)
 
 static void updated_urls_are_used(void **state)
 {
-    struct bed *b = *state;
-    struct strs urls = {NULL, 0};
-    strs_add(&urls, SLICE_LIT("http://us:9"));
-    b->auto_answer = STREAM_OK;
+    struct peer_fixture *b = *state;
+    struct strv urls = {NULL, 0};
+    strv_add(&urls, SLICE_LIT("http://us:9"));
+    b->auto_response = STREAM_OK;
     peer_add(b->t, 2, &urls);
     sim_advance_ms(b->sim, 1000);
     assert_int_equal(b->actives, 0);
-    strs_deinit(&urls);
-    strs_add(&urls, SLICE_LIT("http://them:2380"));
+    strv_deinit(&urls);
+    strv_add(&urls, SLICE_LIT("http://them:2380"));
     peer_update(b->t, 2, &urls);
-    strs_deinit(&urls);
+    strv_deinit(&urls);
     sim_advance_ms(b->sim, 1000);
     assert_int_equal(b->actives, 1);
     assert_int_equal(b->inactives, 0);
@@ -476,20 +476,29 @@ static void updated_urls_are_used(void **state)
     }
 }
 
-#define CASE(f) cmocka_unit_test_setup_teardown(f, bed_setup, bed_teardown)
+#define CASE(f) cmocka_unit_test_setup_teardown(f, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        CASE(stream_carries_messages),  CASE(newer_stream_replaces),
-        CASE(acknowledgements_melt),    CASE(slow_reader),
-        CASE(heartbeats_overtake_data), CASE(urgent_has_a_bound),
-        CASE(dialled_as_etcd_does),     CASE(messages_arrive),
-        CASE(rubbish_is_redialled),     CASE(not_http_is_redialled),
-        CASE(silence_is_redialled),     CASE(refused_backs_off),
-        CASE(gone_is_removed),          CASE(nobody_listens),
-        CASE(post_when_no_stream),      CASE(posts_have_a_bound),
-        CASE(updated_urls_are_used),    CASE(a_process_that_has_ended),
+        CASE(stream_carries_messages),
+        CASE(newer_stream_replaces_the_old_one),
+        CASE(append_responses_are_coalesced),
+        CASE(slow_reader_is_disconnected),
+        CASE(heartbeats_overtake_data),
+        CASE(urgent_queue_is_limited),
+        CASE(dial_request_matches_etcd),
+        CASE(received_messages_are_filtered),
+        CASE(malformed_stream_is_redialed),
+        CASE(non_http_response_is_redialed),
+        CASE(silent_stream_is_redialed),
+        CASE(rejected_dial_backs_off),
+        CASE(status_410_reports_removal),
+        CASE(dial_tries_each_url),
+        CASE(pipeline_is_used_without_a_stream),
+        CASE(pipeline_queue_is_limited),
+        CASE(updated_urls_are_used),
+        CASE(dead_peer_process_is_detected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -37,7 +37,7 @@ static void assert_next(struct proxy_targets *t, const char *addr)
     assert_string_equal(proxy_targets_pick(t, &fake_rand)->addr, addr);
 }
 
-static void without_weights_they_take_turns(void **state)
+static void unweighted_targets_are_picked_round_robin(void **state)
 {
     (void)state;
     struct proxy_targets t = {0};
@@ -48,13 +48,13 @@ static void without_weights_they_take_turns(void **state)
     assert_next(&t, "a:1");
     assert_next(&t, "b:1");
     assert_next(&t, "c:1");
-    t.items[0].is_out = true;
+    t.items[0].is_inactive = true;
     assert_next(&t, "b:1");
     assert_next(&t, "c:1");
     assert_next(&t, "b:1");
-    t.items[1].is_out = t.items[2].is_out = true;
+    t.items[1].is_inactive = t.items[2].is_inactive = true;
     assert_null(proxy_targets_pick(&t, &fake_rand));
-    t.items[0].is_out = false;
+    t.items[0].is_inactive = false;
     assert_next(&t, "a:1");
     proxy_targets_deinit(&t);
 }
@@ -68,7 +68,7 @@ static void the_lowest_priority_number_comes_first(void **state)
     for (int i = 0; i < 5; i++) {
         assert_next(&t, "near:1");
     }
-    t.items[1].is_out = true;
+    t.items[1].is_inactive = true;
     assert_next(&t, "far:1");
     proxy_targets_deinit(&t);
 }
@@ -84,7 +84,7 @@ static void weights_share_the_connections(void **state)
     add(&t, "heavy:1", 1, 60000);
     add(&t, "none:1", 1, 0);
     add(&t, "light:1", 1, 20000);
-    t.items[0].is_out = true;
+    t.items[0].is_inactive = true;
     for (int i = 0; i < DRAWS; i++) {
         count[proxy_targets_pick(&t, &fake_rand) - t.items]++;
     }
@@ -99,7 +99,7 @@ static void weights_share_the_connections(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(without_weights_they_take_turns),
+        cmocka_unit_test(unweighted_targets_are_picked_round_robin),
         cmocka_unit_test(the_lowest_priority_number_comes_first),
         cmocka_unit_test(weights_share_the_connections),
     };

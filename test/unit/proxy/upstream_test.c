@@ -92,7 +92,7 @@ void client_call_cancel(struct client_call *call)
     stream_end(GRPC_CANCELLED, "context canceled");
 }
 
-static void say(const struct wire_watch_resp *r, const struct buf *events)
+static void respond(const struct wire_watch_resp *r, const struct buf *events)
 {
     struct buf msg = BUF_INIT;
     wire_watch_resp_encode_head(&msg, r);
@@ -156,7 +156,7 @@ static void serve_request(void)
     bool is_silent = q.kind == WIRE_WATCH_PROGRESS && !is_all_sent();
     buf_consume(&store.requests, sizeof(len) + len);
     if (!is_silent) {
-        say(&r, NULL);
+        respond(&r, NULL);
     }
 }
 
@@ -183,11 +183,12 @@ static void serve_events(struct served *w)
             count++;
         }
     }
-    bool is_live = w->next > store.rev;
-    struct wire_watch_resp r = {
-        .has_header = true, .header = {.revision = is_live ? last : store.rev}, .watch_id = w->id};
+    bool is_synced = w->next > store.rev;
+    struct wire_watch_resp r = {.has_header = true,
+                                .header = {.revision = is_synced ? last : store.rev},
+                                .watch_id = w->id};
     if (last > 0) {
-        say(&r, &events);
+        respond(&r, &events);
     }
     buf_deinit(&events);
 }
@@ -312,7 +313,7 @@ static void on_progress(struct upstream *h, const struct wire_watch_resp *r)
     (void)h;
     for (size_t i = 0; i < WATCHES_MAX; i++) {
         struct client_watch *c = &clients[i];
-        if (c->is_used && upstream_is_told(&c->w, r->header.revision)) {
+        if (c->is_used && upstream_watch_is_synced(&c->w, r->header.revision)) {
             for (int64_t rev = c->expected; rev <= r->header.revision; rev++) {
                 assert_int_not_equal(store.keys[rev], c->key);
             }
@@ -372,7 +373,7 @@ static void stream_step(void)
     } else if (prng_chance(&prng, 1, 100)) {
         stream_end(GRPC_UNAVAILABLE, "the member has gone");
     } else if (prng_chance(&prng, 1, 20)) {
-        upstream_ask_progress(&upstream);
+        upstream_request_progress(&upstream);
     } else if (prng_chance(&prng, 1, 2)) {
         serve_request();
     } else {
@@ -430,10 +431,10 @@ static void run(uint64_t seed)
     upstream_init(&upstream, &cluster, &ops);
     store.rev = 1;
     while (store.rev < REVS_MAX - 100) {
-        uint64_t dice = prng_below(&prng, 10);
-        if (dice == 0) {
+        uint64_t roll = prng_below(&prng, 10);
+        if (roll == 0) {
             store.keys[++store.rev] = (char)('a' + prng_below(&prng, KEYS));
-        } else if (dice == 1 && prng_chance(&prng, 1, 3)) {
+        } else if (roll == 1 && prng_chance(&prng, 1, 3)) {
             client_step(&clients[prng_below(&prng, WATCHES_MAX)]);
         } else {
             stream_step();
@@ -449,7 +450,7 @@ static void run(uint64_t seed)
     buf_deinit(&store.requests);
 }
 
-static void every_event_once_in_any_order(void **state)
+static void every_event_is_delivered_exactly_once(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 30; seed++) {
@@ -460,6 +461,6 @@ static void every_event_once_in_any_order(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(every_event_once_in_any_order)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(every_event_is_delivered_exactly_once)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

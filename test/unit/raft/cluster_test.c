@@ -14,13 +14,13 @@
 
 enum { SEEDS = 40, STEPS = 6000 };
 
-static uint64_t number_from_env(const char *name, uint64_t otherwise)
+static uint64_t number_from_env(const char *name, uint64_t fallback)
 {
     const char *s = getenv(name);
-    return s != NULL ? strtoull(s, NULL, 10) : otherwise;
+    return s != NULL ? strtoull(s, NULL, 10) : fallback;
 }
 
-static void test_random_clusters(void **state)
+static void test_random_clusters_stay_safe_and_recover(void **state)
 {
     uint64_t first = number_from_env("CAIRN_SEED", 1);
     uint64_t count = number_from_env("CAIRN_SEEDS", SEEDS);
@@ -45,7 +45,7 @@ static void test_random_clusters(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_clusters),
+        cmocka_unit_test(test_random_clusters_stay_safe_and_recover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

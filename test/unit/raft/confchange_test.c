@@ -82,16 +82,16 @@ static void assert_is_model(const struct raft_members *m, const struct model *mo
 /* A conf state builds the configuration it came from. */
 static void assert_restores(const struct raft_members *m)
 {
-    struct raft_members again = {0};
-    struct raft_changer c = changer(&again);
+    struct raft_members restored = {0};
+    struct raft_changer c = changer(&restored);
     if (m->conf.voters.count == 0) {
         return;
     }
     assert_int_equal(raft_changer_restore(&c, &m->conf), RAFT_CHANGER_OK);
-    assert_int_equal(again.count, m->count);
+    assert_int_equal(restored.count, m->count);
     for (uint32_t i = 0; i < m->count; i++) {
-        assert_int_equal(again.list[i].id, m->list[i].id);
-        assert_int_equal(again.list[i].is_learner, m->list[i].is_learner);
+        assert_int_equal(restored.list[i].id, m->list[i].id);
+        assert_int_equal(restored.list[i].is_learner, m->list[i].is_learner);
     }
 }
 
@@ -153,7 +153,7 @@ static void step_joint(struct prng *p, struct raft_members *m, struct model *mod
     *model = after;
 }
 
-static void test_against_model(void **state)
+static void test_changes_match_model(void **state)
 {
     struct raft_members *m = mem_zalloc(sizeof(*m));
     struct model model = {0};
@@ -176,7 +176,7 @@ static void test_against_model(void **state)
     mem_free(m);
 }
 
-static void test_restore_refuses(void **state)
+static void test_restore_rejects_invalid_state(void **state)
 {
     struct raft_members m = {0};
     struct raft_changer c = changer(&m);
@@ -193,7 +193,7 @@ static void test_restore_refuses(void **state)
     assert_int_equal(raft_changer_restore(&c, &next), RAFT_CHANGER_INCONSISTENT);
 }
 
-static void test_too_many(void **state)
+static void test_member_count_is_limited(void **state)
 {
     struct raft_members *m = mem_zalloc(sizeof(*m));
     struct raft_changer c = changer(m);
@@ -207,22 +207,22 @@ static void test_too_many(void **state)
     mem_free(m);
 }
 
-static void test_codec_v1(void **state)
+static void test_v1_codec_matches_etcd(void **state)
 {
     /* As etcd 3.5 writes it: every scalar, context only when set. */
     static const uint8_t bytes[] = {0x08, 0x07, 0x10, 0x03, 0x18, 0xac, 0x02, 0x22, 0x02, 'h', 'i'};
     struct raft_conf_change cc = {7, RAFT_CONF_ADD_LEARNER, 300, SLICE_LIT("hi")};
-    struct raft_conf_change back;
+    struct raft_conf_change decoded;
     struct raft_conf_change_v2 v2;
     struct buf b = BUF_INIT;
     (void)state;
     raft_conf_change_v1_encode(&cc, &b);
     assert_int_equal(b.len, sizeof(bytes));
     assert_memory_equal(b.data, bytes, sizeof(bytes));
-    assert_int_equal(raft_conf_change_v1_decode(buf_slice(&b), &back), 0);
-    assert_int_equal(back.id, 7);
-    assert_int_equal(back.node_id, 300);
-    assert_true(slice_equal_cstr(back.context, "hi"));
+    assert_int_equal(raft_conf_change_v1_decode(buf_slice(&b), &decoded), 0);
+    assert_int_equal(decoded.id, 7);
+    assert_int_equal(decoded.node_id, 300);
+    assert_true(slice_equal_cstr(decoded.context, "hi"));
     assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE, buf_slice(&b), &v2), 0);
     assert_int_equal(v2.count, 1);
     assert_int_equal(v2.changes[0].type, RAFT_CONF_ADD_LEARNER);
@@ -233,50 +233,53 @@ static void test_codec_v1(void **state)
     buf_deinit(&b);
 }
 
-static void test_codec_v2(void **state)
+static void test_v2_codec_round_trips_and_validates(void **state)
 {
     struct raft_conf_change_v2 cc = {.transition = RAFT_TRANSITION_JOINT_EXPLICIT, .count = 2};
-    struct raft_conf_change_v2 back;
+    struct raft_conf_change_v2 decoded;
     struct buf b = BUF_INIT;
     (void)state;
     cc.changes[0] = (struct raft_conf_single){RAFT_CONF_ADD_NODE, UINT64_MAX};
     cc.changes[1] = (struct raft_conf_single){RAFT_CONF_REMOVE_NODE, 3};
     raft_conf_change_v2_encode(&cc, &b);
-    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, buf_slice(&b), &back), 0);
-    assert_int_equal(back.count, 2);
-    assert_int_equal(back.transition, RAFT_TRANSITION_JOINT_EXPLICIT);
-    assert_true(back.changes[0].node_id == UINT64_MAX);
-    assert_int_equal(back.changes[1].type, RAFT_CONF_REMOVE_NODE);
+    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, buf_slice(&b), &decoded),
+                     0);
+    assert_int_equal(decoded.count, 2);
+    assert_int_equal(decoded.transition, RAFT_TRANSITION_JOINT_EXPLICIT);
+    assert_true(decoded.changes[0].node_id == UINT64_MAX);
+    assert_int_equal(decoded.changes[1].type, RAFT_CONF_REMOVE_NODE);
     /* Nothing at all is the empty change that leaves a joint configuration. */
-    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, SLICE_NULL, &back), 0);
-    assert_true(raft_conf_change_leaves_joint(&back));
+    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, SLICE_NULL, &decoded), 0);
+    assert_true(raft_conf_change_leaves_joint(&decoded));
     b.len = 0;
     for (int i = 0; i <= RAFT_MEMBERS_MAX; i++) {
         buf_append(&b, "\x12\x02\x10\x05", 4);
     }
-    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, buf_slice(&b), &back),
+    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, buf_slice(&b), &decoded),
                      ERR_LIMIT);
     struct slice bad_type = SLICE_LIT("\x12\x02\x08\x09");
     struct slice bad_transition = SLICE_LIT("\x08\x03");
     struct slice bad_key = SLICE_LIT("\x00\x01");
     struct slice unknown = SLICE_LIT("\x2d\x01\x02\x03\x04\x31\x01\x02\x03\x04\x05\x06\x07\x08");
-    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, bad_type, &back),
+    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, bad_type, &decoded),
                      ERR_MALFORMED);
-    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, bad_transition, &back),
+    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, bad_transition, &decoded),
                      ERR_MALFORMED);
-    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, bad_key, &back),
+    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, bad_key, &decoded),
                      ERR_MALFORMED);
-    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, unknown, &back), 0);
-    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_NORMAL, unknown, &back), ERR_INVALID);
+    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, unknown, &decoded), 0);
+    assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_NORMAL, unknown, &decoded), ERR_INVALID);
     buf_deinit(&b);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_against_model), cmocka_unit_test(test_restore_refuses),
-        cmocka_unit_test(test_too_many),      cmocka_unit_test(test_codec_v1),
-        cmocka_unit_test(test_codec_v2),
+        cmocka_unit_test(test_changes_match_model),
+        cmocka_unit_test(test_restore_rejects_invalid_state),
+        cmocka_unit_test(test_member_count_is_limited),
+        cmocka_unit_test(test_v1_codec_matches_etcd),
+        cmocka_unit_test(test_v2_codec_round_trips_and_validates),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -35,10 +35,10 @@ static int run_confchange(const char *path, bool may_rewrite)
 }
 
 /* Every script of a folder; skipped when the folder is absent. */
-static void run_folder(const char *folder, int expected, run_fn run, bool may_rewrite)
+static void run_directory(const char *directory, int expected, run_fn run, bool may_rewrite)
 {
     char **names;
-    int n = script_files(folder, &names);
+    int n = script_files(directory, &names);
     int failed = 0;
     if (n <= 0) {
         skip();
@@ -62,40 +62,40 @@ static void run_shared(const char *name, int expected, run_fn run)
     char path[PATH_MAX]; /* no allocation: a skip does not come back */
     snprintf(path, sizeof(path), "%s/golden/raft/%s",
              shared != NULL ? shared : SOURCE_ROOT "/../shared", name);
-    run_folder(path, expected, run, false);
+    run_directory(path, expected, run, false);
 }
 
-static void test_quorum(void **state)
+static void test_etcd_quorum_scripts(void **state)
 {
     (void)state;
     run_shared("quorum", 4, run_quorum);
 }
 
-static void test_confchange(void **state)
+static void test_etcd_confchange_scripts(void **state)
 {
     (void)state;
     run_shared("confchange", 9, run_confchange);
 }
 
-static void test_interaction(void **state)
+static void test_etcd_interaction_scripts(void **state)
 {
     (void)state;
     run_shared("interaction", 28, run_interaction);
 }
 
-static void test_own(void **state)
+static void test_own_scripts(void **state)
 {
     (void)state;
-    run_folder(SOURCE_ROOT "/test/data/raft", 1, run_interaction, true);
+    run_directory(SOURCE_ROOT "/test/data/raft", 1, run_interaction, true);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_quorum),
-        cmocka_unit_test(test_confchange),
-        cmocka_unit_test(test_interaction),
-        cmocka_unit_test(test_own),
+        cmocka_unit_test(test_etcd_quorum_scripts),
+        cmocka_unit_test(test_etcd_confchange_scripts),
+        cmocka_unit_test(test_etcd_interaction_scripts),
+        cmocka_unit_test(test_own_scripts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -46,7 +46,7 @@ static void fixture_deinit(struct fixture *f)
     raft_outbox_deinit(&f->outbox);
 }
 
-static raft_index between(struct fixture *f, raft_index lo, raft_index hi)
+static raft_index random_index(struct fixture *f, raft_index lo, raft_index hi)
 {
     return lo + prng_below(&f->prng, hi - lo + 1);
 }
@@ -55,7 +55,7 @@ static void append_some(struct fixture *f)
 {
     struct raft_entry e[4];
     struct model *m = &f->m;
-    raft_index from = between(f, f->log.committed + 1, m->last + 1);
+    raft_index from = random_index(f, f->log.committed + 1, m->last + 1);
     raft_term term = m->terms[m->last] + prng_below(&f->prng, 2);
     term = term == 0 ? 1 : term;
     if (prng_chance(&f->prng, 3, 4)) {
@@ -63,7 +63,7 @@ static void append_some(struct fixture *f)
     } else {
         term = m->terms[m->last] + 1; /* what replaces is of a later term */
     }
-    size_t n = (size_t)between(f, 1, 4);
+    size_t n = (size_t)random_index(f, 1, 4);
     struct rcbuf *owner = rcbuf_from(SLICE_LIT("0123456789"));
     for (size_t i = 0; i < n; i++) {
         e[i] = (struct raft_entry){
@@ -112,7 +112,7 @@ static void compare_find(struct fixture *f)
 {
     raft_term ours;
     raft_term theirs;
-    raft_index index = between(f, 0, f->m.last + 2);
+    raft_index index = random_index(f, 0, f->m.last + 2);
     raft_term term = prng_below(&f->prng, f->m.terms[f->m.last] + 2);
     raft_index a = raft_log_find_by_term(&f->log, index, term, &ours);
     raft_index b = model_find(&f->m, index, term, &theirs);
@@ -120,33 +120,33 @@ static void compare_find(struct fixture *f)
     assert_int_equal(ours, theirs);
 }
 
-static void move_on(struct fixture *f)
+static void advance(struct fixture *f)
 {
     struct raft_log *l = &f->log;
     struct model *m = &f->m;
     raft_log_accept_unstable(l);
     if (m->last > m->stable) {
-        raft_index to = between(f, m->stable + 1, m->last);
+        raft_index to = random_index(f, m->stable + 1, m->last);
         raft_log_stable_to(l, (struct raft_entry_id){m->terms[to], to});
         m->stable = to;
     }
     raft_log_commit_to(
-        l, between(f, l->committed, m->stable > l->committed ? m->stable : l->committed));
+        l, random_index(f, l->committed, m->stable > l->committed ? m->stable : l->committed));
     size_t n;
     const struct raft_entry *e = raft_log_next_committed(l, false, &n);
     if (n > 0) {
         assert_int_equal(e[0].index, l->applying + 1);
         raft_log_accept_applying(l, e[n - 1].index, false);
     }
-    m->applied = between(f, l->applied, l->applying);
+    m->applied = random_index(f, l->applied, l->applying);
     raft_log_applied_to(l, m->applied);
     if (prng_chance(&f->prng, 1, 10)) {
-        m->base = between(f, m->base, m->applied < m->stable ? m->applied : m->stable);
-        raft_log_forget_to(l, m->base);
+        m->base = random_index(f, m->base, m->applied < m->stable ? m->applied : m->stable);
+        raft_log_compact_to(l, m->base);
     }
 }
 
-static void test_log_against_model(void **state)
+static void test_log_matches_model(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
@@ -155,7 +155,7 @@ static void test_log_against_model(void **state)
         while (f->m.last + 8 < 400) {
             append_some(f);
             compare(f);
-            move_on(f);
+            advance(f);
             compare(f);
             compare_find(f);
         }
@@ -167,7 +167,7 @@ static void test_log_against_model(void **state)
     }
 }
 
-static void test_log_limit(void **state)
+static void test_log_limits_batch_size(void **state)
 {
     struct fixture f;
     struct raft_entry e[3] = {{.term = 1, .index = 1},
@@ -186,7 +186,7 @@ static void test_log_limit(void **state)
     fixture_deinit(&f);
 }
 
-static void test_log_restore(void **state)
+static void test_log_restores_snapshot(void **state)
 {
     struct fixture f;
     struct raft_entry e[2] = {{.term = 1, .index = 1}, {.term = 1, .index = 2}};
@@ -207,7 +207,7 @@ static void test_log_restore(void **state)
     fixture_deinit(&f);
 }
 
-static void test_inflights(void **state)
+static void test_inflights_match_model(void **state)
 {
     struct raft_inflights in;
     struct prng p;
@@ -234,7 +234,7 @@ static void test_inflights(void **state)
     raft_inflights_deinit(&in);
 }
 
-static void test_progress(void **state)
+static void test_progress_state_transitions(void **state)
 {
     struct raft_progress pr = {.id = 1, .match = 3, .next = 8};
     (void)state;
@@ -262,9 +262,11 @@ static void test_progress(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_log_against_model), cmocka_unit_test(test_log_limit),
-        cmocka_unit_test(test_log_restore),       cmocka_unit_test(test_inflights),
-        cmocka_unit_test(test_progress),
+        cmocka_unit_test(test_log_matches_model),
+        cmocka_unit_test(test_log_limits_batch_size),
+        cmocka_unit_test(test_log_restores_snapshot),
+        cmocka_unit_test(test_inflights_match_model),
+        cmocka_unit_test(test_progress_state_transitions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

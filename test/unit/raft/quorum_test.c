@@ -13,19 +13,19 @@
 
 enum { IDS = 12, CASES = 20000 };
 
-struct world {
+struct voter_states {
     raft_index acked[IDS + 1];
     enum quorum_vote votes[IDS + 1];
 };
 
 static raft_index acked(const void *arg, uint64_t id)
 {
-    return ((const struct world *)arg)->acked[id];
+    return ((const struct voter_states *)arg)->acked[id];
 }
 
 static enum quorum_vote vote(const void *arg, uint64_t id)
 {
-    return ((const struct world *)arg)->votes[id];
+    return ((const struct voter_states *)arg)->votes[id];
 }
 
 static struct raft_ids random_ids(struct prng *p)
@@ -38,9 +38,9 @@ static struct raft_ids random_ids(struct prng *p)
     return ids;
 }
 
-static struct world random_world(struct prng *p)
+static struct voter_states random_voter_states(struct prng *p)
 {
-    struct world w = {0};
+    struct voter_states w = {0};
     for (uint64_t id = 1; id <= IDS; id++) {
         w.acked[id] = prng_below(p, 10);
         w.votes[id] = (enum quorum_vote)prng_below(p, 3);
@@ -49,7 +49,7 @@ static struct world random_world(struct prng *p)
 }
 
 /* Largest index that more than half hold, by trying each. */
-static raft_index model_committed(const struct raft_ids *c, const struct world *w)
+static raft_index model_committed(const struct raft_ids *c, const struct voter_states *w)
 {
     raft_index best = 0;
     if (c->count == 0) {
@@ -66,7 +66,7 @@ static raft_index model_committed(const struct raft_ids *c, const struct world *
 }
 
 /* Won if it is won whatever the silent ones say; lost if it cannot be won whatever they say. */
-static enum quorum_result model_vote(const struct raft_ids *c, const struct world *w)
+static enum quorum_result model_vote(const struct raft_ids *c, const struct voter_states *w)
 {
     uint32_t yes = 0;
     uint32_t no = 0;
@@ -88,7 +88,7 @@ static enum quorum_result model_joint(enum quorum_result a, enum quorum_result b
     return a == QUORUM_WON && b == QUORUM_WON ? QUORUM_WON : QUORUM_PENDING;
 }
 
-static void test_against_model(void **state)
+static void test_quorum_matches_model(void **state)
 {
     struct prng p;
     (void)state;
@@ -96,7 +96,7 @@ static void test_against_model(void **state)
     for (int i = 0; i < CASES; i++) {
         struct raft_ids a = random_ids(&p);
         struct raft_ids b = random_ids(&p);
-        struct world w = random_world(&p);
+        struct voter_states w = random_voter_states(&p);
         raft_index ca = model_committed(&a, &w);
         raft_index cb = model_committed(&b, &w);
         assert_int_equal(quorum_majority_committed(&a, acked, &w), ca);
@@ -108,7 +108,7 @@ static void test_against_model(void **state)
     }
 }
 
-static void test_ids_against_bits(void **state)
+static void test_ids_match_bitset(void **state)
 {
     struct prng p;
     (void)state;
@@ -133,7 +133,7 @@ static void test_ids_against_bits(void **state)
     }
 }
 
-static void test_ids_limit(void **state)
+static void test_ids_are_limited_and_normalized(void **state)
 {
     struct raft_ids ids = {0};
     (void)state;
@@ -153,9 +153,9 @@ static void test_ids_limit(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_against_model),
-        cmocka_unit_test(test_ids_against_bits),
-        cmocka_unit_test(test_ids_limit),
+        cmocka_unit_test(test_quorum_matches_model),
+        cmocka_unit_test(test_ids_match_bitset),
+        cmocka_unit_test(test_ids_are_limited_and_normalized),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "raft/state.h"
+#include "raft/internal.h"
 
 /* malloc and friends are wrapped by the linker (meson.build). */
 static size_t alloc_count;
@@ -79,11 +79,11 @@ static int receive(struct raft *r, struct raft_message m)
 static size_t drain(struct raft *r)
 {
     size_t committed = 0;
-    while (raft_has_update(r)) {
-        struct raft_update u;
+    while (raft_has_ready(r)) {
+        struct raft_ready u;
         struct raft_message self[8];
         size_t n = 0;
-        raft_take(r, &u);
+        raft_ready(r, &u);
         for (size_t i = 0; i < u.messages_synced_count; i++) {
             if (u.messages_synced[i].to == r->config.id) {
                 assert_true(n < ARRAY_LEN(self));
@@ -121,7 +121,7 @@ static int propose(struct raft *r, const char *text)
     return step(r, (struct raft_event){.type = RAFT_EV_PROPOSE, .entries = &e, .entry_count = 1});
 }
 
-static void test_create_refuses(void **state)
+static void test_create_rejects_invalid_input(void **state)
 {
     struct raft *r = NULL;
     struct raft_boot boot = {0};
@@ -150,7 +150,7 @@ static void test_create_refuses(void **state)
     assert_null(r);
 }
 
-static void test_start_applied_beyond_commit(void **state)
+static void test_start_raises_commit_to_applied(void **state)
 {
     struct raft_config c = config(1);
     struct raft_entry e[3] = {
@@ -181,48 +181,48 @@ static void test_start_without_the_last_hard_state(void **state)
     raft_destroy(r);
 }
 
-static void test_bootstrap(void **state)
+static void test_bootstrap_commits_when_durable(void **state)
 {
     struct raft_config c = config(1);
     struct raft_boot boot = {0};
     struct raft *r = NULL;
     struct raft_entry e = {.type = RAFT_ENTRY_CONF_CHANGE, .data = SLICE_LIT("\x18\x01")};
     struct raft_entry bad = {.type = RAFT_ENTRY_CONF_CHANGE, .data = SLICE_LIT("\x18")};
-    struct raft_update u;
+    struct raft_ready u;
     (void)state;
     assert_int_equal(raft_create(&c, &boot, &r), 0);
     assert_int_equal(raft_bootstrap(r, &bad, 1), ERR_INVALID);
     assert_int_equal(raft_bootstrap(r, &e, 1), 0);
     raft_check(r);
-    raft_take(r, &u);
+    raft_ready(r, &u);
     assert_true(u.hard_changed && u.hard.term == 1 && u.hard.commit == 1);
     assert_int_equal(u.entry_count, 1);
     assert_int_equal(u.entries[0].index, 1);
     assert_int_equal(u.committed_count, 0); /* not durable yet */
     assert_int_equal(step(r, (struct raft_event){.type = RAFT_EV_APPENDED, .ack = u.ack}), 0);
-    raft_take(r, &u);
+    raft_ready(r, &u);
     assert_int_equal(u.committed_count, 1);
     assert_int_equal(raft_bootstrap(r, &e, 1), ERR_INVALID);
     raft_destroy(r);
 }
 
 /* Two others elect a leader without its own vote, so its term must be durable when it asks. */
-static void test_votes_are_asked_for_behind_the_sync(void **state)
+static void test_vote_requests_wait_for_fsync(void **state)
 {
     struct raft_config c = config(1);
-    struct raft_update u;
+    struct raft_ready u;
     (void)state;
     c.pre_vote = false;
     struct raft *r = start(&c, 3);
     assert_int_equal(step(r, (struct raft_event){.type = RAFT_EV_CAMPAIGN}), 0);
-    raft_take(r, &u);
+    raft_ready(r, &u);
     assert_true(u.has_append && u.must_sync && u.hard_changed);
     assert_int_equal(u.message_count, 0);
     assert_int_equal(u.messages_synced_count, 3);
     raft_destroy(r);
 }
 
-static void test_drops(void **state)
+static void test_dropped_proposals_have_a_reason(void **state)
 {
     struct raft_config c = config(1);
     struct raft *r = start(&c, 3);
@@ -248,11 +248,11 @@ static void test_drops(void **state)
     raft_destroy(r);
 }
 
-static void test_forwarding(void **state)
+static void test_follower_forwards_proposals(void **state)
 {
     struct raft_config c = config(1);
     struct raft *r = start(&c, 3);
-    struct raft_update u;
+    struct raft_ready u;
     (void)state;
     assert_int_equal(
         receive(r,
@@ -263,7 +263,7 @@ static void test_forwarding(void **state)
     struct raft_event ev = {.type = RAFT_EV_PROPOSE, .entries = &e, .entry_count = 1};
     assert_int_equal(step(r, ev), 0);
     rcbuf_unref(e.owner); /* the update keeps the data */
-    raft_take(r, &u);
+    raft_ready(r, &u);
     assert_true(u.soft_changed && u.leader == 2);
     assert_int_equal(u.message_count, 2);
     const struct raft_message *m = &u.messages[1];
@@ -274,7 +274,7 @@ static void test_forwarding(void **state)
     raft_destroy(r);
 }
 
-static void test_malformed_messages(void **state)
+static void test_malformed_messages_are_rejected(void **state)
 {
     struct raft_config c = config(1);
     struct raft *r = start(&c, 3);
@@ -312,7 +312,7 @@ static void test_malformed_messages(void **state)
 }
 
 /* Sums with these would come out as small numbers: each ended the process, or would have later. */
-static void test_impossible_numbers(void **state)
+static void test_overflowing_numbers_are_rejected(void **state)
 {
     (void)state;
     struct raft_config c = config(1);
@@ -345,9 +345,9 @@ static struct raft *follower(uint64_t id, uint64_t leader)
     return r;
 }
 
-static void gone(struct raft *r, uint64_t member)
+static void report_peer_down(struct raft *r, uint64_t member)
 {
-    step(r, (struct raft_event){.type = RAFT_EV_GONE, .member = member});
+    step(r, (struct raft_event){.type = RAFT_EV_PEER_DOWN, .member = member});
 }
 
 static unsigned ticks_to_pre_vote(struct raft *r)
@@ -371,12 +371,12 @@ static void test_a_dead_leader_is_replaced_at_once(void **state)
     } rows[] = {{1, 2, 1}, {1, 3, 1}, {2, 1, 1}, {2, 3, 3}, {3, 1, 3}, {3, 2, 3}};
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct raft *r = follower(rows[i].id, rows[i].leader);
-        struct raft_update u;
-        gone(r, rows[i].leader);
+        struct raft_ready u;
+        report_peer_down(r, rows[i].leader);
         assert_int_equal(r->leader, 0);
         assert_int_equal(ticks_to_pre_vote(r), rows[i].ticks);
         assert_int_equal(r->term, 2);
-        raft_take(r, &u);
+        raft_ready(r, &u);
         assert_int_equal(u.message_count, 2);
         for (size_t k = 0; k < u.message_count; k++) {
             assert_int_equal(u.messages[k].type, RAFT_MSG_PRE_VOTE);
@@ -386,13 +386,13 @@ static void test_a_dead_leader_is_replaced_at_once(void **state)
     }
 }
 
-static void test_a_sign_may_be_false_or_late(void **state)
+static void test_false_or_stale_peer_down_is_harmless(void **state)
 {
     (void)state;
     struct raft *r = follower(1, 2);
-    gone(r, 3); /* who led before */
+    report_peer_down(r, 3); /* who led before */
     assert_int_equal(r->leader, 2);
-    gone(r, 2);
+    report_peer_down(r, 2);
     assert_int_equal(r->leader, 0);
     struct raft_message m = {.type = RAFT_MSG_HEARTBEAT, .from = 2, .term = 2};
     assert_int_equal(receive(r, m), 0);
@@ -401,7 +401,7 @@ static void test_a_sign_may_be_false_or_late(void **state)
         step(r, (struct raft_event){.type = RAFT_EV_TICK});
     }
     assert_int_equal(r->role, RAFT_FOLLOWER);
-    gone(r, 2);
+    report_peer_down(r, 2);
     assert_int_equal(ticks_to_pre_vote(r), 1);
     assert_int_equal(receive(r, m), 0); /* also when it has asked already */
     assert_int_equal(r->role, RAFT_FOLLOWER);
@@ -409,11 +409,11 @@ static void test_a_sign_may_be_false_or_late(void **state)
     raft_destroy(r);
 }
 
-static void test_the_longer_log_is_the_next(void **state)
+static void test_member_with_longer_log_campaigns_next(void **state)
 {
     (void)state;
     struct raft *r = follower(3, 2);
-    gone(r, 2);
+    report_peer_down(r, 2);
     struct raft_message m = {
         .type = RAFT_MSG_PRE_VOTE, .from = 1, .term = 3, .log_term = 1, .index = 4};
     assert_int_equal(receive(r, m), 0);
@@ -421,11 +421,11 @@ static void test_the_longer_log_is_the_next(void **state)
     raft_destroy(r);
 }
 
-static void test_nobody_waits_longer_for_a_sign(void **state)
+static void test_peer_down_never_delays_election(void **state)
 {
     (void)state;
     struct raft *with = follower(1, 2), *without = follower(1, 2);
-    gone(with, 2);
+    report_peer_down(with, 2);
     assert_int_equal(ticks_to_pre_vote(with), 1);
     for (uint64_t id = 2; id <= 3; id++) {
         struct raft_message m = {
@@ -452,7 +452,7 @@ static void test_pre_vote_before_the_first_term(void **state)
 }
 
 /* It was answered with a MsgApp to ourselves, which ended the process. */
-static void test_refusal_in_own_name(void **state)
+static void test_rejection_from_self_is_malformed(void **state)
 {
     (void)state;
     struct raft_config c = config(1);
@@ -467,7 +467,7 @@ static void test_refusal_in_own_name(void **state)
     raft_destroy(r);
 }
 
-static void test_committed_conflict(void **state)
+static void test_conflict_with_committed_entry_is_corruption(void **state)
 {
     struct raft_config c = config(1);
     struct raft *r = start(&c, 3);
@@ -489,16 +489,16 @@ static void test_committed_conflict(void **state)
     e = (struct raft_entry){.term = 3, .index = 7};
     assert_int_equal(receive(r, m), ERR_CORRUPT);
     assert_int_equal(raft_log_last(&r->log), 6);
-    struct raft_contradiction x = raft_contradiction(r);
+    struct raft_log_conflict x = raft_log_conflict(r);
     assert_int_equal(x.from, 2);
     assert_int_equal(x.index, 6);
-    assert_int_equal(x.ours, 2);
-    assert_int_equal(x.theirs, 3);
+    assert_int_equal(x.local_term, 2);
+    assert_int_equal(x.leader_term, 3);
     raft_destroy(r);
 }
 
 /* Whatever comes from the network: an error code, or a step that keeps the invariants. */
-static void test_rubbish(void **state)
+static void test_random_messages_keep_invariants(void **state)
 {
     struct prng p;
     (void)state;
@@ -544,7 +544,7 @@ static void test_rubbish(void **state)
     }
 }
 
-static void test_conf_change_errors(void **state)
+static void test_invalid_conf_change_is_rejected(void **state)
 {
     struct raft_config c = config(1);
     struct raft *r = single_leader(&c);
@@ -565,7 +565,7 @@ static void test_conf_change_errors(void **state)
 }
 
 /* Followers' voices for a leader of three. */
-static void answer_all(struct raft *r)
+static void acknowledge_all(struct raft *r)
 {
     for (uint64_t id = 2; id <= 3; id++) {
         (void)receive(r, (struct raft_message){.type = RAFT_MSG_APP_RESP,
@@ -584,7 +584,7 @@ static struct raft *leader_of_three(const struct raft_config *c)
     drain(r);
     receive(r, (struct raft_message){.type = RAFT_MSG_VOTE_RESP, .from = 2, .term = 1});
     drain(r);
-    answer_all(r);
+    acknowledge_all(r);
     drain(r);
     assert_int_equal(r->role, RAFT_LEADER);
     assert_int_equal(r->log.committed, 6);
@@ -603,7 +603,7 @@ static void run_batches(struct raft *r, int count, bool has_followers)
         size_t before = r->log.applied;
         assert_int_equal(raft_step(r, &ev), 0);
         if (has_followers) {
-            answer_all(r);
+            acknowledge_all(r);
         }
         drain(r);
         assert_int_equal(r->log.applied, before + ARRAY_LEN(e));
@@ -612,7 +612,7 @@ static void run_batches(struct raft *r, int count, bool has_followers)
     rcbuf_unref(owner);
 }
 
-static void test_no_malloc_when_warm(void **state)
+static void test_no_malloc_in_steady_state(void **state)
 {
     struct raft_config c = config(1);
     (void)state;
@@ -631,20 +631,20 @@ static void test_single_commits_only_when_durable(void **state)
 {
     struct raft_config c = config(1);
     struct raft *r = single_leader(&c);
-    struct raft_update u;
+    struct raft_ready u;
     (void)state;
     assert_int_equal(propose(r, "x"), 0);
-    raft_take(r, &u);
+    raft_ready(r, &u);
     assert_true(u.must_sync && u.entry_count == 1 && u.messages_synced_count == 1);
     assert_int_equal(u.committed_count, 0);
     struct raft_message self = u.messages_synced[0];
     struct raft_append_ack ack = u.ack;
     assert_int_equal(receive(r, self), 0);
     assert_int_equal(step(r, (struct raft_event){.type = RAFT_EV_APPENDED, .ack = ack}), 0);
-    raft_take(r, &u);
+    raft_ready(r, &u);
     assert_int_equal(u.committed_count, 1);
     assert_true(u.hard_changed && !u.must_sync);
-    assert_false(raft_has_update(r));
+    assert_false(raft_has_ready(r));
     assert_non_null(raft_log_entries(r, 7, 8));
     assert_null(raft_log_entries(r, 7, 9));
     raft_destroy(r);
@@ -656,23 +656,23 @@ static void test_single_read_waits_for_first_commit(void **state)
     struct raft_config c = config(1);
     struct raft_boot boot = {.hard = {1, 0, 5}, .base = {1, 5}};
     struct raft *r = NULL;
-    struct raft_update u;
+    struct raft_ready u;
     (void)state;
     raft_ids_add(&boot.conf.voters, 1);
     assert_int_equal(raft_create(&c, &boot, &r), 0);
     step(r, (struct raft_event){.type = RAFT_EV_CAMPAIGN});
     for (int i = 0; i < 2; i++) { /* pre-vote, vote */
-        raft_take(r, &u);
+        raft_ready(r, &u);
         struct raft_message self = u.messages_synced[0];
         receive(r, self);
     }
     assert_int_equal(r->role, RAFT_LEADER);
     assert_int_equal(step(r, (struct raft_event){.type = RAFT_EV_READ_INDEX}), 0);
-    raft_take(r, &u);
+    raft_ready(r, &u);
     assert_int_equal(u.read_count, 0);
     struct raft_message self = u.messages_synced[0];
     receive(r, self);
-    raft_take(r, &u);
+    raft_ready(r, &u);
     assert_int_equal(u.read_count, 1);
     assert_int_equal(u.reads[0].index, 6);
     raft_destroy(r);
@@ -681,25 +681,25 @@ static void test_single_read_waits_for_first_commit(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_create_refuses),
-        cmocka_unit_test(test_start_applied_beyond_commit),
+        cmocka_unit_test(test_create_rejects_invalid_input),
+        cmocka_unit_test(test_start_raises_commit_to_applied),
         cmocka_unit_test(test_start_without_the_last_hard_state),
-        cmocka_unit_test(test_bootstrap),
-        cmocka_unit_test(test_votes_are_asked_for_behind_the_sync),
-        cmocka_unit_test(test_drops),
-        cmocka_unit_test(test_forwarding),
-        cmocka_unit_test(test_malformed_messages),
-        cmocka_unit_test(test_impossible_numbers),
+        cmocka_unit_test(test_bootstrap_commits_when_durable),
+        cmocka_unit_test(test_vote_requests_wait_for_fsync),
+        cmocka_unit_test(test_dropped_proposals_have_a_reason),
+        cmocka_unit_test(test_follower_forwards_proposals),
+        cmocka_unit_test(test_malformed_messages_are_rejected),
+        cmocka_unit_test(test_overflowing_numbers_are_rejected),
         cmocka_unit_test(test_pre_vote_before_the_first_term),
         cmocka_unit_test(test_a_dead_leader_is_replaced_at_once),
-        cmocka_unit_test(test_a_sign_may_be_false_or_late),
-        cmocka_unit_test(test_the_longer_log_is_the_next),
-        cmocka_unit_test(test_nobody_waits_longer_for_a_sign),
-        cmocka_unit_test(test_refusal_in_own_name),
-        cmocka_unit_test(test_committed_conflict),
-        cmocka_unit_test(test_rubbish),
-        cmocka_unit_test(test_conf_change_errors),
-        cmocka_unit_test(test_no_malloc_when_warm),
+        cmocka_unit_test(test_false_or_stale_peer_down_is_harmless),
+        cmocka_unit_test(test_member_with_longer_log_campaigns_next),
+        cmocka_unit_test(test_peer_down_never_delays_election),
+        cmocka_unit_test(test_rejection_from_self_is_malformed),
+        cmocka_unit_test(test_conflict_with_committed_entry_is_corruption),
+        cmocka_unit_test(test_random_messages_keep_invariants),
+        cmocka_unit_test(test_invalid_conf_change_is_rejected),
+        cmocka_unit_test(test_no_malloc_in_steady_state),
         cmocka_unit_test(test_single_commits_only_when_durable),
         cmocka_unit_test(test_single_read_waits_for_first_commit),
     };

@@ -20,7 +20,7 @@ static void expect_bytes(struct buf *got, const char *want_hex)
     buf_clear(got);
 }
 
-static void entry_emission(void **state)
+static void encodes_entry_with_and_without_zeros(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
@@ -65,7 +65,7 @@ static void entry_round_trip(void **state)
     }
 }
 
-static void unknown_fields_and_bad_types(void **state)
+static void skips_unknown_fields_and_rejects_malformed(void **state)
 {
     (void)state;
     struct raft_entry e;
@@ -82,7 +82,7 @@ static void unknown_fields_and_bad_types(void **state)
     }
 }
 
-static void conf_state_lists(void **state)
+static void decodes_conf_state_id_lists(void **state)
 {
     (void)state;
     struct raft_conf_state cs = {.voters = {.count = 1, .ids = {UINT64_C(0x8aa3661ffa7eb5cf)}}};
@@ -109,17 +109,18 @@ static void conf_state_lists(void **state)
 }
 
 /* The conf change entry and snapshot record of storage-formats 4.5. */
-static void spec_examples(void **state)
+static void matches_spec_examples(void **state)
 {
     (void)state;
     const uint64_t id = UINT64_C(0x8aa3661ffa7eb5cf);
     struct buf b = BUF_INIT;
     struct raft_conf_change cc = {
         .type = RAFT_CONF_ADD_NODE, .node_id = id, .context = SLICE_LIT("{}")};
-    struct raft_conf_change back;
+    struct raft_conf_change decoded;
     raftpb_conf_change_encode(&b, &cc, RAFTPB_ZEROS);
-    assert_int_equal(raftpb_conf_change_decode(buf_slice(&b), &back), 0);
-    assert_true(back.node_id == id && back.type == RAFT_CONF_ADD_NODE && back.context.len == 2);
+    assert_int_equal(raftpb_conf_change_decode(buf_slice(&b), &decoded), 0);
+    assert_true(decoded.node_id == id && decoded.type == RAFT_CONF_ADD_NODE &&
+                decoded.context.len == 2);
     expect_bytes(&b, "0800 1000 18cfebfad3ffc3d9d18a01 22027b7d");
     raftpb_conf_change_encode(&b, &cc, RAFTPB_SPARSE);
     expect_bytes(&b, "1000 18cfebfad3ffc3d9d18a01 22027b7d");
@@ -148,7 +149,7 @@ static void spec_examples(void **state)
     buf_deinit(&b);
 }
 
-static void snapshot_and_v2(void **state)
+static void decodes_snapshot_and_conf_change_v2(void **state)
 {
     (void)state;
     struct raft_snapshot_meta m = {.index = 23, .term = 3};
@@ -175,12 +176,12 @@ static void snapshot_and_v2(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(entry_emission),
+        cmocka_unit_test(encodes_entry_with_and_without_zeros),
         cmocka_unit_test(entry_round_trip),
-        cmocka_unit_test(unknown_fields_and_bad_types),
-        cmocka_unit_test(conf_state_lists),
-        cmocka_unit_test(spec_examples),
-        cmocka_unit_test(snapshot_and_v2),
+        cmocka_unit_test(skips_unknown_fields_and_rejects_malformed),
+        cmocka_unit_test(decodes_conf_state_id_lists),
+        cmocka_unit_test(matches_spec_examples),
+        cmocka_unit_test(decodes_snapshot_and_conf_change_v2),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,7 +14,7 @@
 enum {
     NODES = 3,
     TICK_MS = 100,
-    MAIL_MAX = 1024,
+    QUEUE_MAX = 1024,
     ENTRY_BYTES = 8,
     SNAPSHOT_COUNT = 50,
     SNAPSHOT_CATCHUP = 10,
@@ -23,25 +23,25 @@ enum {
 struct node {
     struct replica *replica;
     raft_index applied;
-    raft_index told; /* of it, to the replica */
+    raft_index applied_reported; /* of it, to the replica */
     raft_term applied_term;
-    uint64_t sum; /* the "state": of what the entries hold */
+    uint64_t checksum; /* the "state": of what the entries hold */
     uint64_t saves;
     bool has_slow_disk;
     struct list appends; /* not durable yet */
-    bool is_cut_off;
+    bool is_partitioned;
 };
 
 /* Messages own nothing here: entries are copied with their references. */
-struct mail {
+struct queued_message {
     struct raft_message m;
     struct raft_entry *entries;
 };
 
 struct cluster {
     struct node nodes[NODES];
-    struct mail mail[MAIL_MAX];
-    size_t mail_count;
+    struct queued_message queue[QUEUE_MAX];
+    size_t queue_len;
     uint64_t now_ms;
 };
 
@@ -50,31 +50,31 @@ static struct node *node_of(struct cluster *c, uint64_t id)
     return &c->nodes[id - 1];
 }
 
-static void post(struct cluster *c, const struct raft_message *m, size_t count)
+static void enqueue(struct cluster *c, const struct raft_message *m, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (node_of(c, m[i].to)->is_cut_off || node_of(c, m[i].from)->is_cut_off) {
+        if (node_of(c, m[i].to)->is_partitioned || node_of(c, m[i].from)->is_partitioned) {
             continue;
         }
-        assert_in_range(c->mail_count, 0, MAIL_MAX - 1);
-        struct mail *mail = &c->mail[c->mail_count++];
-        *mail = (struct mail){.m = m[i]};
-        mail->entries = mem_alloc_array(m[i].entry_count + 1, sizeof(*mail->entries));
+        assert_in_range(c->queue_len, 0, QUEUE_MAX - 1);
+        struct queued_message *slot = &c->queue[c->queue_len++];
+        *slot = (struct queued_message){.m = m[i]};
+        slot->entries = mem_alloc_array(m[i].entry_count + 1, sizeof(*slot->entries));
         for (size_t k = 0; k < m[i].entry_count; k++) {
-            mail->entries[k] = m[i].entries[k];
-            (void)rcbuf_ref(mail->entries[k].owner);
+            slot->entries[k] = m[i].entries[k];
+            (void)rcbuf_ref(slot->entries[k].owner);
         }
-        mail->m.entries = mail->entries;
+        slot->m.entries = slot->entries;
     }
 }
 
-static void apply(struct node *n, const struct replica_news *news)
+static void apply(struct node *n, const struct replica_ready *ready)
 {
-    for (size_t i = 0; i < news->committed_count; i++) {
-        const struct raft_entry *e = &news->committed[i];
+    for (size_t i = 0; i < ready->committed_count; i++) {
+        const struct raft_entry *e = &ready->committed[i];
         assert_int_equal(e->index, n->applied + 1);
         for (size_t k = 0; k < e->data.len; k++) {
-            n->sum = n->sum * 31 + e->data.data[k];
+            n->checksum = n->checksum * 31 + e->data.data[k];
         }
         n->applied = e->index;
         n->applied_term = e->term;
@@ -83,7 +83,7 @@ static void apply(struct node *n, const struct replica_news *news)
 
 static void save_maybe(struct node *n)
 {
-    if (replica_wants_save(n->replica, n->applied)) {
+    if (replica_should_save(n->replica, n->applied)) {
         struct buf json = BUF_INIT;
         buf_append_cstr(&json, "{}");
         replica_save_begin(n->replica, n->applied, n->applied_term, &json);
@@ -99,31 +99,31 @@ static void disk_run(struct node *n)
     }
 }
 
-static void turn(struct cluster *c, struct node *n)
+static void run_iteration(struct cluster *c, struct node *n)
 {
-    struct replica_news news;
+    struct replica_ready ready;
     struct replica_work work;
-    replica_begin(n->replica, c->now_ms);
+    replica_begin_step(n->replica, c->now_ms);
     if (!n->has_slow_disk) {
         disk_run(n);
     }
-    while (!replica_has_messages(n->replica) && replica_take(n->replica, &news)) {
-        apply(n, &news);
+    while (!replica_has_messages(n->replica) && replica_ready(n->replica, &ready)) {
+        apply(n, &ready);
     }
-    if (!replica_has_messages(n->replica) && n->told < n->applied) {
+    if (!replica_has_messages(n->replica) && n->applied_reported < n->applied) {
         replica_applied(n->replica, n->applied);
-        n->told = n->applied;
+        n->applied_reported = n->applied;
     }
-    if (n->told == n->applied) {
+    if (n->applied_reported == n->applied) {
         save_maybe(n);
     }
-    replica_work_take(n->replica, &work);
-    post(c, work.messages, work.message_count);
-    post(c, work.synced, work.synced_count);
+    replica_take_work(n->replica, &work);
+    enqueue(c, work.messages, work.message_count);
+    enqueue(c, work.synced, work.synced_count);
     list_splice_back(&n->appends, &work.appends);
     if (work.save != NULL) {
         n->saves++;
-        replica_begin(n->replica, c->now_ms); /* the messages have left */
+        replica_begin_step(n->replica, c->now_ms); /* the messages have left */
         replica_saved(n->replica, work.save, 0);
     }
     replica_check(n->replica);
@@ -131,19 +131,19 @@ static void turn(struct cluster *c, struct node *n)
 
 static void deliver(struct cluster *c)
 {
-    struct mail mail[MAIL_MAX];
-    size_t count = c->mail_count;
-    memcpy(mail, c->mail, count * sizeof(mail[0]));
-    c->mail_count = 0;
+    struct queued_message batch[QUEUE_MAX];
+    size_t count = c->queue_len;
+    memcpy(batch, c->queue, count * sizeof(batch[0]));
+    c->queue_len = 0;
     for (size_t i = 0; i < count; i++) {
-        struct replica *r = node_of(c, mail[i].m.to)->replica;
-        replica_begin(r, c->now_ms);
-        int err = replica_message(r, &mail[i].m);
+        struct replica *r = node_of(c, batch[i].m.to)->replica;
+        replica_begin_step(r, c->now_ms);
+        int err = replica_message(r, &batch[i].m);
         assert_true(err == 0 || err == ERR_DROPPED || err == ERR_AGAIN);
-        for (size_t k = 0; k < mail[i].m.entry_count; k++) {
-            rcbuf_unref(mail[i].entries[k].owner);
+        for (size_t k = 0; k < batch[i].m.entry_count; k++) {
+            rcbuf_unref(batch[i].entries[k].owner);
         }
-        mem_free(mail[i].entries);
+        mem_free(batch[i].entries);
     }
 }
 
@@ -152,14 +152,14 @@ static void run(struct cluster *c, unsigned ticks)
     for (unsigned t = 0; t < ticks; t++) {
         c->now_ms += TICK_MS;
         for (size_t i = 0; i < NODES; i++) {
-            replica_begin(c->nodes[i].replica, c->now_ms);
+            replica_begin_step(c->nodes[i].replica, c->now_ms);
             replica_tick(c->nodes[i].replica);
-            (void)replica_own_pause_ms(c->nodes[i].replica);
+            (void)replica_detect_pause_ms(c->nodes[i].replica);
             replica_disk_tick(c->nodes[i].replica, UINT64_MAX);
         }
         for (unsigned round = 0; round < 8; round++) {
             for (size_t i = 0; i < NODES; i++) {
-                turn(c, &c->nodes[i]);
+                run_iteration(c, &c->nodes[i]);
             }
             deliver(c);
         }
@@ -170,7 +170,7 @@ static struct node *leader(struct cluster *c)
 {
     for (unsigned i = 0; i < 200; i++) {
         for (size_t k = 0; k < NODES; k++) {
-            if (replica_leads(c->nodes[k].replica) && !c->nodes[k].is_cut_off &&
+            if (replica_is_leader(c->nodes[k].replica) && !c->nodes[k].is_partitioned &&
                 !c->nodes[k].has_slow_disk) {
                 run(c, 2); /* its first entry is committed */
                 return &c->nodes[k];
@@ -189,10 +189,10 @@ static void propose(struct cluster *c, struct node *n, unsigned count)
         memset(b->data, (int)(i + 1), ENTRY_BYTES);
         b->len = ENTRY_BYTES;
         const struct raft_entry e = {.data = slice_make(b->data, b->len), .owner = b};
-        replica_begin(n->replica, c->now_ms);
+        replica_begin_step(n->replica, c->now_ms);
         assert_int_equal(replica_propose(n->replica, &e, 1), 0);
         rcbuf_unref(b);
-        turn(c, n);
+        run_iteration(c, n);
     }
 }
 
@@ -213,7 +213,7 @@ static int setup(void **state)
         struct node *n = node_of(c, id);
         list_init(&n->appends);
         assert_int_equal(replica_create(&config, &boot, 0, &n->replica), 0);
-        replica_begin(n->replica, 1);
+        replica_begin_step(n->replica, 1);
         for (uint64_t to = 1; to <= NODES; to++) {
             if (to != id) {
                 replica_peer_active(n->replica, to, true);
@@ -229,7 +229,7 @@ static int teardown(void **state)
 {
     struct cluster *c = *state;
     for (size_t i = 0; i < NODES; i++) {
-        c->nodes[i].is_cut_off = true; /* nothing more comes into the mail */
+        c->nodes[i].is_partitioned = true; /* nothing more comes into the mail */
         LIST_FOREACH (&c->nodes[i].appends, at) {
             list_remove(at);
             replica_append_failed(c->nodes[i].replica, LIST_ENTRY(at, struct replica_append, node));
@@ -247,11 +247,11 @@ static void assert_equal_state(const struct cluster *c)
 {
     for (size_t i = 1; i < NODES; i++) {
         assert_int_equal(c->nodes[i].applied, c->nodes[0].applied);
-        assert_int_equal(c->nodes[i].sum, c->nodes[0].sum);
+        assert_int_equal(c->nodes[i].checksum, c->nodes[0].checksum);
     }
 }
 
-static void test_a_log_without_a_store(void **state)
+static void test_replicates_without_a_store(void **state)
 {
     struct cluster *c = *state;
     struct node *n = leader(c);
@@ -262,7 +262,7 @@ static void test_a_log_without_a_store(void **state)
     assert_equal_state(c);
 }
 
-static void test_the_log_is_cut_behind_a_snapshot(void **state)
+static void test_log_is_compacted_after_snapshot(void **state)
 {
     struct cluster *c = *state;
     struct node *n = leader(c);
@@ -278,7 +278,7 @@ static void test_the_log_is_cut_behind_a_snapshot(void **state)
     }
 }
 
-static void test_a_hanging_disk_loses_leadership(void **state)
+static void test_stalled_disk_loses_leadership(void **state)
 {
     struct cluster *c = *state;
     struct node *old = leader(c);
@@ -286,55 +286,55 @@ static void test_a_hanging_disk_loses_leadership(void **state)
     propose(c, old, 1);
     struct node *next = leader(c);
     assert_ptr_not_equal(next, old);
-    assert_true(replica_disk_hangs_ms(old->replica) > 0 || !replica_leads(old->replica));
+    assert_true(replica_disk_stall_ms(old->replica) > 0 || !replica_is_leader(old->replica));
     old->has_slow_disk = false;
     run(c, 30);
-    assert_int_equal(replica_disk_hangs_ms(old->replica), 0);
+    assert_int_equal(replica_disk_stall_ms(old->replica), 0);
     propose(c, leader(c), 5);
     run(c, 3);
     assert_equal_state(c);
 }
 
-static void test_who_leaves_hands_over(void **state)
+static void test_stopping_leader_transfers_leadership(void **state)
 {
     struct cluster *c = *state;
     struct node *old = leader(c);
-    replica_begin(old->replica, c->now_ms);
-    replica_leave_begin(old->replica, 1000);
-    assert_true(replica_is_leaving(old->replica));
-    for (unsigned i = 0; replica_leave_step(old->replica); i++) {
+    replica_begin_step(old->replica, c->now_ms);
+    replica_step_down_begin(old->replica, 1000);
+    assert_true(replica_is_stepping_down(old->replica));
+    for (unsigned i = 0; replica_step_down_poll(old->replica); i++) {
         assert_in_range(i, 0, 100);
         run(c, 1);
     }
-    assert_false(replica_leads(old->replica));
+    assert_false(replica_is_leader(old->replica));
     assert_ptr_not_equal(leader(c), old);
     for (size_t i = 0; i < NODES; i++) {
         struct node *n = &c->nodes[i];
         if (n != old && n != leader(c)) {
-            replica_begin(n->replica, c->now_ms);
-            replica_leave_begin(n->replica, 1000);
-            assert_false(replica_is_leaving(n->replica)); /* leads nobody */
+            replica_begin_step(n->replica, c->now_ms);
+            replica_step_down_begin(n->replica, 1000);
+            assert_false(replica_is_stepping_down(n->replica)); /* leads nobody */
         }
     }
 }
 
-static void test_proposals_wait_while_nobody_leads(void **state)
+static void test_proposals_wait_without_a_leader(void **state)
 {
     struct cluster *c = *state;
     static const uint8_t byte = 1;
     const struct raft_entry e = {.data = slice_make(&byte, 1)};
-    replica_begin(c->nodes[0].replica, c->now_ms);
+    replica_begin_step(c->nodes[0].replica, c->now_ms);
     assert_int_equal(replica_propose(c->nodes[0].replica, &e, 1), ERR_AGAIN);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_log_without_a_store, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_the_log_is_cut_behind_a_snapshot, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_hanging_disk_loses_leadership, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_who_leaves_hands_over, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_proposals_wait_while_nobody_leads, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_replicates_without_a_store, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_log_is_compacted_after_snapshot, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_stalled_disk_loses_leadership, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_stopping_leader_transfers_leadership, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_proposals_wait_without_a_leader, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-foreach name : ['level', 'schema']
+foreach name : ['compat_version', 'schema']
   test('schema_' + name, executable('schema_' + name + '_test', name + '_test.c',
       files('../../lib/fakedb.c'), include_directories: [inc, include_directories('../../lib')],
       dependencies: [schema_dep, cmocka_dep]), suite: 'unit')

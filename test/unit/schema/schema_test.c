@@ -18,7 +18,7 @@ static struct fakedb *make(void)
     return fakedb_create(SCHEMA_BUCKET_NAMES, SCHEMA_BUCKET_COUNT);
 }
 
-static void ids(void **state)
+static void member_id_keys(void **state)
 {
     (void)state;
     char key[SCHEMA_ID_KEY_MAX];
@@ -133,7 +133,7 @@ static void expect_auth(struct fakedb *db, bool enabled, uint64_t revision)
 }
 
 /* Any other byte is off; the revision has eight. */
-static void auth_pairs(void **state)
+static void auth_rows_are_decoded(void **state)
 {
     (void)state;
     struct auth_state a = {.enabled = true, .revision = 7};
@@ -198,16 +198,16 @@ static void boot_reads_what_was_put(void **state)
     assert_true(b.removed_count == 1 && b.removed[0] == 4);
     schema_boot_deinit(&b);
 
-    schema_storage_step(be, &(struct level_storage_step){LEVEL_STORAGE_SET, {3, 7, 0}});
+    schema_storage_step(be, &(struct compat_storage_step){COMPAT_STORAGE_SET, {3, 7, 0}});
     assert_int_equal(schema_boot_load(fakedb_tx(db), &b), 0);
     assert_true(b.has_storage_version && b.storage_version.minor == 7);
     schema_boot_deinit(&b);
-    schema_storage_step(be, &(struct level_storage_step){LEVEL_STORAGE_DELETE, {3, 5, 0}});
+    schema_storage_step(be, &(struct compat_storage_step){COMPAT_STORAGE_DELETE, {3, 5, 0}});
     assert_null(fakedb_get(db, "meta", SLICE_LIT("storageVersion")).data);
     fakedb_destroy(db);
 }
 
-static void boot_refuses_damage(void **state)
+static void boot_rejects_corrupt_rows(void **state)
 {
     (void)state;
     static const struct {
@@ -229,7 +229,7 @@ static void boot_refuses_damage(void **state)
         struct schema_boot b;
         fakedb_put(db, bad[i].bucket, slice_cstr(bad[i].key), slice_cstr(bad[i].value));
         assert_int_equal(schema_boot_load(fakedb_tx(db), &b), ERR_CORRUPT);
-        assert_string_equal(b.what, bad[i].bucket);
+        assert_string_equal(b.failed_bucket, bad[i].bucket);
         schema_boot_deinit(&b);
         fakedb_destroy(db);
     }
@@ -249,13 +249,13 @@ static void tools_write_through_a_tx(void **state)
     (void)state;
     struct fakedb *db = fakedb_create(SCHEMA_BUCKET_NAMES, 1);
     struct bolt_tx *tx = fakedb_tx(db);
-    assert_int_equal(schema_tx_buckets(tx), 0);
+    assert_int_equal(schema_tx_create_buckets(tx), 0);
     assert_int_equal(schema_tx_put_member(tx, 0xab, SLICE_LIT("{}")), 0);
     assert_int_equal(
         schema_tx_put(tx, SCHEMA_MEMBERS_REMOVED, SLICE_LIT("1"), SLICE_LIT("removed")), 0);
     assert_int_equal(
         schema_tx_put(tx, SCHEMA_CLUSTER, SLICE_LIT("clusterVersion"), SLICE_LIT("3.6.0")), 0);
-    assert_int_equal(schema_tx_trim_members(tx), 0);
+    assert_int_equal(schema_tx_clear_members(tx), 0);
     assert_int_equal(fakedb_count(db, "members") + fakedb_count(db, "members_removed"), 0);
     assert_int_equal(fakedb_count(db, "cluster"), 1); /* not trimmed */
     assert_int_equal(schema_tx_put_index(tx, 3, 1), 0);
@@ -274,14 +274,10 @@ static void tools_write_through_a_tx(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(ids),
-        cmocka_unit_test(conf_state_json),
-        cmocka_unit_test(downgrade_json),
-        cmocka_unit_test(alarm_and_lease_bytes),
-        cmocka_unit_test(boot_of_an_empty_file),
-        cmocka_unit_test(boot_reads_what_was_put),
-        cmocka_unit_test(auth_pairs),
-        cmocka_unit_test(boot_refuses_damage),
+        cmocka_unit_test(member_id_keys),           cmocka_unit_test(conf_state_json),
+        cmocka_unit_test(downgrade_json),           cmocka_unit_test(alarm_and_lease_bytes),
+        cmocka_unit_test(boot_of_an_empty_file),    cmocka_unit_test(boot_reads_what_was_put),
+        cmocka_unit_test(auth_rows_are_decoded),    cmocka_unit_test(boot_rejects_corrupt_rows),
         cmocka_unit_test(tools_write_through_a_tx),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,18 +18,18 @@
 #include "os/os.h"
 #include "server/run.h"
 
-enum { WORDS_MAX = 8, TEXT_BYTES = 512 };
+enum { ARGS_MAX = 8, TEXT_BYTES = 512 };
 
 /* One process, one directory and one address of its own. */
-struct life {
+struct instance {
     struct server_run run;
     struct env *env;
     struct flags flags;
     char dir[32];
     char data[48];
-    char text[WORDS_MAX][TEXT_BYTES]; /* of flags */
-    char *words[2 * WORDS_MAX];
-    size_t word_count;
+    char text[ARGS_MAX][TEXT_BYTES]; /* of flags */
+    char *args[2 * ARGS_MAX];
+    size_t arg_count;
     unsigned served;
     bool was_initialized;
 };
@@ -47,56 +47,56 @@ static void on_log(void *arg, const struct log_line *line)
     }
 }
 
-static void word_add(struct life *l, const char *flag, const char *value, const char *port)
+static void arg_add(struct instance *l, const char *flag, const char *value, const char *port)
 {
-    char *text = l->text[l->word_count];
+    char *text = l->text[l->arg_count];
     (void)snprintf(text, TEXT_BYTES, "%s%s%s", flag, value, port);
-    l->words[l->word_count++] = text;
+    l->args[l->arg_count++] = text;
 }
 
-static void life_make(struct life *l)
+static void instance_init(struct instance *l)
 {
     char host[32];
     unsigned pid = (unsigned)getpid();
-    *l = (struct life){.dir = "/tmp/cairn-run.XXXXXX"};
+    *l = (struct instance){.dir = "/tmp/cairn-run.XXXXXX"};
     fatal[0] = 0;
     assert_non_null(mkdtemp(l->dir));
     (void)snprintf(l->data, sizeof(l->data), "%s/data", l->dir);
     (void)snprintf(host, sizeof(host), "127.%u.%u.%u", 1 + pid / 62500 % 250, pid / 250 % 250,
                    1 + pid % 250);
-    word_add(l, "--data-dir=", l->data, "");
-    word_add(l, "--listen-client-urls=http://", host, ":2379");
-    word_add(l, "--advertise-client-urls=http://", host, ":2379");
-    word_add(l, "--listen-peer-urls=http://", host, ":2380");
-    word_add(l, "--initial-advertise-peer-urls=http://", host, ":2380");
-    word_add(l, "--initial-cluster=default=http://", host, ":2380");
+    arg_add(l, "--data-dir=", l->data, "");
+    arg_add(l, "--listen-client-urls=http://", host, ":2379");
+    arg_add(l, "--advertise-client-urls=http://", host, ":2379");
+    arg_add(l, "--listen-peer-urls=http://", host, ":2380");
+    arg_add(l, "--initial-advertise-peer-urls=http://", host, ":2380");
+    arg_add(l, "--initial-cluster=default=http://", host, ":2380");
 }
 
 static void stop_soon(void *arg)
 {
-    struct life *l = arg;
+    struct instance *l = arg;
     server_run_stop(&l->run);
 }
 
 static void on_serving(void *run)
 {
-    struct life *l = container_of(run, struct life, run);
+    struct instance *l = container_of(run, struct instance, run);
     l->served++;
     l->was_initialized = l->run.is_initialized;
     l->env->exec->ops->defer(l->env->exec, stop_soon, l);
 }
 
 /* Until it has ended; more may be NULL, and comes behind the usual flags. */
-static int live(struct life *l, const char *const *more)
+static int instance_run(struct instance *l, const char *const *more)
 {
     struct os_options oo = {.no_sync = false};
     struct buf error = BUF_INIT;
-    size_t count = l->word_count;
+    size_t count = l->arg_count;
     for (; more != NULL && *more != NULL; more++) {
-        l->words[count++] = (char *)(uintptr_t)*more;
+        l->args[count++] = (char *)(uintptr_t)*more;
     }
     flags_init(&l->flags);
-    assert_int_equal(flags_parse(&l->flags, l->words, count, &error), 0);
+    assert_int_equal(flags_parse(&l->flags, l->args, count, &error), 0);
     assert_int_equal(os_env_create(&oo, &l->env), 0);
     server_run_init(&l->run, l->env, &l->flags);
     l->run.on_serving = on_serving;
@@ -106,13 +106,13 @@ static int live(struct life *l, const char *const *more)
     return rc;
 }
 
-static void life_over(struct life *l)
+static void instance_reset(struct instance *l)
 {
     server_run_deinit(&l->run);
     flags_deinit(&l->flags);
 }
 
-static void life_free(struct life *l)
+static void instance_free(struct instance *l)
 {
     struct os_options oo = {.no_sync = false};
     struct env *env;
@@ -122,10 +122,10 @@ static void life_free(struct life *l)
 }
 
 static const struct {
-    const char *words[WORDS_MAX];
+    const char *args[ARGS_MAX];
     const char *step;
     const char *error; /* begins so */
-} mistakes[] = {
+} error_cases[] = {
     {{"--peer-client-cert-auth", "--peer-trusted-ca-file=/nowhere"}, "peer TLS", ""},
     {{"--listen-client-urls=https://127.0.0.1:1"}, "client TLS", ""},
     {{"--listen-metrics-urls=http://203.0.113.1:1"},
@@ -141,46 +141,46 @@ static const struct {
     {{"--initial-cluster=a=http://127.0.0.1:1"}, "member", "couldn't find local name \"default\""},
 };
 
-static void a_mistake_ends_the_start_at_its_step(void **state)
+static void startup_fails_at_the_expected_step(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
-        struct life l;
-        life_make(&l);
-        assert_int_equal(live(&l, mistakes[i].words), SERVER_RUN_ERROR);
-        assert_string_equal(l.run.step, mistakes[i].step);
+    for (size_t i = 0; i < ARRAY_LEN(error_cases); i++) {
+        struct instance l;
+        instance_init(&l);
+        assert_int_equal(instance_run(&l, error_cases[i].args), SERVER_RUN_ERROR);
+        assert_string_equal(l.run.step, error_cases[i].step);
         assert_int_equal(l.served, 0);
-        if (strncmp(fatal, mistakes[i].error, strlen(mistakes[i].error)) != 0) {
-            fail_msg("\"%s\" and not \"%s\"", fatal, mistakes[i].error);
+        if (strncmp(fatal, error_cases[i].error, strlen(error_cases[i].error)) != 0) {
+            fail_msg("\"%s\" and not \"%s\"", fatal, error_cases[i].error);
         }
         bool is_touched = access(l.data, F_OK) == 0;
         assert_true(!is_touched || strcmp(l.run.step, "member") == 0);
-        life_over(&l);
-        life_free(&l);
+        instance_reset(&l);
+        instance_free(&l);
     }
 }
 
-static void a_life_ends_in_order_and_begins_again(void **state)
+static void server_stops_and_restarts_in_one_process(void **state)
 {
     (void)state;
-    struct life l;
-    life_make(&l);
+    struct instance l;
+    instance_init(&l);
     for (unsigned i = 0; i < 3; i++) {
-        assert_int_equal(live(&l, NULL), 0);
+        assert_int_equal(instance_run(&l, NULL), 0);
         assert_string_equal(l.run.step, "running");
         assert_int_equal(l.served, i + 1);
         assert_int_equal(l.was_initialized, i > 0);
         assert_string_equal(fatal, "");
-        life_over(&l);
+        instance_reset(&l);
     }
-    life_free(&l);
+    instance_free(&l);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_mistake_ends_the_start_at_its_step),
-        cmocka_unit_test(a_life_ends_in_order_and_begins_again),
+        cmocka_unit_test(startup_fails_at_the_expected_step),
+        cmocka_unit_test(server_stops_and_restarts_in_one_process),
     };
     log_sink_set(on_log, NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);

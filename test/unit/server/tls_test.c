@@ -15,7 +15,7 @@
 #include "certs.h"
 #include "server/tls.h"
 
-enum { WORDS_MAX = 8 };
+enum { ARGS_MAX = 8 };
 
 /* ---- env: files, a clock that stands, jobs and timers run by hand ---- */
 
@@ -26,9 +26,9 @@ struct world {
     struct list timers;
 };
 
-static void submit(struct env_exec *e, enum env_lane lane, struct env_job *job)
+static void submit(struct env_exec *e, enum env_thread lane, struct env_job *job)
 {
-    assert_int_equal(lane, ENV_LANE_WORK);
+    assert_int_equal(lane, ENV_THREAD_WORKER);
     list_push_back(&container_of(e, struct world, exec)->jobs, &job->node);
 }
 
@@ -44,7 +44,7 @@ static void timer_stop(struct env_exec *e, struct env_timer *t)
 static void timer_start(struct env_exec *e, struct env_timer *t, uint64_t delay_ms)
 {
     timer_stop(e, t);
-    t->heap.at = delay_ms;
+    t->heap.position = delay_ms;
     t->is_active = true;
     list_push_back(&container_of(e, struct world, exec)->timers, &t->node);
 }
@@ -108,21 +108,21 @@ struct start {
     struct config config;
     struct server_tls tls;
     struct buf error;
-    enum server_tls_end end;
+    enum server_tls_result end;
 };
 
-static void start(struct start *s, struct world *w, const char *const *words)
+static void start(struct start *s, struct world *w, const char *const *args)
 {
     *s = (struct start){0};
     buf_clear(&log_text);
     size_t n = 0;
-    char *argv[WORDS_MAX];
-    for (; n < WORDS_MAX && words[n] != NULL; n++) {
-        argv[n] = (char *)(uintptr_t)words[n];
+    char *argv[ARGS_MAX];
+    for (; n < ARGS_MAX && args[n] != NULL; n++) {
+        argv[n] = (char *)(uintptr_t)args[n];
     }
     flags_init(&s->flags);
     assert_int_equal(flags_parse(&s->flags, argv, n, &s->error), 0);
-    assert_int_equal(config_make(&s->flags, "", &s->config, &s->error), 0);
+    assert_int_equal(config_build(&s->flags, "", &s->config, &s->error), 0);
     s->end = server_tls_open_peer(&s->tls, &w->files.env, &s->config, &s->error);
     if (s->end == SERVER_TLS_OK) {
         s->end = server_tls_open_client(&s->tls, &w->files.env, &s->config, &s->error);
@@ -145,8 +145,8 @@ static void start_free(struct start *s)
 #define PKEY "--peer-key-file=a.key"
 
 static const struct {
-    const char *words[WORDS_MAX];
-    enum server_tls_end end;
+    const char *args[ARGS_MAX];
+    enum server_tls_result end;
     const char *error;
     const char *factories; /* client, http, metrics, peer, dial */
 } cases[] = {
@@ -219,15 +219,15 @@ static const struct {
      ""},
 };
 
-static void starts(void **state)
+static void flags_select_factories_or_errors(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct world w;
         struct start s;
         world_make(&w);
-        start(&s, &w, cases[i].words);
-        const struct assembly_config *c = &s.config.server.member;
+        start(&s, &w, cases[i].args);
+        const struct node_config *c = &s.config.server.member;
         assert_string_equal(buf_cstr(&s.error), cases[i].error);
         assert_int_equal(s.end, cases[i].end);
         char got[] = {c->client_tls != NULL ? 'c' : '-',    c->client_http_tls != NULL ? 'h' : '-',
@@ -241,15 +241,15 @@ static void starts(void **state)
     }
 }
 
-static void what_is_said(void **state)
+static void ignored_flags_are_logged(void **state)
 {
     (void)state;
     struct world w;
     struct start s;
     world_make(&w);
-    static const char *const words[] = {
+    static const char *const args[] = {
         CERT, KEY, "--client-cert-auth", "--peer-client-cert-auth", PCERT, PKEY, NULL};
-    start(&s, &w, words);
+    start(&s, &w, args);
     assert_non_null(strstr(buf_cstr(&log_text),
                            "starting with peer TLS|cert = a.crt, key = a.key, client-cert=, "
                            "client-key=, trusted-ca = , client-cert-auth = true, crl-file = \n"));
@@ -286,7 +286,7 @@ static struct env_job *only_job(struct world *w)
     return LIST_ENTRY(n, struct env_job, node);
 }
 
-static void turn(struct world *w, struct server_tls_watch *watch)
+static void run_reload_check(struct world *w, struct server_tls_watch *watch)
 {
     timer_stop(&w->exec, &watch->timer);
     watch->timer.fire(&watch->timer);
@@ -305,45 +305,45 @@ static void swap(struct world *w, const char *from)
     memfs_put(w->files.fs, "a.key", buf_slice(&memfs_find(w->files.fs, path)->bytes));
 }
 
-static void files_are_watched(void **state)
+static void changed_files_are_reloaded(void **state)
 {
     (void)state;
     struct world w;
     struct start s;
     struct server_tls_watch watch;
     int stopped = 0;
-    static const char *const words[] = {CLIENT, CERT, KEY, NULL};
+    static const char *const args[] = {CLIENT, CERT, KEY, NULL};
     world_make(&w);
-    start(&s, &w, words);
+    start(&s, &w, args);
     assert_true(server_tls_is_used(&s.tls));
     server_tls_watch_start(&watch, &w.files.env, &s.tls);
-    turn(&w, &watch);
+    run_reload_check(&w, &watch);
     assert_int_equal(log_text.len, 0);
     swap(&w, "b");
-    turn(&w, &watch);
+    run_reload_check(&w, &watch);
     assert_string_equal(buf_cstr(&log_text),
                         "reloaded TLS files; new connections use them|client\n");
     memfs_put(w.files.fs, "a.key", SLICE_LIT("half"));
-    turn(&w, &watch);
+    run_reload_check(&w, &watch);
     assert_string_equal(
         buf_cstr(&log_text),
         "TLS files were not reloaded; the ones in use stay|client|tls: failed to find "
         "any PEM data in key input\n");
-    turn(&w, &watch);
+    run_reload_check(&w, &watch);
     assert_int_equal(log_text.len, 0);
     /* SIGHUP: at once, and while a job runs at once behind it. */
-    server_tls_watch_ask(&watch);
-    assert_int_equal(watch.timer.heap.at, 0);
-    turn(&w, &watch);
+    server_tls_watch_trigger(&watch);
+    assert_int_equal(watch.timer.heap.position, 0);
+    run_reload_check(&w, &watch);
     assert_non_null(strstr(buf_cstr(&log_text), "TLS files were not reloaded"));
     watch.timer.fire(&watch.timer);
-    server_tls_watch_ask(&watch);
+    server_tls_watch_trigger(&watch);
     timer_stop(&w.exec, &watch.timer);
     struct env_job *job = only_job(&w);
     job->run(job);
     job->done(job);
     assert_true(watch.timer.is_active);
-    assert_int_equal(watch.timer.heap.at, 0);
+    assert_int_equal(watch.timer.heap.position, 0);
     /* A stop waits for the job. */
     timer_stop(&w.exec, &watch.timer);
     watch.timer.fire(&watch.timer);
@@ -361,9 +361,9 @@ static void files_are_watched(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(starts, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_is_said, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(files_are_watched, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(flags_select_factories_or_errors, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(ignored_flags_are_logged, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(changed_files_are_reloaded, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

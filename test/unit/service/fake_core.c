@@ -23,7 +23,7 @@ void fake_core_init(struct env *env)
     list_init(&fake.requests);
     membership_init(&fake.members);
     fake_member_add(FAKE_SELF, "n1", "http://10.0.0.1:2380", "http://10.0.0.1:2379", false);
-    fake.level = LEVEL_3_7;
+    fake.level = COMPAT_3_7;
     fake.cluster_version = (struct semver){3, 7, 0};
     fake.storage_version = (struct semver){3, 7, 0};
     fake.status = (struct core_status){.committed = 9,
@@ -33,19 +33,19 @@ void fake_core_init(struct env *env)
                                        .db_size = 24576,
                                        .db_size_in_use = 16384,
                                        .quota = 2147483648,
-                                       .level = LEVEL_3_7};
+                                       .level = COMPAT_3_7};
     fake.status.raft.hard.term = 3;
     fake.auth = auth_store_create(NULL, NULL);
     fake.lessor = lessor_create(&(struct lessor_options){.min_ttl_s = 2});
     fake.store = mvcc_create(&(struct mvcc_options){.lessor = fake.lessor}); /* an empty one */
     const struct apply_options ao = {.store = fake.store,
                                      .member_id = FAKE_SELF,
-                                     .level = level_fixed(LEVEL_3_7),
+                                     .compat_version = compat_fixed(COMPAT_3_7),
                                      .auth = fake.auth,
                                      .lessor = fake.lessor};
     fake.apply = apply_create(&ao);
     lessor_promote(fake.lessor, env_mono_ms(env), 0);
-    fake.hub = watch_hub_create();
+    fake.hub = watchable_create();
 }
 
 void fake_core_deinit(void)
@@ -57,7 +57,7 @@ void fake_core_deinit(void)
     mvcc_destroy(fake.store);
     lessor_destroy(fake.lessor);
     auth_store_destroy(fake.auth);
-    watch_hub_destroy(fake.hub);
+    watchable_destroy(fake.hub);
 }
 
 void fake_member_add(uint64_t id, const char *name, const char *peer_url, const char *client_url,
@@ -69,9 +69,9 @@ void fake_member_add(uint64_t id, const char *name, const char *peer_url, const 
     m.id = id;
     m.name = mem_strdup(name);
     m.is_learner = is_learner;
-    strs_add(&m.peer_urls, slice_cstr(peer_url));
+    strv_add(&m.peer_urls, slice_cstr(peer_url));
     if (client_url[0] != '\0') {
-        strs_add(&m.client_urls, slice_cstr(client_url));
+        strv_add(&m.client_urls, slice_cstr(client_url));
     }
     (void)membership_add(&fake.members, &m);
 }
@@ -81,7 +81,7 @@ bool fake_is_idle(void)
     return list_is_empty(&fake.requests);
 }
 
-struct core_request *fake_take(enum core_kind kind)
+struct core_request *fake_peek(enum core_kind kind)
 {
     struct list_node *n = list_first(&fake.requests);
     assert_non_null(n);
@@ -99,7 +99,7 @@ void fake_reply(struct core_request *r, int err)
 
 /* ---- the other members ---- */
 
-static void take_text(char *out, size_t cap, struct slice s)
+static void copy_text(char *out, size_t cap, struct slice s)
 {
     assert_true(s.len < cap);
     if (s.len > 0) {
@@ -108,20 +108,21 @@ static void take_text(char *out, size_t cap, struct slice s)
     out[s.len] = '\0';
 }
 
-static void *ask(void *arg, const struct service_question *q,
-                 void (*on_reply)(void *user, const struct service_reply *r), void *user)
+static void *peer_request_start(void *arg, const struct service_peer_request *q,
+                                void (*on_reply)(void *user, const struct service_peer_response *r),
+                                void *user)
 {
     (void)arg;
-    for (size_t i = 0; i < FAKE_ASKS_MAX; i++) {
-        struct fake_ask *a = &fake.asks[i];
+    for (size_t i = 0; i < FAKE_PEER_REQUESTS_MAX; i++) {
+        struct fake_peer_request *a = &fake.peer_requests[i];
         if (!a->is_open) {
-            *a = (struct fake_ask){
+            *a = (struct fake_peer_request){
                 .is_open = true, .timeout_ms = q->timeout_ms, .on_reply = on_reply, .user = user};
-            take_text(a->url, sizeof(a->url), slice_cstr(q->urls->items[0]));
-            take_text(a->method, sizeof(a->method), slice_cstr(q->method));
-            take_text(a->path, sizeof(a->path), slice_cstr(q->path));
-            take_text(a->body, sizeof(a->body), q->body);
-            take_text(a->token, sizeof(a->token), q->token);
+            copy_text(a->url, sizeof(a->url), slice_cstr(q->urls->items[0]));
+            copy_text(a->method, sizeof(a->method), slice_cstr(q->method));
+            copy_text(a->path, sizeof(a->path), slice_cstr(q->path));
+            copy_text(a->body, sizeof(a->body), q->body);
+            copy_text(a->token, sizeof(a->token), q->token);
             return a;
         }
     }
@@ -132,18 +133,18 @@ static void *ask(void *arg, const struct service_question *q,
 static void cancel(void *arg, void *opened)
 {
     (void)arg;
-    ((struct fake_ask *)opened)->is_open = false;
-    fake.asks_canceled++;
+    ((struct fake_peer_request *)opened)->is_open = false;
+    fake.peer_requests_canceled++;
 }
 
-const struct service_peers fake_peers = {ask, cancel, NULL};
+const struct service_peers fake_peers = {peer_request_start, cancel, NULL};
 
-void fake_answer(size_t i, int err, unsigned status, const char *body)
+void fake_peer_respond(size_t i, int err, unsigned status, const char *body)
 {
-    struct fake_ask a = fake.asks[i];
-    const struct service_reply r = {.err = err, .status = status, .body = slice_cstr(body)};
+    struct fake_peer_request a = fake.peer_requests[i];
+    const struct service_peer_response r = {.err = err, .status = status, .body = slice_cstr(body)};
     assert_true(a.is_open);
-    fake.asks[i].is_open = false;
+    fake.peer_requests[i].is_open = false;
     a.on_reply(a.user, &r);
 }
 
@@ -209,7 +210,7 @@ struct auth_store *core_auth(struct core *c)
     return fake.auth;
 }
 
-bool core_is_crowded(const struct core *c)
+bool core_is_overloaded(const struct core *c)
 {
     (void)c;
     return false;
@@ -245,7 +246,7 @@ struct semver core_storage_version(const struct core *c)
     return fake.storage_version;
 }
 
-enum level core_level(const struct core *c)
+enum compat_version core_compat_version(const struct core *c)
 {
     (void)c;
     return fake.level;
@@ -263,17 +264,18 @@ bool core_is_learner(const struct core *c)
     return fake.is_learner;
 }
 
-size_t mvcc_hash_cached(const struct mvcc_store *s, struct mvcc_hash_value out[MVCC_HASHES_MAX])
+size_t mvcc_hash_list_cached(const struct mvcc_store *s,
+                             struct mvcc_hash_value out[MVCC_HASHES_MAX])
 {
     (void)s;
     memcpy(out, fake.cached, sizeof(fake.cached));
     return fake.cached_count;
 }
 
-size_t mvcc_heavy_prefixes(const struct mvcc_store *s, struct buf *texts, struct mvcc_prefix *out,
-                           size_t max)
+size_t mvcc_largest_prefixes(const struct mvcc_store *s, struct buf *storage,
+                             struct mvcc_prefix *out, size_t max)
 {
-    (void)texts;
+    (void)storage;
     (void)s;
     size_t count = max < 12 ? max : 12;
     for (size_t i = 0; i < count; i++) {
@@ -288,7 +290,7 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s)
     return 5000;
 }
 
-bool core_lacks_room(const struct core *c)
+bool core_is_out_of_space(const struct core *c)
 {
     return core_is_nearly_full(c);
 }
@@ -299,7 +301,7 @@ bool core_is_nearly_full(const struct core *c)
     return false;
 }
 
-uint64_t core_full_in_ms(const struct core *c)
+uint64_t core_time_to_quota_ms(const struct core *c)
 {
     (void)c;
     return UINT64_MAX;
@@ -339,11 +341,11 @@ bool driver_waits_for_page(const struct driver *d, int err, unsigned tries)
     return false;
 }
 
-struct core_reach driver_reached(const struct driver *d, uint64_t index)
+struct core_log_positions driver_entry_times(const struct driver *d, uint64_t index)
 {
     (void)d;
     (void)index;
-    return (struct core_reach){0};
+    return (struct core_log_positions){0};
 }
 
 struct core *driver_core(struct driver *d)
@@ -358,7 +360,7 @@ struct env *driver_env(struct driver *d)
     return fake.env;
 }
 
-struct watch_hub *driver_watch_hub(struct driver *d)
+struct watchable_store *driver_watch_hub(struct driver *d)
 {
     (void)d;
     return fake.hub;

@@ -10,9 +10,9 @@
 
 #include "service/service.h"
 
-enum { FAKE_ASKS_MAX = 8, FAKE_SELF = 0x11, FAKE_CLUSTER = 0xc1 };
+enum { FAKE_PEER_REQUESTS_MAX = 8, FAKE_SELF = 0x11, FAKE_CLUSTER = 0xc1 };
 
-struct fake_ask {
+struct fake_peer_request {
     bool is_open;
     char url[64]; /* the first one */
     char method[8];
@@ -20,7 +20,7 @@ struct fake_ask {
     char body[64];
     char token[32];
     uint64_t timeout_ms;
-    void (*on_reply)(void *user, const struct service_reply *r);
+    void (*on_reply)(void *user, const struct service_peer_response *r);
     void *user;
 };
 
@@ -31,7 +31,7 @@ struct fake_core {
     size_t canceled;
     struct membership members; /* FAKE_SELF and what the test adds */
     struct core_status status;
-    enum level level;
+    enum compat_version level;
     struct semver cluster_version;
     struct semver storage_version;
     struct schema_downgrade downgrade;
@@ -40,12 +40,12 @@ struct fake_core {
     struct apply *apply;
     struct auth_store *auth; /* off; without a file */
     struct lessor *lessor;   /* primary; without a file */
-    struct watch_hub *hub;
+    struct watchable_store *hub;
     size_t kicks; /* of the hub */
     struct mvcc_hash_value cached[MVCC_HASHES_MAX];
     size_t cached_count;
-    struct fake_ask asks[FAKE_ASKS_MAX];
-    size_t asks_canceled;
+    struct fake_peer_request peer_requests[FAKE_PEER_REQUESTS_MAX];
+    size_t peer_requests_canceled;
 };
 
 extern struct fake_core fake;
@@ -57,11 +57,11 @@ void fake_core_deinit(void);
 void fake_member_add(uint64_t id, const char *name, const char *peer_url, const char *client_url,
                      bool is_learner);
 /* The oldest request; the test fails when there is none, or it is of another kind. */
-struct core_request *fake_take(enum core_kind kind);
+struct core_request *fake_peek(enum core_kind kind);
 void fake_reply(struct core_request *r, int err);
 /* Nothing is asked of the core. */
 bool fake_is_idle(void);
 /* Answers an open ask of this index. */
-void fake_answer(size_t i, int err, unsigned status, const char *body);
+void fake_peer_respond(size_t i, int err, unsigned status, const char *body);
 
 #endif

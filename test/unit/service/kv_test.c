@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "bed.h"
+#include "fixture.h"
 
 #define KV "/etcdserverpb.KV/"
 
@@ -24,16 +24,16 @@ struct bytes {
         s, sizeof(s) - 1                                                                           \
     }
 
-static void ask_bytes(const char *method, struct bytes b)
+static void rpc_bytes(const char *method, struct bytes b)
 {
     struct buf msg = BUF_INIT;
     buf_append(&msg, b.data, b.len);
-    ask(method, &msg);
+    rpc(method, &msg);
     buf_deinit(&msg);
 }
 
 /* What etcd writes itself stays as it is; other forms become that. */
-static void writes_are_in_etcds_form(void **state)
+static void writes_are_normalized(void **state)
 {
     (void)state;
     static const struct {
@@ -55,42 +55,42 @@ static void writes_are_in_etcds_form(void **state)
          B("\x12\x08\x12\x06\x0a\x01k\x12\x01v")}, /* a put in two pieces */
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        ask_bytes(rows[i].method, rows[i].sent);
-        struct core_request *r = fake_take(CORE_PROPOSE);
+        rpc_bytes(rows[i].method, rows[i].sent);
+        struct core_request *r = fake_peek(CORE_PROPOSE);
         assert_int_equal(fake.body.len, rows[i].logged.len);
         assert_memory_equal(fake.body.data, rows[i].logged.data, rows[i].logged.len);
-        answered(r, ERR_RPC_NO_SPACE);
+        core_respond(r, ERR_RPC_NO_SPACE);
     }
 }
 
-static void expect_end(enum level level, struct slice end)
+static void expect_end(enum compat_version version, struct slice end)
 {
-    struct slice want = level == LEVEL_3_7 ? SLICE_LIT("") : slice_make("", 1);
+    struct slice want = version == COMPAT_3_7 ? SLICE_LIT("") : slice_make("", 1);
     assert_true(slice_equal(end, want));
 }
 
 /* Up to 3.6 a read whose range_end came empty goes on to the last key. */
-static void an_empty_end_follows_the_level(void **state)
+static void empty_range_end_depends_on_the_version(void **state)
 {
     (void)state;
-    for (enum level l = LEVEL_3_5; l <= LEVEL_3_7; l++) {
+    for (enum compat_version l = COMPAT_3_5; l <= COMPAT_3_7; l++) {
         fake.level = l;
-        ask_bytes(KV "Range", (struct bytes)B("\x0a\x01k\x12\x00"));
-        struct core_request *r = fake_take(CORE_RANGE);
+        rpc_bytes(KV "Range", (struct bytes)B("\x0a\x01k\x12\x00"));
+        struct core_request *r = fake_peek(CORE_RANGE);
         expect_end(l, core_read_of(r)->range->range_end);
-        answered(r, ERR_RPC_NO_SPACE);
-        ask_bytes(KV "Range", (struct bytes)B("\x0a\x01k"));
-        r = fake_take(CORE_RANGE);
+        core_respond(r, ERR_RPC_NO_SPACE);
+        rpc_bytes(KV "Range", (struct bytes)B("\x0a\x01k"));
+        r = fake_peek(CORE_RANGE);
         assert_int_equal(core_read_of(r)->range->range_end.len, 0);
-        answered(r, ERR_RPC_NO_SPACE);
-        ask_bytes(KV "Txn", (struct bytes)B("\x0a\x06\x1a\x01k\x82\x04\x00"
+        core_respond(r, ERR_RPC_NO_SPACE);
+        rpc_bytes(KV "Txn", (struct bytes)B("\x0a\x06\x1a\x01k\x82\x04\x00"
                                             "\x12\x07\x0a\x05\x0a\x01k\x12\x00"
                                             "\x1a\x07\x0a\x05\x0a\x01k\x12\x00"));
-        r = fake_take(CORE_TXN_READ);
+        r = fake_peek(CORE_TXN_READ);
         expect_end(l, core_read_of(r)->txn->compares[0].range_end);
         expect_end(l, core_read_of(r)->txn->success[0].range.range_end);
         expect_end(l, core_read_of(r)->txn->failure[0].range.range_end);
-        answered(r, ERR_RPC_NO_SPACE);
+        core_respond(r, ERR_RPC_NO_SPACE);
     }
 }
 
@@ -100,29 +100,29 @@ static void count_end(void *arg)
 }
 
 /* The last client asks and goes in one breath: its reply needs a turn of the driver, and the service. */
-static void the_end_waits_for_a_reply_that_is_owed(void **state)
+static void shutdown_waits_for_pending_replies(void **state)
 {
     (void)state;
     unsigned ends = 0;
-    ask_bytes(KV "Put", (struct bytes)B("\x0a\x01k"));
-    struct core_request *r = fake_take(CORE_PROPOSE);
-    grpc_client_call_cancel(sb.call);
-    settle(&sb.bed);
-    service_end(sb.service, count_end, &ends);
+    rpc_bytes(KV "Put", (struct bytes)B("\x0a\x01k"));
+    struct core_request *r = fake_peek(CORE_PROPOSE);
+    grpc_client_call_cancel(fx.call);
+    settle(&fx.grpc);
+    service_drain(fx.service, count_end, &ends);
     assert_int_equal(ends, 0);
-    answered(r, ERR_RPC_STOPPED);
+    core_respond(r, ERR_RPC_STOPPED);
     assert_int_equal(ends, 1);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(writes_are_in_etcds_form, service_bed_setup,
-                                        service_bed_teardown),
-        cmocka_unit_test_setup_teardown(an_empty_end_follows_the_level, service_bed_setup,
-                                        service_bed_teardown),
-        cmocka_unit_test_setup_teardown(the_end_waits_for_a_reply_that_is_owed, service_bed_setup,
-                                        service_bed_teardown),
+        cmocka_unit_test_setup_teardown(writes_are_normalized, service_fixture_setup,
+                                        service_fixture_teardown),
+        cmocka_unit_test_setup_teardown(empty_range_end_depends_on_the_version,
+                                        service_fixture_setup, service_fixture_teardown),
+        cmocka_unit_test_setup_teardown(shutdown_waits_for_pending_replies, service_fixture_setup,
+                                        service_fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

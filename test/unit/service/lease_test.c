@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "base/bytes.h"
-#include "bed.h"
+#include "fixture.h"
 #include "lease/lessor.h"
 #include "schema/schema.h"
 #include "service/internal.h"
@@ -22,12 +22,12 @@
 
 enum { ID = 77, LEADER = 0x22, PAUSE_MS = 50 };
 
-static void ask_numbers(const char *method, uint64_t one, uint64_t two)
+static void rpc_numbers(const char *method, uint64_t one, uint64_t two)
 {
     struct buf msg = BUF_INIT;
     wire_append_u64(&msg, 1, one);
     wire_append_u64(&msg, 2, two);
-    ask(method, &msg);
+    rpc(method, &msg);
     buf_deinit(&msg);
 }
 
@@ -43,7 +43,7 @@ static void lease_make(int64_t id, int64_t ttl_s)
     lessor_promote(fake.lessor, env_mono_ms(fake.env), 0);
 }
 
-static void another_leads(void)
+static void become_follower(void)
 {
     fake_member_add(LEADER, "n2", "http://h:2", "http://c:2", false);
     fake.status.leader = LEADER;
@@ -57,29 +57,29 @@ static void expect_proposal(uint32_t which, uint64_t one, uint64_t two, uint64_t
     struct buf want = BUF_INIT;
     wire_append_u64(&want, 1, one);
     wire_append_u64(&want, 2, two);
-    struct core_request *r = fake_take(CORE_PROPOSE);
+    struct core_request *r = fake_peek(CORE_PROPOSE);
     assert_int_equal(core_proposal_of(r)->which, which);
     assert_int_equal(core_proposal_of(r)->quota_cost, cost);
     assert_true(slice_equal(core_proposal_of(r)->body, buf_slice(&want)));
     buf_deinit(&want);
-    answered(r, ERR_RPC_LEASE_EXISTS);
-    expect(&sb.r, GRPC_FAILED_PRECONDITION, "etcdserver: lease already exists");
+    core_respond(r, ERR_RPC_LEASE_EXISTS);
+    expect(&fx.r, GRPC_FAILED_PRECONDITION, "etcdserver: lease already exists");
 }
 
 static void grants_and_revocations_are_proposed(void **state)
 {
     (void)state;
-    ask_numbers(LEASE "LeaseGrant", 60, ID);
+    rpc_numbers(LEASE "LeaseGrant", 60, ID);
     expect_proposal(WIRE_INTERNAL_LEASE_GRANT, 60, ID, 64);
-    ask_numbers(LEASE "LeaseGrant", (uint64_t)-5, (uint64_t)-1);
+    rpc_numbers(LEASE "LeaseGrant", (uint64_t)-5, (uint64_t)-1);
     expect_proposal(WIRE_INTERNAL_LEASE_GRANT, (uint64_t)-5, (uint64_t)-1, 64);
-    ask_numbers(LEASE "LeaseGrant", 60, 0); /* the server's choice is positive */
+    rpc_numbers(LEASE "LeaseGrant", 60, 0); /* the server's choice is positive */
     expect_proposal(WIRE_INTERNAL_LEASE_GRANT, 60, 5, 64);
-    ask_numbers(LEASE "LeaseRevoke", ID, 9);
+    rpc_numbers(LEASE "LeaseRevoke", ID, 9);
     expect_proposal(WIRE_INTERNAL_LEASE_REVOKE, ID, 0, 0);
 }
 
-static void bad_messages_are_refused(void **state)
+static void malformed_requests_are_rejected(void **state)
 {
     (void)state;
     static const char *const methods[] = {"LeaseGrant", "LeaseRevoke", "LeaseTimeToLive",
@@ -89,8 +89,8 @@ static void bad_messages_are_refused(void **state)
     for (size_t i = 0; i < ARRAY_LEN(methods); i++) {
         char path[64];
         (void)snprintf(path, sizeof(path), LEASE "%s", methods[i]);
-        ask(path, &bad);
-        assert_int_equal(sb.r.code, GRPC_INTERNAL);
+        rpc(path, &bad);
+        assert_int_equal(fx.r.code, GRPC_INTERNAL);
     }
     buf_deinit(&bad);
     assert_true(fake_is_idle());
@@ -98,90 +98,90 @@ static void bad_messages_are_refused(void **state)
 
 /* ---- looks ---- */
 
-static void a_leader_looks_itself(void **state)
+static void leader_serves_ttl_locally(void **state)
 {
     (void)state;
     lease_make(ID, 60);
     assert_true(lessor_attach(fake.lessor, ID, SLICE_LIT("b")));
     assert_true(lessor_attach(fake.lessor, ID, SLICE_LIT("a")));
-    fake_env_advance(sb.bed.f, 1500);
-    ask_numbers(LEASE "LeaseTimeToLive", ID, 0);
-    answered(fake_take(CORE_CATCH_UP), 0);
+    fake_env_advance(fx.grpc.f, 1500);
+    rpc_numbers(LEASE "LeaseTimeToLive", ID, 0);
+    core_respond(fake_peek(CORE_CATCH_UP), 0);
     expect_fields(HEADER " 2:77 3:58 4:60");
-    ask_numbers(LEASE "LeaseTimeToLive", ID, 1);
-    answered(fake_take(CORE_CATCH_UP), 0);
+    rpc_numbers(LEASE "LeaseTimeToLive", ID, 1);
+    core_respond(fake_peek(CORE_CATCH_UP), 0);
     expect_fields(HEADER " 2:77 3:58 4:60 5:a 5:b");
-    ask_numbers(LEASE "LeaseTimeToLive", ID + 1, 1);
-    answered(fake_take(CORE_CATCH_UP), 0);
+    rpc_numbers(LEASE "LeaseTimeToLive", ID + 1, 1);
+    core_respond(fake_peek(CORE_CATCH_UP), 0);
     expect_fields(HEADER " 2:78 3:18446744073709551615");
-    ask_numbers(LEASE "LeaseTimeToLive", ID, 1);
+    rpc_numbers(LEASE "LeaseTimeToLive", ID, 1);
     lessor_demote(fake.lessor);
-    answered(fake_take(CORE_CATCH_UP), 0);
-    expect(&sb.r, GRPC_UNAVAILABLE, "etcdserver: leader changed");
+    core_respond(fake_peek(CORE_CATCH_UP), 0);
+    expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: leader changed");
 }
 
-static void a_follower_asks_the_leader(void **state)
+static void follower_forwards_ttl_to_the_leader(void **state)
 {
     (void)state;
     lease_make(ID, 60);
     assert_true(lessor_attach(fake.lessor, ID, SLICE_LIT("zz")));
-    another_leads();
-    ask_numbers(LEASE "LeaseTimeToLive", ID, 1);
-    assert_string_equal(fake.asks[0].url, "http://h:2");
-    assert_string_equal(fake.asks[0].method, "POST");
-    assert_string_equal(fake.asks[0].path, "/leases/internal");
-    assert_string_equal(fake.asks[0].body, "\x0a\x02\x08\x4d");
-    fake_answer(0, 0, 200, "\x0a\x06\x10\x4d\x18\x05\x20\x3c");
-    answered(fake_take(CORE_BARRIER), 0); /* the keys are its own */
+    become_follower();
+    rpc_numbers(LEASE "LeaseTimeToLive", ID, 1);
+    assert_string_equal(fake.peer_requests[0].url, "http://h:2");
+    assert_string_equal(fake.peer_requests[0].method, "POST");
+    assert_string_equal(fake.peer_requests[0].path, "/leases/internal");
+    assert_string_equal(fake.peer_requests[0].body, "\x0a\x02\x08\x4d");
+    fake_peer_respond(0, 0, 200, "\x0a\x06\x10\x4d\x18\x05\x20\x3c");
+    core_respond(fake_peek(CORE_BARRIER), 0); /* the keys are its own */
     expect_fields(HEADER " 2:77 3:5 4:60 5:zz");
-    ask_numbers(LEASE "LeaseTimeToLive", ID, 0);
-    fake_answer(0, 0, 404, "lease not found");
-    settle(&sb.bed);
+    rpc_numbers(LEASE "LeaseTimeToLive", ID, 0);
+    fake_peer_respond(0, 0, 404, "lease not found");
+    settle(&fx.grpc);
     expect_fields(HEADER " 2:77 3:18446744073709551615");
 }
 
 /* Garbage, another lease, silence: asked again, until the time is over. */
-static void a_leader_that_is_of_no_use(void **state)
+static void forwarded_ttl_retries_until_timeout(void **state)
 {
     (void)state;
-    another_leads();
-    ask_numbers(LEASE "LeaseTimeToLive", ID, 0);
-    fake_answer(0, 0, 200, "\x0a\x7f");
-    fake_env_advance(sb.bed.f, PAUSE_MS);
-    fake_answer(0, 0, 200, "\x0a\x04\x10\x4e\x18\x05");
-    fake_env_advance(sb.bed.f, PAUSE_MS);
-    fake_answer(0, ERR_TIMED_OUT, 0, "");
-    fake_env_advance(sb.bed.f, 7000);
-    settle(&sb.bed);
-    assert_true(sb.r.is_done || fake.asks[0].is_open);
-    if (fake.asks[0].is_open) {
-        fake_answer(0, ERR_TIMED_OUT, 0, "");
-        fake_env_advance(sb.bed.f, PAUSE_MS);
-        settle(&sb.bed);
+    become_follower();
+    rpc_numbers(LEASE "LeaseTimeToLive", ID, 0);
+    fake_peer_respond(0, 0, 200, "\x0a\x7f");
+    fake_env_advance(fx.grpc.f, PAUSE_MS);
+    fake_peer_respond(0, 0, 200, "\x0a\x04\x10\x4e\x18\x05");
+    fake_env_advance(fx.grpc.f, PAUSE_MS);
+    fake_peer_respond(0, ERR_TIMED_OUT, 0, "");
+    fake_env_advance(fx.grpc.f, 7000);
+    settle(&fx.grpc);
+    assert_true(fx.r.is_done || fake.peer_requests[0].is_open);
+    if (fake.peer_requests[0].is_open) {
+        fake_peer_respond(0, ERR_TIMED_OUT, 0, "");
+        fake_env_advance(fx.grpc.f, PAUSE_MS);
+        settle(&fx.grpc);
     }
-    expect(&sb.r, GRPC_UNAVAILABLE, "etcdserver: request timed out");
+    expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: request timed out");
 }
 
-static void nobody_leads(void **state)
+static void ttl_fails_without_a_leader(void **state)
 {
     (void)state;
     fake.status.leader = 0;
-    ask_numbers(LEASE "LeaseTimeToLive", ID, 0);
+    rpc_numbers(LEASE "LeaseTimeToLive", ID, 0);
     for (unsigned i = 0; i < 7000 / PAUSE_MS + 2; i++) {
-        fake_env_advance(sb.bed.f, PAUSE_MS);
+        fake_env_advance(fx.grpc.f, PAUSE_MS);
     }
-    settle(&sb.bed);
-    expect(&sb.r, GRPC_UNAVAILABLE, "etcdserver: no leader");
-    ask_empty(LEASE "LeaseLeases");
+    settle(&fx.grpc);
+    expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: no leader");
+    rpc_empty(LEASE "LeaseLeases");
     expect_fields(HEADER);
 }
 
-static void all_are_listed(void **state)
+static void all_leases_are_listed(void **state)
 {
     (void)state;
     lease_make(5, 100);
     lease_make(9, 50);
-    ask_empty(LEASE "LeaseLeases");
+    rpc_empty(LEASE "LeaseLeases");
     expect_fields(HEADER " 2:{1:9} 2:{1:5}");
 }
 
@@ -191,15 +191,15 @@ static void renew_send(int64_t id)
 {
     struct buf msg = BUF_INIT;
     wire_append_u64(&msg, 1, (uint64_t)id);
-    grpc_client_call_send(sb.call, buf_slice(&msg));
-    settle(&sb.bed);
+    grpc_client_call_send(fx.call, buf_slice(&msg));
+    settle(&fx.grpc);
     buf_deinit(&msg);
 }
 
 static void stream_start(void)
 {
-    sb.call = start(&sb.bed, LEASE "LeaseKeepAlive", &sb.r, 0);
-    settle(&sb.bed);
+    fx.call = start(&fx.grpc, LEASE "LeaseKeepAlive", &fx.r, 0);
+    settle(&fx.grpc);
 }
 
 /* The last answer's own fields. */
@@ -208,9 +208,9 @@ static void expect_renewed(int messages, int64_t id, uint64_t ttl_s)
     struct buf want = BUF_INIT;
     wire_append_u64(&want, 2, (uint64_t)id);
     wire_append_u64(&want, 3, ttl_s);
-    assert_int_equal(sb.r.messages, messages);
-    assert_true(sb.r.got.len >= want.len);
-    assert_memory_equal(sb.r.got.data + sb.r.got.len - want.len, want.data, want.len);
+    assert_int_equal(fx.r.messages, messages);
+    assert_true(fx.r.got.len >= want.len);
+    assert_memory_equal(fx.r.got.data + fx.r.got.len - want.len, want.data, want.len);
     buf_deinit(&want);
 }
 
@@ -220,35 +220,35 @@ static void renewals_are_in_order(void **state)
     stream_start();
     renew_send(ID);
     renew_send(ID + 1); /* waits for its turn */
-    struct core_request *r = fake_take(CORE_LEASE_RENEW);
+    struct core_request *r = fake_peek(CORE_LEASE_RENEW);
     assert_ptr_equal(list_last(&fake.requests), &r->node);
     assert_int_equal(core_renewal_of(r)->lease_id, ID);
     assert_false(core_renewal_of(r)->is_from_peer);
     core_renewal_of(r)->ttl_s = 60;
-    answered(r, 0);
+    core_respond(r, 0);
     expect_renewed(1, ID, 60);
-    answered(fake_take(CORE_LEASE_RENEW), ERR_RPC_LEASE_NOT_FOUND);
+    core_respond(fake_peek(CORE_LEASE_RENEW), ERR_RPC_LEASE_NOT_FOUND);
     expect_renewed(2, ID + 1, 0);
-    grpc_client_call_half_close(sb.call);
-    settle(&sb.bed);
-    assert_true(sb.r.is_done);
-    assert_int_equal(sb.r.code, GRPC_OK);
+    grpc_client_call_half_close(fx.call);
+    settle(&fx.grpc);
+    assert_true(fx.r.is_done);
+    assert_int_equal(fx.r.code, GRPC_OK);
 }
 
-static void the_end_waits_for_the_answer(void **state)
+static void half_close_waits_for_the_response(void **state)
 {
     (void)state;
     stream_start();
     renew_send(ID);
-    grpc_client_call_half_close(sb.call);
-    settle(&sb.bed);
-    assert_false(sb.r.is_done);
-    struct core_request *r = fake_take(CORE_LEASE_RENEW);
+    grpc_client_call_half_close(fx.call);
+    settle(&fx.grpc);
+    assert_false(fx.r.is_done);
+    struct core_request *r = fake_peek(CORE_LEASE_RENEW);
     core_renewal_of(r)->ttl_s = 9;
-    answered(r, 0);
+    core_respond(r, 0);
     expect_renewed(1, ID, 9);
-    assert_true(sb.r.is_done);
-    assert_int_equal(sb.r.code, GRPC_OK);
+    assert_true(fx.r.is_done);
+    assert_int_equal(fx.r.code, GRPC_OK);
 }
 
 static void leadership_in_doubt_ends_the_stream(void **state)
@@ -256,10 +256,10 @@ static void leadership_in_doubt_ends_the_stream(void **state)
     (void)state;
     stream_start();
     renew_send(ID);
-    answered(fake_take(CORE_LEASE_RENEW), ERR_RPC_LEADER_CHANGED);
-    assert_int_equal(sb.r.messages, 0);
-    assert_int_equal(sb.r.code, GRPC_UNKNOWN);
-    assert_string_equal(sb.r.text, "not a primary lessor");
+    core_respond(fake_peek(CORE_LEASE_RENEW), ERR_RPC_LEADER_CHANGED);
+    assert_int_equal(fx.r.messages, 0);
+    assert_int_equal(fx.r.code, GRPC_UNKNOWN);
+    assert_string_equal(fx.r.text, "not a primary lessor");
 }
 
 /* Not the leader any more: the next one is asked. */
@@ -268,153 +268,154 @@ static void a_renewal_follows_the_leader(void **state)
     (void)state;
     stream_start();
     renew_send(ID);
-    struct core_request *r = fake_take(CORE_LEASE_RENEW);
-    another_leads();
-    answered(r, ERR_RPC_NOT_LEADER);
-    fake_env_advance(sb.bed.f, PAUSE_MS);
-    assert_string_equal(fake.asks[0].path, "/leases");
-    assert_string_equal(fake.asks[0].body, "\x08\x4d");
-    fake_answer(0, 0, 400, "not a primary lessor");
+    struct core_request *r = fake_peek(CORE_LEASE_RENEW);
+    become_follower();
+    core_respond(r, ERR_RPC_NOT_LEADER);
+    fake_env_advance(fx.grpc.f, PAUSE_MS);
+    assert_string_equal(fake.peer_requests[0].path, "/leases");
+    assert_string_equal(fake.peer_requests[0].body, "\x08\x4d");
+    fake_peer_respond(0, 0, 400, "not a primary lessor");
     fake.status.leader = FAKE_SELF;
-    fake_env_advance(sb.bed.f, PAUSE_MS);
-    r = fake_take(CORE_LEASE_RENEW);
+    fake_env_advance(fx.grpc.f, PAUSE_MS);
+    r = fake_peek(CORE_LEASE_RENEW);
     core_renewal_of(r)->ttl_s = 30;
-    answered(r, 0);
+    core_respond(r, 0);
     expect_renewed(1, ID, 30);
     fake.status.leader = LEADER;
     renew_send(ID);
-    fake_answer(0, 0, 200, "\x10\x4d\x18\x05");
-    settle(&sb.bed);
+    fake_peer_respond(0, 0, 200, "\x10\x4d\x18\x05");
+    settle(&fx.grpc);
     expect_renewed(2, ID, 5);
     renew_send(ID);
-    grpc_client_call_cancel(sb.call);
-    settle(&sb.bed);
-    assert_int_equal(fake.asks_canceled, 1);
+    grpc_client_call_cancel(fx.call);
+    settle(&fx.grpc);
+    assert_int_equal(fake.peer_requests_canceled, 1);
 }
 
-static void strict_stream_start(const char *wish)
+static void require_leader_stream_start(const char *require_leader)
 {
-    const struct grpc_metadata h = {SLICE_LIT("hasleader"), slice_cstr(wish)};
+    const struct grpc_metadata h = {SLICE_LIT("hasleader"), slice_cstr(require_leader)};
     struct grpc_client_call_options o = {.path = LEASE "LeaseKeepAlive",
                                          .ops = &call_ops,
-                                         .arg = &sb.r,
+                                         .arg = &fx.r,
                                          .metadata = &h,
                                          .metadata_count = 1};
-    sb.call = grpc_client_start(sb.bed.client, &o);
-    settle(&sb.bed);
+    fx.call = grpc_client_start(fx.grpc.client, &o);
+    settle(&fx.grpc);
 }
 
-static void looks_without_leader(unsigned count)
+static void run_leader_checks(unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
-        fake_env_advance(sb.bed.f, sb.service->o.election_ms);
-        settle(&sb.bed);
+        fake_env_advance(fx.grpc.f, fx.service->o.election_ms);
+        settle(&fx.grpc);
     }
 }
 
 /* Three looks in a row that see no leader, and not a call that did not ask for one. */
-static void a_lost_leader_ends_strict_streams(void **state)
+static void leader_loss_ends_require_leader_streams(void **state)
 {
     (void)state;
-    sb.service->o.election_ms = 1000;
-    strict_stream_start("true");
+    fx.service->o.election_ms = 1000;
+    require_leader_stream_start("true");
     renew_send(ID);
     fake.status.leader = 0;
-    looks_without_leader(2);
+    run_leader_checks(2);
     fake.status.leader = FAKE_SELF;
-    looks_without_leader(1);
+    run_leader_checks(1);
     fake.status.leader = 0;
-    looks_without_leader(2);
-    assert_false(sb.r.is_done);
-    struct core_request *r = fake_take(CORE_LEASE_RENEW);
-    looks_without_leader(1);
-    expect(&sb.r, GRPC_UNAVAILABLE, "etcdserver: no leader");
+    run_leader_checks(2);
+    assert_false(fx.r.is_done);
+    struct core_request *r = fake_peek(CORE_LEASE_RENEW);
+    run_leader_checks(1);
+    expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: no leader");
     fake_reply(r, 0); /* for nobody any more */
     fake.status.leader = FAKE_SELF;
-    memset(&sb.r, 0, sizeof(sb.r));
-    strict_stream_start("no");
+    memset(&fx.r, 0, sizeof(fx.r));
+    require_leader_stream_start("no");
     renew_send(ID);
     fake.status.leader = 0;
-    looks_without_leader(5);
-    assert_false(sb.r.is_done);
-    grpc_client_call_cancel(sb.call);
-    settle(&sb.bed);
-    fake_reply(fake_take(CORE_LEASE_RENEW), 0);
+    run_leader_checks(5);
+    assert_false(fx.r.is_done);
+    grpc_client_call_cancel(fx.call);
+    settle(&fx.grpc);
+    fake_reply(fake_peek(CORE_LEASE_RENEW), 0);
 }
 
-static void a_renewal_in_the_core_is_cancelled(void **state)
+static void client_cancel_reaches_the_core(void **state)
 {
     (void)state;
     stream_start();
     renew_send(ID);
-    struct core_request *r = fake_take(CORE_LEASE_RENEW);
-    grpc_client_call_cancel(sb.call);
-    settle(&sb.bed);
+    struct core_request *r = fake_peek(CORE_LEASE_RENEW);
+    grpc_client_call_cancel(fx.call);
+    settle(&fx.grpc);
     assert_int_equal(fake.canceled, 1);
     fake_reply(r, ERR_RPC_CONTEXT_CANCELED);
 }
 
 /* ---- pages ---- */
 
-static int page_err;
-static struct service_lease page_lease;
-static size_t page_count;
+static int handler_err;
+static struct service_lease handler_lease;
+static size_t handler_count;
 
-static void on_page(void *arg, int err, const struct service_lease *l)
+static void on_handler_done(void *arg, int err, const struct service_lease *l)
 {
     (void)arg;
-    page_count++;
-    page_err = err;
-    page_lease = err == 0 ? *l : (struct service_lease){0};
+    handler_count++;
+    handler_err = err;
+    handler_lease = err == 0 ? *l : (struct service_lease){0};
 }
 
-static void pages_answer(void **state)
+static void peer_handlers_serve_renew_and_ttl(void **state)
 {
     (void)state;
     lease_make(ID, 60);
-    page_count = 0;
-    service_page_lease(sb.service, ID, true, false, on_page, NULL);
-    struct core_request *r = fake_take(CORE_LEASE_RENEW);
+    handler_count = 0;
+    service_peer_lease(fx.service, ID, true, false, on_handler_done, NULL);
+    struct core_request *r = fake_peek(CORE_LEASE_RENEW);
     assert_true(core_renewal_of(r)->is_from_peer);
     core_renewal_of(r)->ttl_s = 60;
     fake_reply(r, 0);
-    assert_int_equal(page_lease.ttl_s, 60);
-    service_page_lease(sb.service, ID, true, false, on_page, NULL);
-    fake_reply(fake_take(CORE_LEASE_RENEW), ERR_RPC_TIMEOUT_WAIT_APPLIED);
-    assert_int_equal(page_err, ERR_TIMED_OUT);
-    service_page_lease(sb.service, ID, false, true, on_page, NULL);
-    fake_reply(fake_take(CORE_CATCH_UP), 0);
-    assert_int_equal(page_err, 0);
-    assert_int_equal(page_lease.granted_ttl_s, 60);
+    assert_int_equal(handler_lease.ttl_s, 60);
+    service_peer_lease(fx.service, ID, true, false, on_handler_done, NULL);
+    fake_reply(fake_peek(CORE_LEASE_RENEW), ERR_RPC_TIMEOUT_WAIT_APPLIED);
+    assert_int_equal(handler_err, ERR_TIMED_OUT);
+    service_peer_lease(fx.service, ID, false, true, on_handler_done, NULL);
+    fake_reply(fake_peek(CORE_CATCH_UP), 0);
+    assert_int_equal(handler_err, 0);
+    assert_int_equal(handler_lease.granted_ttl_s, 60);
     lessor_demote(fake.lessor);
-    service_page_lease(sb.service, ID, false, true, on_page, NULL);
-    fake_reply(fake_take(CORE_CATCH_UP), 0);
-    assert_int_equal(page_err, ERR_RPC_NOT_PRIMARY_LESSOR);
-    service_page_lease(sb.service, ID + 1, false, true, on_page, NULL);
-    fake_reply(fake_take(CORE_CATCH_UP), 0);
-    assert_int_equal(page_err, ERR_RPC_LEASE_NOT_FOUND);
-    assert_int_equal(page_count, 5);
+    service_peer_lease(fx.service, ID, false, true, on_handler_done, NULL);
+    fake_reply(fake_peek(CORE_CATCH_UP), 0);
+    assert_int_equal(handler_err, ERR_RPC_NOT_PRIMARY_LESSOR);
+    service_peer_lease(fx.service, ID + 1, false, true, on_handler_done, NULL);
+    fake_reply(fake_peek(CORE_CATCH_UP), 0);
+    assert_int_equal(handler_err, ERR_RPC_LEASE_NOT_FOUND);
+    assert_int_equal(handler_count, 5);
 }
 
-#define TEST(fn) cmocka_unit_test_setup_teardown(fn, service_bed_setup, service_bed_teardown)
+#define TEST(fn)                                                                                   \
+    cmocka_unit_test_setup_teardown(fn, service_fixture_setup, service_fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(grants_and_revocations_are_proposed),
-        TEST(bad_messages_are_refused),
-        TEST(a_leader_looks_itself),
-        TEST(a_follower_asks_the_leader),
-        TEST(a_leader_that_is_of_no_use),
-        TEST(nobody_leads),
-        TEST(all_are_listed),
+        TEST(malformed_requests_are_rejected),
+        TEST(leader_serves_ttl_locally),
+        TEST(follower_forwards_ttl_to_the_leader),
+        TEST(forwarded_ttl_retries_until_timeout),
+        TEST(ttl_fails_without_a_leader),
+        TEST(all_leases_are_listed),
         TEST(renewals_are_in_order),
-        TEST(the_end_waits_for_the_answer),
+        TEST(half_close_waits_for_the_response),
         TEST(leadership_in_doubt_ends_the_stream),
         TEST(a_renewal_follows_the_leader),
-        TEST(a_lost_leader_ends_strict_streams),
-        TEST(a_renewal_in_the_core_is_cancelled),
-        TEST(pages_answer),
+        TEST(leader_loss_ends_require_leader_streams),
+        TEST(client_cancel_reaches_the_core),
+        TEST(peer_handlers_serve_renew_and_ttl),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,10 @@
 # The fakes stand before the real core's library in the link, so their functions are taken.
-foreach name : ['cluster', 'kv', 'lease', 'lock', 'maintenance', 'monitor', 'retention']
-  test('service_' + name, executable('service_' + name + '_test', name + '_test.c', 'bed.c', 'fake_core.c',
+foreach name : ['cluster', 'kv', 'lease', 'lock', 'maintenance', 'corruption_checker', 'retention']
+  test('service_' + name, executable('service_' + name + '_test', name + '_test.c', 'fixture.c', 'fake_core.c',
     '../grpc/bed.c', '../net/fake_env.c',
     include_directories: inc, dependencies: [service_dep, cmocka_dep]), suite: 'unit')
 endforeach
-test('service_auth', executable('service_auth_test', 'auth_test.c', 'bed.c', 'fake_core.c',
+test('service_auth', executable('service_auth_test', 'auth_test.c', 'fixture.c', 'fake_core.c',
   '../grpc/bed.c', '../net/fake_env.c',
   include_directories: inc, dependencies: [service_dep, sim_dep, cmocka_dep]), suite: 'unit')
 test('service_login_queue', executable('service_login_queue_test', 'login_queue_test.c',

@@ -15,7 +15,7 @@
 #define HOUR_MS (60 * MINUTE_MS)
 #define NS(ms) ((int64_t)(ms)*1000000)
 
-enum { NOTES_MAX = 4096, ROUNDS = 2000 };
+enum { SAMPLES_MAX = 4096, ROUNDS = 2000 };
 
 /* One revision a second. */
 static int64_t rev_at(uint64_t now_ms)
@@ -23,7 +23,7 @@ static int64_t rev_at(uint64_t now_ms)
     return (int64_t)(now_ms / 1000) + 1;
 }
 
-static void nothing_before_a_period_is_over(void **state)
+static void first_compaction_waits_one_period(void **state)
 {
     (void)state;
     struct retention r;
@@ -44,7 +44,7 @@ static void nothing_before_a_period_is_over(void **state)
 
 /* etcd's: all notes in a list, the one of a period ago counted from its end. */
 struct model {
-    int64_t notes[NOTES_MAX];
+    int64_t samples[SAMPLES_MAX];
     size_t count;
     uint64_t last_ms;
     int64_t last_rev;
@@ -55,7 +55,7 @@ static bool model_due(struct model *m, uint64_t period, uint64_t now, int64_t *t
 {
     uint64_t interval = period > HOUR_MS ? HOUR_MS : period;
     size_t kept = (size_t)(period / (interval / 10)) + 1;
-    *to = m->notes[m->count > kept ? m->count - kept : 0];
+    *to = m->samples[m->count > kept ? m->count - kept : 0];
     if (now - m->last_ms < (m->is_first ? period : interval) || *to == m->last_rev) {
         return false;
     }
@@ -63,7 +63,7 @@ static bool model_due(struct model *m, uint64_t period, uint64_t now, int64_t *t
     return true;
 }
 
-static void run_beside_model(uint64_t period, unsigned fail_each, unsigned follow_each)
+static void compare_with_model(uint64_t period, unsigned fail_each, unsigned follow_each)
 {
     static struct model m;
     struct retention r;
@@ -73,7 +73,7 @@ static void run_beside_model(uint64_t period, unsigned fail_each, unsigned follo
     retention_init(&r, SERVICE_COMPACT_PERIODIC, NS(period), now);
     for (unsigned i = 1; i <= ROUNDS; i++) {
         int64_t to = 0, want = 0;
-        m.notes[m.count++] = rev_at(now);
+        m.samples[m.count++] = rev_at(now);
         now += retention_wait(&r, rev_at(now));
         bool is_leader = follow_each == 0 || i % follow_each != 0;
         bool is_due = retention_is_due(&r, now, rev_at(now), is_leader, &to);
@@ -92,22 +92,22 @@ static void run_beside_model(uint64_t period, unsigned fail_each, unsigned follo
     retention_deinit(&r);
 }
 
-static void as_the_model(void **state)
+static void periodic_mode_matches_etcd(void **state)
 {
     (void)state;
     static const uint64_t periods[] = {100,         5000,         59 * MINUTE_MS, HOUR_MS,
                                        2 * HOUR_MS, 24 * HOUR_MS, 150 * HOUR_MS};
     for (size_t i = 0; i < sizeof(periods) / sizeof(*periods); i++) {
-        run_beside_model(periods[i], 0, 0);
-        run_beside_model(periods[i], 3, 0);
-        run_beside_model(periods[i], 0, 4);
-        run_beside_model(periods[i], 2, 3);
+        compare_with_model(periods[i], 0, 0);
+        compare_with_model(periods[i], 3, 0);
+        compare_with_model(periods[i], 0, 4);
+        compare_with_model(periods[i], 2, 3);
     }
 }
 
 /* A day is kept: one compaction an hour, to the note before the one of 24 hours ago (the newest is
  * made a tenth of an hour before it is looked at). */
-static void long_periods_go_by_the_hour(void **state)
+static void long_periods_compact_hourly(void **state)
 {
     (void)state;
     struct retention r;
@@ -128,7 +128,7 @@ static void long_periods_go_by_the_hour(void **state)
     retention_deinit(&r);
 }
 
-static void a_standing_store_is_left_alone(void **state)
+static void idle_store_is_compacted_once(void **state)
 {
     (void)state;
     struct retention r;
@@ -148,7 +148,7 @@ static void a_standing_store_is_left_alone(void **state)
 }
 
 /* Less than a timer can tell: ten times a millisecond, not a division by nothing. */
-static void short_periods_are_made_longer(void **state)
+static void tiny_period_is_rounded_up(void **state)
 {
     (void)state;
     struct retention r;
@@ -159,7 +159,7 @@ static void short_periods_are_made_longer(void **state)
     retention_deinit(&r);
 }
 
-static void by_revision(void **state)
+static void revision_mode_keeps_the_last_revisions(void **state)
 {
     (void)state;
     struct retention r;
@@ -181,12 +181,12 @@ static void by_revision(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nothing_before_a_period_is_over),
-        cmocka_unit_test(as_the_model),
-        cmocka_unit_test(long_periods_go_by_the_hour),
-        cmocka_unit_test(a_standing_store_is_left_alone),
-        cmocka_unit_test(short_periods_are_made_longer),
-        cmocka_unit_test(by_revision),
+        cmocka_unit_test(first_compaction_waits_one_period),
+        cmocka_unit_test(periodic_mode_matches_etcd),
+        cmocka_unit_test(long_periods_compact_hourly),
+        cmocka_unit_test(idle_store_is_compacted_once),
+        cmocka_unit_test(tiny_period_is_rounded_up),
+        cmocka_unit_test(revision_mode_keeps_the_last_revisions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,7 +15,7 @@
 static struct auth_model *model;
 static raft_index next;
 
-static int begin(void **state)
+static int setup(void **state)
 {
     (void)state;
     model = auth_model_create();
@@ -23,7 +23,7 @@ static int begin(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     auth_model_destroy(model);
@@ -57,71 +57,71 @@ static int grant(const char *role, uint64_t type, const char *key, struct slice 
     return err;
 }
 
-static void turn_on(void)
+static void enable_auth(void)
 {
     assert_int_equal(change(WIRE_INTERNAL_AUTH_ENABLE, "", "", ""), ERR_RPC_ROOT_USER_NOT_EXIST);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_USER_ADD, "root", "", HASH), 0);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_ENABLE, "", "", ""), ERR_RPC_ROOT_ROLE_NOT_EXIST);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "root", "root", ""), 0);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_ENABLE, "", "", ""), 0);
-    assert_int_equal(auth_model_now(model)->revision, 3);
+    assert_int_equal(auth_model_current(model)->revision, 3);
 }
 
-static int reads(const char *key, const char *range_end)
+static int check_read(const char *key, const char *range_end)
 {
-    const struct auth_state *s = auth_model_now(model);
-    const struct auth_asker sue = {1, s->revision};
-    return auth_state_keys(s, sue, AUTH_MODEL_READ, slice_cstr(key), slice_cstr(range_end));
+    const struct auth_state *s = auth_model_current(model);
+    const struct auth_model_identity sue = {1, s->revision};
+    return auth_state_check_range(s, sue, AUTH_MODEL_READ, slice_cstr(key), slice_cstr(range_end));
 }
 
-static void ranges_are_covered_together(void **state)
+static void adjacent_permissions_cover_a_range(void **state)
 {
     (void)state;
-    turn_on();
+    enable_auth();
     assert_int_equal(change(WIRE_INTERNAL_AUTH_USER_ADD, "sue", "", HASH), 0);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_ROLE_ADD, "see", "", ""), 0);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "sue", "see", ""), 0);
-    assert_int_equal(reads("b", ""), ERR_RPC_PERMISSION_DENIED);
+    assert_int_equal(check_read("b", ""), ERR_RPC_PERMISSION_DENIED);
     assert_int_equal(grant("see", AUTH_MODEL_READ, "b", SLICE_LIT("d")), 0);
     assert_int_equal(grant("see", AUTH_MODEL_READWRITE, "d", SLICE_LIT("f")), 0);
     assert_int_equal(grant("see", AUTH_MODEL_WRITE, "f", SLICE_LIT("h")), 0);
     assert_int_equal(grant("see", AUTH_MODEL_READ, "x", SLICE_NULL), 0);
-    assert_int_equal(reads("b", "f"), 0);
-    assert_int_equal(reads("c", "e"), 0);
-    assert_int_equal(reads("b", "g"), ERR_RPC_PERMISSION_DENIED);
-    assert_int_equal(reads("a", "c"), ERR_RPC_PERMISSION_DENIED);
-    assert_int_equal(reads("x", ""), 0);
-    assert_int_equal(reads("x", "y"), ERR_RPC_PERMISSION_DENIED);
+    assert_int_equal(check_read("b", "f"), 0);
+    assert_int_equal(check_read("c", "e"), 0);
+    assert_int_equal(check_read("b", "g"), ERR_RPC_PERMISSION_DENIED);
+    assert_int_equal(check_read("a", "c"), ERR_RPC_PERMISSION_DENIED);
+    assert_int_equal(check_read("x", ""), 0);
+    assert_int_equal(check_read("x", "y"), ERR_RPC_PERMISSION_DENIED);
     assert_int_equal(grant("see", AUTH_MODEL_READ, "x", SLICE_LIT("\0")), 0);
-    assert_int_equal(reads("x", "y"), 0);
+    assert_int_equal(check_read("x", "y"), 0);
 }
 
-static void tokens_end(void **state)
+static void disable_and_password_change_revoke_tokens(void **state)
 {
     (void)state;
-    turn_on();
+    enable_auth();
     const struct auth_token t = {0, next++};
-    struct auth_asker who;
-    assert_int_equal(auth_state_identify(auth_model_now(model), t, &who), 0);
-    assert_int_equal(who.user, 0);
+    struct auth_model_identity identity;
+    assert_int_equal(auth_state_identify(auth_model_current(model), t, &identity), 0);
+    assert_int_equal(identity.user, 0);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_DISABLE, "", "", ""), 0);
-    assert_int_equal(auth_state_identify(auth_model_now(model), t, &who), 0);
-    assert_int_equal(who.user, AUTH_NOBODY);
+    assert_int_equal(auth_state_identify(auth_model_current(model), t, &identity), 0);
+    assert_int_equal(identity.user, AUTH_MODEL_NONE);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_ENABLE, "", "", ""), 0);
-    assert_int_equal(auth_state_identify(auth_model_now(model), t, &who),
+    assert_int_equal(auth_state_identify(auth_model_current(model), t, &identity),
                      ERR_RPC_INVALID_AUTH_TOKEN);
-    assert_int_equal(auth_state_identify(auth_model_at(model, t.login), t, &who), 0);
+    assert_int_equal(auth_state_identify(auth_model_at(model, t.login), t, &identity), 0);
     const struct auth_token later = {0, next++};
-    assert_int_equal(auth_state_identify(auth_model_now(model), later, &who), 0);
+    assert_int_equal(auth_state_identify(auth_model_current(model), later, &identity), 0);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_USER_CHANGE_PASSWORD, "root", "", ""), 0);
-    assert_int_equal(auth_state_identify(auth_model_now(model), later, &who),
+    assert_int_equal(auth_state_identify(auth_model_current(model), later, &identity),
                      ERR_RPC_INVALID_AUTH_TOKEN);
 }
 
-static void what_is_refused_changes_nothing(void **state)
+static void rejected_requests_change_nothing(void **state)
 {
     (void)state;
-    turn_on();
+    enable_auth();
     size_t count = auth_model_count(model);
     assert_int_equal(change(WIRE_INTERNAL_AUTH_USER_DELETE, "root", "", ""),
                      ERR_RPC_INVALID_AUTH_MGMT);
@@ -137,9 +137,9 @@ static void what_is_refused_changes_nothing(void **state)
 int sim_auth_model_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(ranges_are_covered_together, begin, end),
-        cmocka_unit_test_setup_teardown(tokens_end, begin, end),
-        cmocka_unit_test_setup_teardown(what_is_refused_changes_nothing, begin, end),
+        cmocka_unit_test_setup_teardown(adjacent_permissions_cover_a_range, setup, teardown),
+        cmocka_unit_test_setup_teardown(disable_and_password_change_revoke_tokens, setup, teardown),
+        cmocka_unit_test_setup_teardown(rejected_requests_change_nothing, setup, teardown),
     };
     return cmocka_run_group_tests_name("auth_model", tests, NULL, NULL);
 }

@@ -112,7 +112,7 @@ static void calls_behave_as_on_a_real_disk(void **state)
     f->ops->close(f);
     assert_int_equal(env_remove_all(ed, "x"), 0);
     assert_string_equal(names(d, "."), "");
-    assert_string_equal(ed->ops->last_text(ed), "Is a directory");
+    assert_string_equal(ed->ops->last_error_text(ed), "Is a directory");
     sim_disk_destroy(d);
 }
 
@@ -144,7 +144,7 @@ static void locks_exclude_and_end_with_close_or_crash(void **state)
     sim_disk_destroy(d);
 }
 
-static void only_synced_things_survive_lose_all(void **state)
+static void only_synced_changes_survive_lose_all(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -187,7 +187,7 @@ static void a_new_name_needs_sync_dir_not_fsync(void **state)
     sim_disk_destroy(d);
 }
 
-static void sync_dir_takes_what_a_name_depends_on(void **state)
+static void sync_dir_persists_earlier_changes_of_a_name(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -247,7 +247,7 @@ static void sectors_of(const char *text, char *out)
     out[n] = 0;
 }
 
-static void an_overwrite_tears_at_sectors_in_all_ways(void **state)
+static void overwrite_tears_into_every_sector_subset(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -305,7 +305,7 @@ static void an_append_may_lose_size_or_show_zeros(void **state)
     sim_disk_destroy(d);
 }
 
-static void a_sector_keeps_its_history(void **state)
+static void writes_to_one_sector_survive_in_order(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -329,7 +329,7 @@ static void a_sector_keeps_its_history(void **state)
     sim_disk_destroy(d);
 }
 
-static void names_come_in_all_orders_but_keep_their_own(void **state)
+static void dir_changes_are_ordered_only_per_name(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -361,7 +361,7 @@ static void names_come_in_all_orders_but_keep_their_own(void **state)
     sim_disk_destroy(d);
 }
 
-static void a_split_rename_can_lose_both(void **state)
+static void split_rename_can_lose_both_names(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -382,7 +382,7 @@ static void a_split_rename_can_lose_both(void **state)
     sim_disk_destroy(d);
 }
 
-static void the_power_goes_after_an_operation(void **state)
+static void power_cut_fails_later_operations(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -401,7 +401,7 @@ static void the_power_goes_after_an_operation(void **state)
     assert_true(sim_disk_is_cut(d));
     assert_int_equal(f->ops->read_at(f, &byte, 1, 0, &n), ERR_IO);
     assert_int_equal(ed->ops->sync_dir(ed, "."), ERR_IO);
-    assert_string_equal(ed->ops->last_text(ed), "simulated power cut");
+    assert_string_equal(ed->ops->last_error_text(ed), "simulated power cut");
     struct buf text = BUF_INIT;
     sim_disk_log_text(d, 1, 4, &text);
     assert_string_equal(buf_cstr(&text), "op 1: create f\nop 2: write f off 0 len 3\n"
@@ -413,7 +413,7 @@ static void the_power_goes_after_an_operation(void **state)
     sim_disk_destroy(d);
 }
 
-static void faults_hit_where_asked(void **state)
+static void faults_hit_only_matching_operations(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -443,7 +443,7 @@ static void faults_hit_where_asked(void **state)
     sim_disk_destroy(d);
 }
 
-static void a_failed_sync_is_not_healed_by_a_later_one(void **state)
+static void later_sync_does_not_recover_failed_sync(void **state)
 {
     (void)state;
     bool is_lost = false;
@@ -470,7 +470,7 @@ static void a_failed_sync_is_not_healed_by_a_later_one(void **state)
     assert_true(is_lost);
 }
 
-static void ignored_syncs_lose(void **state)
+static void ignored_syncs_lose_data(void **state)
 {
     (void)state;
     struct sim_disk *d = sim_disk_create();
@@ -578,18 +578,18 @@ int sim_disk_tests(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(calls_behave_as_on_a_real_disk),
         cmocka_unit_test(locks_exclude_and_end_with_close_or_crash),
-        cmocka_unit_test(only_synced_things_survive_lose_all),
+        cmocka_unit_test(only_synced_changes_survive_lose_all),
         cmocka_unit_test(a_new_name_needs_sync_dir_not_fsync),
-        cmocka_unit_test(sync_dir_takes_what_a_name_depends_on),
-        cmocka_unit_test(an_overwrite_tears_at_sectors_in_all_ways),
+        cmocka_unit_test(sync_dir_persists_earlier_changes_of_a_name),
+        cmocka_unit_test(overwrite_tears_into_every_sector_subset),
         cmocka_unit_test(an_append_may_lose_size_or_show_zeros),
-        cmocka_unit_test(a_sector_keeps_its_history),
-        cmocka_unit_test(names_come_in_all_orders_but_keep_their_own),
-        cmocka_unit_test(a_split_rename_can_lose_both),
-        cmocka_unit_test(the_power_goes_after_an_operation),
-        cmocka_unit_test(faults_hit_where_asked),
-        cmocka_unit_test(a_failed_sync_is_not_healed_by_a_later_one),
-        cmocka_unit_test(ignored_syncs_lose),
+        cmocka_unit_test(writes_to_one_sector_survive_in_order),
+        cmocka_unit_test(dir_changes_are_ordered_only_per_name),
+        cmocka_unit_test(split_rename_can_lose_both_names),
+        cmocka_unit_test(power_cut_fails_later_operations),
+        cmocka_unit_test(faults_hit_only_matching_operations),
+        cmocka_unit_test(later_sync_does_not_recover_failed_sync),
+        cmocka_unit_test(ignored_syncs_lose_data),
         cmocka_unit_test(trees_are_imported_and_exported),
         cmocka_unit_test(random_writes_agree_with_an_array),
     };

@@ -13,7 +13,7 @@
 static struct model *model;
 static raft_index next;
 
-static void entry(uint32_t which, const struct buf *body)
+static void apply_entry(uint32_t which, const struct buf *body)
 {
     struct wire_internal req = {.id = next, .which = which, .body = buf_slice(body)};
     struct buf data = BUF_INIT;
@@ -29,7 +29,7 @@ static void put(const char *key, const char *value, int64_t lease)
     const struct wire_put_req req = {
         .key = slice_cstr(key), .value = slice_cstr(value), .lease = lease};
     wire_put_req_encode(&body, &req);
-    entry(WIRE_INTERNAL_PUT, &body);
+    apply_entry(WIRE_INTERNAL_PUT, &body);
     buf_deinit(&body);
 }
 
@@ -38,16 +38,16 @@ static void delete_range(const char *key, const char *end)
     struct buf body = BUF_INIT;
     const struct wire_delete_req req = {.key = slice_cstr(key), .range_end = slice_cstr(end)};
     wire_delete_req_encode(&body, &req);
-    entry(WIRE_INTERNAL_DELETE_RANGE, &body);
+    apply_entry(WIRE_INTERNAL_DELETE_RANGE, &body);
     buf_deinit(&body);
 }
 
-static void numbers(uint32_t which, uint64_t one, uint64_t two)
+static void apply_varints(uint32_t which, uint64_t one, uint64_t two)
 {
     struct buf body = BUF_INIT;
     wire_append_u64(&body, 1, one);
     wire_append_u64(&body, 2, two);
-    entry(which, &body);
+    apply_entry(which, &body);
     buf_deinit(&body);
 }
 
@@ -71,7 +71,7 @@ static int end(void **state)
     return 0;
 }
 
-static void puts_and_deletions(void **state)
+static void puts_and_deletes_update_revisions_and_versions(void **state)
 {
     (void)state;
     put("a", "1", 0);
@@ -92,7 +92,7 @@ static void puts_and_deletions(void **state)
     assert_true(model_digest_at(model, 4) == model_digest_at(model, 4));
 }
 
-static void ranges(void **state)
+static void range_returns_live_keys_in_order(void **state)
 {
     const struct model_record *out[4];
     (void)state;
@@ -105,7 +105,7 @@ static void ranges(void **state)
     assert_int_equal(model_range(model, slice_cstr("b"), slice_make("", 1), 4, out, 4), 2);
 }
 
-static void transactions(void **state)
+static void txn_writes_share_one_revision(void **state)
 {
     (void)state;
     put("a", "1", 0);
@@ -122,45 +122,45 @@ static void transactions(void **state)
         .compares = &c, .success = yes, .compare_count = 1, .success_count = 2};
     struct buf body = BUF_INIT;
     wire_txn_req_encode(&body, &txn);
-    entry(WIRE_INTERNAL_TXN, &body);
+    apply_entry(WIRE_INTERNAL_TXN, &body);
     assert_int_equal(model_rev(model), 3); /* both in one revision */
     assert_int_equal(get("b", 3)->sub, 1);
-    entry(WIRE_INTERNAL_TXN, &body); /* does not hold any more; no other branch */
+    apply_entry(WIRE_INTERNAL_TXN, &body); /* does not hold any more; no other branch */
     assert_int_equal(model_rev(model), 3);
     assert_true(model_compare(model, &txn, 2) && !model_compare(model, &txn, 3));
     buf_deinit(&body);
 }
 
-static void leases(void **state)
+static void revoke_deletes_attached_keys(void **state)
 {
     (void)state;
     put("a", "1", 7); /* no such lease: no effect */
     assert_int_equal(model_rev(model), 1);
-    numbers(WIRE_INTERNAL_LEASE_GRANT, 10, 7);
+    apply_varints(WIRE_INTERNAL_LEASE_GRANT, 10, 7);
     put("a", "1", 7);
     put("b", "1", 7);
     put("b", "2", 0);
     assert_true(model_lease(model, 7)->is_alive);
-    numbers(WIRE_INTERNAL_LEASE_REVOKE, 7, 0);
+    apply_varints(WIRE_INTERNAL_LEASE_REVOKE, 7, 0);
     assert_false(model_lease(model, 7)->is_alive);
     assert_int_equal(model_rev(model), 5);
     assert_null(get("a", 5));
     assert_non_null(get("b", 5));
 }
 
-static void compaction_moves_a_number(void **state)
+static void compaction_keeps_old_records(void **state)
 {
     (void)state;
     put("a", "1", 0);
-    numbers(WIRE_INTERNAL_COMPACTION, 3, 0); /* of the future */
+    apply_varints(WIRE_INTERNAL_COMPACTION, 3, 0); /* of the future */
     assert_int_equal(model_compact_rev(model), -1);
-    numbers(WIRE_INTERNAL_COMPACTION, 2, 0);
+    apply_varints(WIRE_INTERNAL_COMPACTION, 2, 0);
     assert_int_equal(model_compact_rev(model), 2);
     assert_int_equal(model_compact_rev_at(model, 1), -1);
     assert_non_null(get("a", 2));
 }
 
-static void rubbish_is_no_entry(void **state)
+static void malformed_entry_is_rejected(void **state)
 {
     (void)state;
     const struct raft_entry e = {.term = 1, .index = 1, .data = SLICE_LIT("\x22\x05\x0a")};
@@ -170,12 +170,12 @@ static void rubbish_is_no_entry(void **state)
 int sim_model_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(puts_and_deletions, begin, end),
-        cmocka_unit_test_setup_teardown(ranges, begin, end),
-        cmocka_unit_test_setup_teardown(transactions, begin, end),
-        cmocka_unit_test_setup_teardown(leases, begin, end),
-        cmocka_unit_test_setup_teardown(compaction_moves_a_number, begin, end),
-        cmocka_unit_test_setup_teardown(rubbish_is_no_entry, begin, end),
+        cmocka_unit_test_setup_teardown(puts_and_deletes_update_revisions_and_versions, begin, end),
+        cmocka_unit_test_setup_teardown(range_returns_live_keys_in_order, begin, end),
+        cmocka_unit_test_setup_teardown(txn_writes_share_one_revision, begin, end),
+        cmocka_unit_test_setup_teardown(revoke_deletes_attached_keys, begin, end),
+        cmocka_unit_test_setup_teardown(compaction_keeps_old_records, begin, end),
+        cmocka_unit_test_setup_teardown(malformed_entry_is_rejected, begin, end),
     };
     return cmocka_run_group_tests_name("model", tests, NULL, NULL);
 }

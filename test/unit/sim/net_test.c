@@ -116,7 +116,7 @@ static void assert_got(const struct end *e, const char *text)
     assert_true(slice_equal_cstr(buf_slice(&e->got), text));
 }
 
-static void bytes_go_both_ways_and_close_is_clean(void **state)
+static void echo_works_and_close_is_clean(void **state)
 {
     (void)state;
     connect_pair();
@@ -141,7 +141,7 @@ static void bytes_go_both_ways_and_close_is_clean(void **state)
     assert_int_equal(client.drains, 1);
 }
 
-static void what_is_written_early_arrives(void **state)
+static void data_written_while_connecting_arrives(void **state)
 {
     (void)state;
     connect_to("b:2380");
@@ -169,14 +169,14 @@ static void a_slow_reader_fills_the_queue(void **state)
     assert_int_equal(client.drains, 2);
 }
 
-static void after_a_half_close_the_answer_still_comes(void **state)
+static void response_arrives_after_half_close(void **state)
 {
     (void)state;
     struct sim_net_options opts = {.window_bytes = 4};
     sim_net_options_set(sim, &opts);
     connect_pair();
     write_text(&client, "0123456789");
-    client.conn->ops->finish(client.conn);
+    client.conn->ops->half_close(client.conn);
     write_text(&client, "too late");
     sim_run_ready(sim);
     assert_got(&server, "0123456789");
@@ -189,7 +189,7 @@ static void after_a_half_close_the_answer_still_comes(void **state)
     assert_int_equal(client.eofs, 1);
 }
 
-static void closing_flushes_but_not_for_ever(void **state)
+static void close_flushes_until_timeout(void **state)
 {
     (void)state;
     struct sim_net_options opts = {.window_bytes = 4};
@@ -220,7 +220,7 @@ static void closing_flushes_but_not_for_ever(void **state)
     assert_int_equal(server.eofs, 1);
 }
 
-static void connecting_fails_in_its_own_ways(void **state)
+static void connect_reports_distinct_errors(void **state)
 {
     (void)state;
     connect_to("b:1");
@@ -245,7 +245,7 @@ static void connecting_fails_in_its_own_ways(void **state)
     assert_int_equal(a->net->ops->connect(a->net, "b", 1, &end_events, &client, &c), ERR_INVALID);
 }
 
-static void listening_fails_in_its_own_ways(void **state)
+static void listen_reports_distinct_errors(void **state)
 {
     (void)state;
     struct env_listener *l;
@@ -271,7 +271,7 @@ static void unix_sockets_stay_on_their_host(void **state)
     assert_int_equal(client.drains, 1);
 }
 
-static void a_cut_holds_bytes_back(void **state)
+static void partition_delays_data_until_healed(void **state)
 {
     (void)state;
     connect_pair();
@@ -286,7 +286,7 @@ static void a_cut_holds_bytes_back(void **state)
     assert_int_equal(server.eofs, 1);
 }
 
-static void a_cut_may_be_one_way(void **state)
+static void partition_can_be_one_way(void **state)
 {
     (void)state;
     connect_pair();
@@ -302,7 +302,7 @@ static void a_cut_may_be_one_way(void **state)
     assert_got(&server, "lost for now");
 }
 
-static void a_power_cut_is_silent(void **state)
+static void power_cut_sends_no_reset(void **state)
 {
     (void)state;
     connect_pair();
@@ -357,7 +357,7 @@ static void writing_to_a_closed_peer_is_an_error(void **state)
     assert_int_equal(client.close_err, ERR_NET);
 }
 
-static void accepting_can_fail_for_a_while(void **state)
+static void accept_failure_delays_connection(void **state)
 {
     (void)state;
     sim_net_accept_fail(b, true);
@@ -370,7 +370,7 @@ static void accepting_can_fail_for_a_while(void **state)
     assert_got(&server, "x");
 }
 
-static void latency_takes_time_and_keeps_the_order(void **state)
+static void latency_delays_without_reordering(void **state)
 {
     (void)state;
     struct sim_net_options opts = {.latency_min_ns = 1000000, .latency_max_ns = 9000000};
@@ -424,22 +424,22 @@ static void streams_survive_any_schedule(void **state)
 int sim_net_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(bytes_go_both_ways_and_close_is_clean, setup, teardown),
-        cmocka_unit_test_setup_teardown(what_is_written_early_arrives, setup, teardown),
+        cmocka_unit_test_setup_teardown(echo_works_and_close_is_clean, setup, teardown),
+        cmocka_unit_test_setup_teardown(data_written_while_connecting_arrives, setup, teardown),
         cmocka_unit_test_setup_teardown(a_slow_reader_fills_the_queue, setup, teardown),
-        cmocka_unit_test_setup_teardown(after_a_half_close_the_answer_still_comes, setup, teardown),
-        cmocka_unit_test_setup_teardown(closing_flushes_but_not_for_ever, setup, teardown),
-        cmocka_unit_test_setup_teardown(connecting_fails_in_its_own_ways, setup, teardown),
-        cmocka_unit_test_setup_teardown(listening_fails_in_its_own_ways, setup, teardown),
+        cmocka_unit_test_setup_teardown(response_arrives_after_half_close, setup, teardown),
+        cmocka_unit_test_setup_teardown(close_flushes_until_timeout, setup, teardown),
+        cmocka_unit_test_setup_teardown(connect_reports_distinct_errors, setup, teardown),
+        cmocka_unit_test_setup_teardown(listen_reports_distinct_errors, setup, teardown),
         cmocka_unit_test_setup_teardown(unix_sockets_stay_on_their_host, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_cut_holds_bytes_back, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_cut_may_be_one_way, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_power_cut_is_silent, setup, teardown),
+        cmocka_unit_test_setup_teardown(partition_delays_data_until_healed, setup, teardown),
+        cmocka_unit_test_setup_teardown(partition_can_be_one_way, setup, teardown),
+        cmocka_unit_test_setup_teardown(power_cut_sends_no_reset, setup, teardown),
         cmocka_unit_test_setup_teardown(a_crashed_host_resets_its_streams, setup, teardown),
         cmocka_unit_test_setup_teardown(resets_reach_both_ends, setup, teardown),
         cmocka_unit_test_setup_teardown(writing_to_a_closed_peer_is_an_error, setup, teardown),
-        cmocka_unit_test_setup_teardown(accepting_can_fail_for_a_while, setup, teardown),
-        cmocka_unit_test_setup_teardown(latency_takes_time_and_keeps_the_order, setup, teardown),
+        cmocka_unit_test_setup_teardown(accept_failure_delays_connection, setup, teardown),
+        cmocka_unit_test_setup_teardown(latency_delays_without_reordering, setup, teardown),
         cmocka_unit_test_setup_teardown(streams_survive_any_schedule, setup, teardown),
     };
     return cmocka_run_group_tests_name("sim/net", tests, NULL, NULL);

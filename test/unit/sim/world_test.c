@@ -40,10 +40,10 @@ static void job_done(struct env_job *j)
     note((char)(container_of(j, struct job, job)->name - 'a' + 'A'));
 }
 
-static void submit(struct job *j, char name, enum env_lane lane)
+static void submit(struct job *j, char name, enum env_thread worker)
 {
     *j = (struct job){.job = {.run = job_run, .done = job_done}, .name = name};
-    env->exec->ops->submit(env->exec, lane, &j->job);
+    env->exec->ops->submit(env->exec, worker, &j->job);
 }
 
 struct timer {
@@ -61,21 +61,21 @@ static void deferred(void *arg)
     note(*(const char *)arg);
 }
 
-static void jobs_run_and_come_back(void **state)
+static void jobs_run_and_complete(void **state)
 {
     (void)state;
     trace[0] = 0;
     env = sim_env_create(1);
     struct job j[3];
-    submit(&j[0], 'a', ENV_LANE_LOG);
-    submit(&j[1], 'b', ENV_LANE_LOG);
-    submit(&j[2], 'c', ENV_LANE_BACKEND);
+    submit(&j[0], 'a', ENV_THREAD_WAL);
+    submit(&j[1], 'b', ENV_THREAD_WAL);
+    submit(&j[2], 'c', ENV_THREAD_BACKEND);
     assert_string_equal(trace, "");
-    assert_int_equal(sim_lane_jobs(env, ENV_LANE_LOG), 2);
-    sim_lane_hold(env, ENV_LANE_LOG, true);
+    assert_int_equal(sim_worker_jobs(env, ENV_THREAD_WAL), 2);
+    sim_worker_hold(env, ENV_THREAD_WAL, true);
     sim_run_ready(sim_of(env));
     assert_string_equal(trace, "cC");
-    sim_lane_hold(env, ENV_LANE_LOG, false);
+    sim_worker_hold(env, ENV_THREAD_WAL, false);
     assert_int_equal(sim_run_ready(sim_of(env)), 4);
     assert_string_equal(trace, "cCaAbB");
     sim_env_destroy(env);
@@ -109,7 +109,7 @@ static void timers_follow_the_simulated_clock(void **state)
     sim_env_destroy(env);
 }
 
-static void deferred_calls_come_after_what_is_ready(void **state)
+static void deferred_calls_run_after_ready_events(void **state)
 {
     (void)state;
     trace[0] = 0;
@@ -120,7 +120,7 @@ static void deferred_calls_come_after_what_is_ready(void **state)
     x->ops->defer(x, deferred, "1");
     x->ops->defer(x, deferred, "2");
     x->ops->timer_start(x, &t.timer, 0);
-    submit(&j, 'a', ENV_LANE_WORK);
+    submit(&j, 'a', ENV_THREAD_WORKER);
     sim_run_ready(sim_of(env));
     assert_string_equal(trace, "t12aA");
     sim_env_destroy(env);
@@ -132,7 +132,7 @@ static bool has_fired(void *arg)
     return trace[0] != 0;
 }
 
-static void running_until_something_holds(void **state)
+static void run_until_stops_when_predicate_holds(void **state)
 {
     (void)state;
     trace[0] = 0;
@@ -147,15 +147,15 @@ static void running_until_something_holds(void **state)
 }
 
 /* One run of many jobs and timers in drawn order. */
-static void jobs_take_their_time(void **state)
+static void jobs_take_configured_time(void **state)
 {
     (void)state;
     trace[0] = 0;
     env = sim_env_create(1);
     struct job j[2];
-    sim_lane_time_set(env, ENV_LANE_LOG, 3000000, 3000000);
-    submit(&j[0], 'a', ENV_LANE_LOG);
-    submit(&j[1], 'b', ENV_LANE_LOG);
+    sim_worker_latency_set(env, ENV_THREAD_WAL, 3000000, 3000000);
+    submit(&j[0], 'a', ENV_THREAD_WAL);
+    submit(&j[1], 'b', ENV_THREAD_WAL);
     sim_advance_ms(sim_of(env), 2);
     assert_string_equal(trace, "");
     sim_advance_ms(sim_of(env), 1);
@@ -165,7 +165,7 @@ static void jobs_take_their_time(void **state)
     sim_env_destroy(env);
 }
 
-static void a_paused_host_stands_still(void **state)
+static void paused_host_runs_nothing(void **state)
 {
     (void)state;
     trace[0] = 0;
@@ -181,7 +181,7 @@ static void a_paused_host_stands_still(void **state)
     sim_env_destroy(env);
 }
 
-static void a_clock_drifts(void **state)
+static void drifting_clock_never_fires_timers_early(void **state)
 {
     (void)state;
     trace[0] = 0;
@@ -202,7 +202,7 @@ static void a_clock_drifts(void **state)
     sim_env_destroy(env);
 }
 
-static void a_replaced_host_leaves_name_and_disk(void **state)
+static void replacement_host_inherits_name_and_disk(void **state)
 {
     (void)state;
     trace[0] = 0;
@@ -225,7 +225,7 @@ static void a_replaced_host_leaves_name_and_disk(void **state)
     sim_destroy(s);
 }
 
-static void drawn_run(uint64_t seed, char *out, size_t cap)
+static void random_order_run(uint64_t seed, char *out, size_t cap)
 {
     trace[0] = 0;
     env = sim_env_create(seed);
@@ -233,7 +233,7 @@ static void drawn_run(uint64_t seed, char *out, size_t cap)
     struct job j[8];
     struct timer t = {{.fire = timer_fire}, 't'};
     for (int i = 0; i < 8; i++) {
-        submit(&j[i], (char)('a' + i), i < 3 ? ENV_LANE_LOG : ENV_LANE_WORK);
+        submit(&j[i], (char)('a' + i), i < 3 ? ENV_THREAD_WAL : ENV_THREAD_WORKER);
     }
     env->exec->ops->defer(env->exec, deferred, "1");
     env->exec->ops->timer_start(env->exec, &t.timer, 0);
@@ -246,16 +246,16 @@ static void drawn_run(uint64_t seed, char *out, size_t cap)
     sim_env_destroy(env);
 }
 
-static void a_seed_is_a_run(void **state)
+static void same_seed_gives_same_run(void **state)
 {
     (void)state;
     char first[64], again[64], other[64];
     int different = 0;
     for (uint64_t seed = 0; seed < 20; seed++) {
-        drawn_run(seed, first, sizeof(first));
-        drawn_run(seed, again, sizeof(again));
+        random_order_run(seed, first, sizeof(first));
+        random_order_run(seed, again, sizeof(again));
         assert_string_equal(first, again);
-        drawn_run(seed + 1000, other, sizeof(other));
+        random_order_run(seed + 1000, other, sizeof(other));
         different += strcmp(first, other) != 0;
         /* One thread a lane keeps its order whatever is drawn. */
         assert_true(strchr(first, 'a') < strchr(first, 'b'));
@@ -265,14 +265,14 @@ static void a_seed_is_a_run(void **state)
     assert_true(different > 15);
 }
 
-static void a_crash_forgets_everything_but_the_disk(void **state)
+static void crash_drops_everything_but_the_disk(void **state)
 {
     (void)state;
     trace[0] = 0;
     env = sim_env_create(1);
     struct job j;
     struct timer t = {{.fire = timer_fire}, 't'};
-    submit(&j, 'a', ENV_LANE_LOG);
+    submit(&j, 'a', ENV_THREAD_WAL);
     env->exec->ops->timer_start(env->exec, &t.timer, 5);
     env->exec->ops->defer(env->exec, deferred, "1");
     assert_int_equal(env->disk->ops->mkdir(env->disk, "d", 0700), 0);
@@ -283,7 +283,7 @@ static void a_crash_forgets_everything_but_the_disk(void **state)
     assert_true(env_exists(env->disk, "d"));
     sim_disk_crash(sim_disk_of(env), SIM_CRASH_LOSE_ALL, 0);
     assert_false(env_exists(env->disk, "d"));
-    submit(&j, 'b', ENV_LANE_LOG);
+    submit(&j, 'b', ENV_THREAD_WAL);
     sim_run_ready(sim_of(env));
     assert_string_equal(trace, "bB");
     sim_env_destroy(env);
@@ -292,16 +292,16 @@ static void a_crash_forgets_everything_but_the_disk(void **state)
 int sim_world_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(jobs_run_and_come_back),
+        cmocka_unit_test(jobs_run_and_complete),
         cmocka_unit_test(timers_follow_the_simulated_clock),
-        cmocka_unit_test(deferred_calls_come_after_what_is_ready),
-        cmocka_unit_test(running_until_something_holds),
-        cmocka_unit_test(jobs_take_their_time),
-        cmocka_unit_test(a_paused_host_stands_still),
-        cmocka_unit_test(a_clock_drifts),
-        cmocka_unit_test(a_replaced_host_leaves_name_and_disk),
-        cmocka_unit_test(a_seed_is_a_run),
-        cmocka_unit_test(a_crash_forgets_everything_but_the_disk),
+        cmocka_unit_test(deferred_calls_run_after_ready_events),
+        cmocka_unit_test(run_until_stops_when_predicate_holds),
+        cmocka_unit_test(jobs_take_configured_time),
+        cmocka_unit_test(paused_host_runs_nothing),
+        cmocka_unit_test(drifting_clock_never_fires_timers_early),
+        cmocka_unit_test(replacement_host_inherits_name_and_disk),
+        cmocka_unit_test(same_seed_gives_same_run),
+        cmocka_unit_test(crash_drops_everything_but_the_disk),
     };
     return cmocka_run_group_tests_name("sim/world", tests, NULL, NULL);
 }

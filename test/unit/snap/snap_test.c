@@ -20,7 +20,7 @@ static struct raft_snapshot_meta meta(raft_term term, raft_index index)
     return m;
 }
 
-static struct memfs *make(void)
+static struct memfs *make_fs(void)
 {
     struct memfs *fs = memfs_create();
     memfs_mkdir(fs, DIR);
@@ -36,10 +36,10 @@ static void save(struct memfs *fs, raft_term term, raft_index index)
     buf_deinit(&data);
 }
 
-static void names_and_bytes(void **state)
+static void saves_file_in_etcd_format(void **state)
 {
     (void)state;
-    struct memfs *fs = make();
+    struct memfs *fs = make_fs();
     save(fs, 3, 23);
     struct memfs_node *n = memfs_find(fs, DIR "/0000000000000003-0000000000000017.snap");
     assert_non_null(n);
@@ -57,10 +57,10 @@ static void names_and_bytes(void **state)
     memfs_destroy(fs);
 }
 
-static void newest_of_those_in_the_wal(void **state)
+static void loads_newest_snapshot_known_to_wal(void **state)
 {
     (void)state;
-    struct memfs *fs = make();
+    struct memfs *fs = make_fs();
     struct snap_file s;
     snap_file_init(&s);
     assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), ERR_NOT_FOUND);
@@ -91,12 +91,12 @@ static void newest_of_those_in_the_wal(void **state)
     memfs_destroy(fs);
 }
 
-static void save_fails_whole(void **state)
+static void failed_save_leaves_no_file(void **state)
 {
     (void)state;
     static const enum memfs_op ops[] = {MEMFS_OPEN, MEMFS_WRITE, MEMFS_SYNC, MEMFS_RENAME};
     for (size_t i = 0; i < ARRAY_LEN(ops); i++) {
-        struct memfs *fs = make();
+        struct memfs *fs = make_fs();
         struct raft_snapshot_meta m = meta(1, 1);
         memfs_fail(fs, ops[i], 0, ERR_NO_SPACE);
         assert_int_equal(snap_save(&fs->disk, DIR, SLICE_LIT("{}"), &m, RAFTPB_SPARSE),
@@ -106,7 +106,7 @@ static void save_fails_whole(void **state)
     }
 }
 
-static void every_byte_matters(void **state)
+static void detects_truncation_and_corruption(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
@@ -130,10 +130,10 @@ static void every_byte_matters(void **state)
     snap_file_deinit(&s);
 }
 
-static void leftovers(void **state)
+static void cleanup_removes_only_own_files(void **state)
 {
     (void)state;
-    struct memfs *fs = make();
+    struct memfs *fs = make_fs();
     static const char *const names[] = {"tmp123",
                                         "tmp.x.snap",
                                         "db.tmp.77",
@@ -185,10 +185,10 @@ static void leftovers(void **state)
     memfs_destroy(fs);
 }
 
-static void received_database(void **state)
+static void received_database_is_committed_atomically(void **state)
 {
     (void)state;
-    struct memfs *fs = make();
+    struct memfs *fs = make_fs();
     struct snap_db_writer w;
     assert_int_equal(snap_db_begin(&w, &fs->disk, DIR, 12345), 0);
     assert_non_null(memfs_find(fs, DIR "/tmp12345"));
@@ -223,9 +223,12 @@ static void received_database(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(names_and_bytes),  cmocka_unit_test(newest_of_those_in_the_wal),
-        cmocka_unit_test(save_fails_whole), cmocka_unit_test(every_byte_matters),
-        cmocka_unit_test(leftovers),        cmocka_unit_test(received_database),
+        cmocka_unit_test(saves_file_in_etcd_format),
+        cmocka_unit_test(loads_newest_snapshot_known_to_wal),
+        cmocka_unit_test(failed_save_leaves_no_file),
+        cmocka_unit_test(detects_truncation_and_corruption),
+        cmocka_unit_test(cleanup_removes_only_own_files),
+        cmocka_unit_test(received_database_is_committed_atomically),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

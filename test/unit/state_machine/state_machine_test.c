@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "base/strs.h"
+#include "base/strv.h"
 #include "state_machine/state_machine.h"
 #include "sim/disk.h"
 
@@ -19,54 +19,54 @@ enum { SELF = 7, TERM = 3, FAR_MS = 100000 };
 
 struct fixture {
     struct sim_disk *disk;
-    struct epoch_options options;
-    struct epoch first, next;
-    struct epoch *epoch; /* in use */
-    struct machine *machine;
+    struct db_generation_options options;
+    struct db_generation first, next;
+    struct db_generation *generation; /* in use */
+    struct state_machine *machine;
     raft_index index; /* of the newest entry */
     uint64_t now_ms;
 };
 
-static void open_epoch(struct fixture *f, struct epoch *e)
+static void open_generation(struct fixture *f, struct db_generation *e)
 {
-    char text[EPOCH_TEXT_BYTES] = "";
-    epoch_init(e, &f->options);
-    assert_int_equal(epoch_open(e, text), 0);
-    assert_int_equal(epoch_load(e, 1, text), 0);
+    char text[DB_GENERATION_ERROR_BYTES] = "";
+    db_generation_init(e, &f->options);
+    assert_int_equal(db_generation_open(e, text), 0);
+    assert_int_equal(db_generation_load(e, 1, text), 0);
 }
 
 static void open_machine(struct fixture *f)
 {
-    struct machine_config config = {
+    struct state_machine_config config = {
         .member_id = SELF,
-        .level = level_fixed(LEVEL_3_7),
+        .compat_version = compat_fixed(COMPAT_3_7),
         .compaction_batch = 100,
     };
-    f->epoch = &f->first;
-    open_epoch(f, f->epoch);
-    f->index = f->epoch->schema.consistent_index;
-    backend_committed_index_init(f->epoch->backend, f->index, f->epoch->schema.term);
+    f->generation = &f->first;
+    open_generation(f, f->generation);
+    f->index = f->generation->schema.consistent_index;
+    backend_committed_index_init(f->generation->backend, f->index, f->generation->schema.term);
     f->now_ms++;
-    f->machine = machine_create(&config, f->epoch, f->index, f->index);
-    machine_begin(f->machine, f->now_ms);
+    f->machine = state_machine_create(&config, f->generation, f->index, f->index);
+    state_machine_set_time(f->machine, f->now_ms);
 }
 
 static void close_machine(struct fixture *f)
 {
-    machine_check(f->machine);
-    machine_destroy(f->machine);
-    epoch_close(f->epoch);
+    state_machine_check(f->machine);
+    state_machine_destroy(f->machine);
+    db_generation_close(f->generation);
 }
 
 static int setup(void **state)
 {
     struct fixture *f = mem_zalloc(sizeof(*f));
     f->disk = sim_disk_create();
-    f->options = (struct epoch_options){
+    f->options = (struct db_generation_options){
         .disk = sim_disk_env(f->disk),
         .dir = "",
         .data_dir = "data",
-        .level = level_fixed(LEVEL_3_7),
+        .compat_version = compat_fixed(COMPAT_3_7),
         .lease_min_ttl_s = 2,
     };
     open_machine(f);
@@ -102,7 +102,7 @@ static void push(struct fixture *f, uint32_t which, const struct buf *body)
     b->len = wire_internal_size(&req);
     const struct raft_entry e = {
         .term = TERM, .index = ++f->index, .data = slice_make(b->data, b->len), .owner = b};
-    machine_push(f->machine, &e, 1);
+    state_machine_push(f->machine, &e, 1);
     rcbuf_unref(b);
 }
 
@@ -118,26 +118,26 @@ static void push_put(struct fixture *f, const char *key, const char *value)
 static void apply_all(struct fixture *f)
 {
     const struct raft_entry *e;
-    while ((e = machine_next(f->machine)) != NULL) {
+    while ((e = state_machine_next(f->machine)) != NULL) {
         uint64_t id;
         struct apply_result res;
-        assert_int_equal(machine_apply_begin(f->machine, e, &id), 0);
+        assert_int_equal(state_machine_apply_begin(f->machine, e, &id), 0);
         assert_int_equal(id, e->index);
-        assert_int_equal(machine_apply(f->machine, e, 0, NULL, &res), 0);
+        assert_int_equal(state_machine_apply(f->machine, e, 0, NULL, &res), 0);
         assert_int_equal(res.err, 0);
-        machine_advance(f->machine);
+        state_machine_advance(f->machine);
     }
-    machine_seal(f->machine);
+    state_machine_seal(f->machine);
 }
 
-static void write_file(struct fixture *f)
+static void commit_backend(struct fixture *f)
 {
-    machine_commit_maybe(f->machine, f->index, true);
-    struct backend_batch *batch = machine_batch_take(f->machine);
+    state_machine_commit_maybe(f->machine, f->index, true);
+    struct backend_batch *batch = state_machine_next_batch(f->machine);
     assert_non_null(batch);
-    assert_false(machine_is_quiet(f->machine));
-    assert_int_equal(machine_batch_done(f->machine, batch, backend_batch_commit(batch)), 0);
-    assert_true(machine_is_saved(f->machine));
+    assert_false(state_machine_is_io_idle(f->machine));
+    assert_int_equal(state_machine_batch_done(f->machine, batch, backend_batch_commit(batch)), 0);
+    assert_true(state_machine_is_saved(f->machine));
 }
 
 /* How many keys there are from "a" on, read by a plan. */
@@ -146,8 +146,8 @@ static int64_t count_keys(struct fixture *f)
     const struct wire_range_req range = {.key = SLICE_LIT("a"), .range_end = SLICE_LIT("\0")};
     struct mvcc_plan plan;
     struct mvcc_values *values = NULL;
-    assert_int_equal(mvcc_plan_begin(machine_store(f->machine), &range, &plan), 0);
-    assert_int_equal(machine_range_step(f->machine, &plan, &values), 0);
+    assert_int_equal(mvcc_plan_begin(state_machine_store(f->machine), &range, &plan), 0);
+    assert_int_equal(state_machine_range_step(f->machine, &plan, &values), 0);
     int64_t count = plan.count;
     mvcc_plan_end(&plan);
     if (values != NULL) {
@@ -164,17 +164,17 @@ static void test_entries_are_applied_read_and_kept(void **state)
     push_put(f, "a", "1");
     push_put(f, "b", "2");
     push_put(f, "a", "3");
-    assert_int_equal(machine_waiting(f->machine), 3);
+    assert_int_equal(state_machine_queue_len(f->machine), 3);
     apply_all(f);
-    assert_int_equal(machine_applied(f->machine), 3);
-    assert_int_equal(machine_rev(f->machine), 4);
+    assert_int_equal(state_machine_applied(f->machine), 3);
+    assert_int_equal(state_machine_rev(f->machine), 4);
     assert_int_equal(count_keys(f), 2);
-    write_file(f);
+    commit_backend(f);
     close_machine(f);
     open_machine(f);
-    assert_int_equal(machine_applied(f->machine), 3);
-    assert_int_equal(machine_applied_term(f->machine), TERM);
-    assert_int_equal(machine_rev(f->machine), 4);
+    assert_int_equal(state_machine_applied(f->machine), 3);
+    assert_int_equal(state_machine_applied_term(f->machine), TERM);
+    assert_int_equal(state_machine_rev(f->machine), 4);
     assert_int_equal(count_keys(f), 2);
 }
 
@@ -183,34 +183,34 @@ static void test_nothing_above_the_durable_index_is_written(void **state)
     struct fixture *f = *state;
     push_put(f, "a", "1");
     apply_all(f);
-    uint64_t position = machine_position(f->machine);
-    assert_false(machine_is_in_file(f->machine, position));
-    machine_commit_maybe(f->machine, f->index - 1, true);
-    assert_null(machine_batch_take(f->machine));
-    write_file(f);
-    assert_true(machine_is_in_file(f->machine, position));
+    uint64_t position = state_machine_position(f->machine);
+    assert_false(state_machine_poll_durable(f->machine, position));
+    state_machine_commit_maybe(f->machine, f->index - 1, true);
+    assert_null(state_machine_next_batch(f->machine));
+    commit_backend(f);
+    assert_true(state_machine_poll_durable(f->machine, position));
 }
 
 static void test_a_frozen_machine_waits_for_the_next_database(void **state)
 {
     struct fixture *f = *state;
     push_put(f, "a", "1");
-    machine_freeze(f->machine, 10);
+    state_machine_freeze(f->machine, 10);
     f->index = 10;
     push_put(f, "c", "behind");
-    assert_null(machine_next(f->machine));
-    machine_commit_maybe(f->machine, f->index, true);
-    assert_null(machine_batch_take(f->machine));
+    assert_null(state_machine_next(f->machine));
+    state_machine_commit_maybe(f->machine, f->index, true);
+    assert_null(state_machine_next_batch(f->machine));
     assert_int_equal(env_mkdir_all(f->options.disk, "next", 0700), 0);
     f->options.dir = "next";
-    open_epoch(f, &f->next);
-    machine_replace(f->machine, &f->next, 10, TERM);
-    epoch_close(f->epoch);
-    f->epoch = &f->next;
-    assert_int_equal(machine_epoch(f->machine), 1);
-    assert_int_equal(machine_applied(f->machine), 10);
+    open_generation(f, &f->next);
+    state_machine_replace(f->machine, &f->next, 10, TERM);
+    db_generation_close(f->generation);
+    f->generation = &f->next;
+    assert_int_equal(state_machine_generation(f->machine), 1);
+    assert_int_equal(state_machine_applied(f->machine), 10);
     apply_all(f);
-    assert_int_equal(machine_applied(f->machine), 11);
+    assert_int_equal(state_machine_applied(f->machine), 11);
     assert_int_equal(count_keys(f), 1);
 }
 
@@ -231,23 +231,24 @@ static void compact_at_8(struct fixture *f)
     compact_at(f, 8);
 }
 
-static void test_a_compaction_is_carried_out(void **state)
+static void test_a_compaction_completes(void **state)
 {
     struct fixture *f = *state;
     struct mvcc_hash *hash = NULL;
     compact_at_8(f);
     for (unsigned i = 0; hash == NULL; i++) {
         assert_in_range(i, 0, 100);
-        if (!machine_compact_step(f->machine, &hash) && hash == NULL) {
-            write_file(f);
+        if (!state_machine_compact_step(f->machine, &hash) && hash == NULL) {
+            commit_backend(f);
         }
     }
-    machine_compact_hashed(f->machine, ERR_IO); /* nobody has run it: nothing is remembered */
-    while (mvcc_compact_state(machine_store(f->machine)) != MVCC_COMPACT_IDLE) {
-        machine_begin(f->machine, f->now_ms += FAR_MS);
-        (void)machine_compact_step(f->machine, &hash);
+    state_machine_compact_hash_done(f->machine,
+                                    ERR_IO); /* nobody has run it: nothing is remembered */
+    while (mvcc_compact_state(state_machine_store(f->machine)) != MVCC_COMPACT_IDLE) {
+        state_machine_set_time(f->machine, f->now_ms += FAR_MS);
+        (void)state_machine_compact_step(f->machine, &hash);
     }
-    assert_int_equal(mvcc_compact_finished_rev(machine_store(f->machine)), 8);
+    assert_int_equal(mvcc_compact_finished_rev(state_machine_store(f->machine)), 8);
     assert_int_equal(count_keys(f), 1);
 }
 
@@ -257,16 +258,17 @@ static void test_a_compaction_can_skip_its_hash(void **state)
     struct mvcc_hash *hash = NULL;
     struct mvcc_hash_value cached[MVCC_HASHES_MAX];
     compact_at_8(f);
-    assert_true(machine_compact_step(f->machine, &hash)); /* the hash has begun */
-    machine_compact_skip_hash(f->machine);
-    for (unsigned i = 0; mvcc_compact_state(machine_store(f->machine)) != MVCC_COMPACT_IDLE; i++) {
+    assert_true(state_machine_compact_step(f->machine, &hash)); /* the hash has begun */
+    state_machine_compact_skip_hash(f->machine);
+    for (unsigned i = 0; mvcc_compact_state(state_machine_store(f->machine)) != MVCC_COMPACT_IDLE;
+         i++) {
         assert_in_range(i, 0, 100);
-        machine_begin(f->machine, f->now_ms += FAR_MS);
-        (void)machine_compact_step(f->machine, &hash);
+        state_machine_set_time(f->machine, f->now_ms += FAR_MS);
+        (void)state_machine_compact_step(f->machine, &hash);
         assert_null(hash);
     }
-    assert_int_equal(mvcc_compact_finished_rev(machine_store(f->machine)), 8);
-    assert_int_equal(mvcc_hash_cached(machine_store(f->machine), cached), 0);
+    assert_int_equal(mvcc_compact_finished_rev(state_machine_store(f->machine)), 8);
+    assert_int_equal(mvcc_hash_list_cached(state_machine_store(f->machine), cached), 0);
     assert_int_equal(count_keys(f), 1);
 }
 
@@ -274,102 +276,104 @@ static void test_a_compaction_can_skip_its_hash(void **state)
 
 static size_t count_files(struct fixture *f)
 {
-    struct strs names = {0};
+    struct strv names = {0};
     (void)env_list_names(f->options.disk, "./cairn", &names);
     size_t count = names.count;
-    strs_deinit(&names);
+    strv_deinit(&names);
     return count;
 }
 
-static int64_t named(struct fixture *f)
+static int64_t index_file_rev(struct fixture *f)
 {
-    const struct backend *b = machine_backend(f->machine);
+    const struct backend *b = state_machine_backend(f->machine);
     return backend_index_commits(b) > 0 ? backend_index(b).rev : -1;
 }
 
 /* As the core does it, until nothing is left to do without a commit. */
-static void turns(struct fixture *f)
+static void run_background(struct fixture *f)
 {
-    struct machine_index_job *job;
+    struct state_machine_index_job *job;
     do {
         struct mvcc_hash *hash;
-        machine_begin(f->machine, f->now_ms += 1000);
-        machine_compact_skip_hash(f->machine);
-        (void)machine_compact_step(f->machine, &hash);
-        job = machine_index_step(f->machine);
+        state_machine_set_time(f->machine, f->now_ms += 1000);
+        state_machine_compact_skip_hash(f->machine);
+        (void)state_machine_compact_step(f->machine, &hash);
+        job = state_machine_index_step(f->machine);
         if (job != NULL) {
-            machine_index_ran(f->machine, machine_index_run(job));
+            state_machine_index_done(f->machine, state_machine_index_run(job));
         }
     } while (job != NULL);
 }
 
-static void put_and_write(struct fixture *f, const char *key)
+static void put_and_commit(struct fixture *f, const char *key)
 {
     push_put(f, key, "x");
     apply_all(f);
-    write_file(f);
+    commit_backend(f);
 }
 
 static void test_a_compaction_waits_for_the_index_file(void **state)
 {
     struct fixture *f = *state;
-    struct mvcc_store *s = machine_store(f->machine);
-    put_and_write(f, "a");
-    put_and_write(f, "b");
-    turns(f);
-    assert_int_equal(named(f), -1); /* written, and not named before the next commit */
-    put_and_write(f, "a");
-    assert_int_equal(named(f), 3);
-    put_and_write(f, "a");
-    turns(f);
+    struct mvcc_store *s = state_machine_store(f->machine);
+    put_and_commit(f, "a");
+    put_and_commit(f, "b");
+    run_background(f);
+    assert_int_equal(index_file_rev(f), -1); /* written, and not named before the next commit */
+    put_and_commit(f, "a");
+    assert_int_equal(index_file_rev(f), 3);
+    put_and_commit(f, "a");
+    run_background(f);
     assert_int_equal(count_files(f), 1);
 
     compact_at(f, 5);
-    turns(f);
-    turns(f);
+    run_background(f);
+    run_background(f);
     assert_int_equal(mvcc_compact_finished_rev(s), -1);
-    write_file(f);
-    assert_int_equal(named(f), 5);
-    turns(f);
+    commit_backend(f);
+    assert_int_equal(index_file_rev(f), 5);
+    run_background(f);
     assert_int_equal(mvcc_compact_finished_rev(s), 5);
     assert_int_equal(count_files(f), 2); /* the older meta page names the first one */
-    put_and_write(f, "c");
-    turns(f);
+    put_and_commit(f, "c");
+    run_background(f);
     assert_int_equal(count_files(f), 1);
 
     close_machine(f);
     open_machine(f);
-    assert_int_equal(named(f), 5);
+    assert_int_equal(index_file_rev(f), 5);
     assert_int_equal(count_keys(f), 3);
-    assert_int_equal(backend_free(machine_backend(f->machine)), BOLT_FREE_WANTED);
+    assert_int_equal(backend_freelist_state(state_machine_backend(f->machine)),
+                     BOLT_FREELIST_SCAN_NEEDED);
 }
 
 /* The disk is full, or whatever else: the compaction goes on, and the next start reads all records. */
-static void test_a_compaction_goes_on_without_an_index_file(void **state)
+static void test_a_compaction_continues_without_an_index_file(void **state)
 {
     struct fixture *f = *state;
-    put_and_write(f, "a");
-    turns(f);
-    put_and_write(f, "a");
-    put_and_write(f, "b");
-    assert_int_equal(named(f), 2);
-    turns(f);
+    put_and_commit(f, "a");
+    run_background(f);
+    put_and_commit(f, "a");
+    put_and_commit(f, "b");
+    assert_int_equal(index_file_rev(f), 2);
+    run_background(f);
     sim_disk_capacity_set(f->disk, 0);
     compact_at(f, 4);
-    turns(f);
+    run_background(f);
     sim_disk_capacity_set(f->disk, UINT64_MAX);
-    assert_int_equal(named(f), -1);
-    write_file(f);
-    assert_int_equal(named(f), 0);
+    assert_int_equal(index_file_rev(f), -1);
+    commit_backend(f);
+    assert_int_equal(index_file_rev(f), 0);
     struct mvcc_hash *hash;
-    (void)machine_compact_step(f->machine, &hash);
-    assert_int_equal(mvcc_compact_finished_rev(machine_store(f->machine)), 4);
-    write_file(f);
+    (void)state_machine_compact_step(f->machine, &hash);
+    assert_int_equal(mvcc_compact_finished_rev(state_machine_store(f->machine)), 4);
+    commit_backend(f);
     close_machine(f);
     open_machine(f);
-    assert_int_equal(named(f), 0);
+    assert_int_equal(index_file_rev(f), 0);
     assert_int_equal(count_keys(f), 2);
-    assert_int_equal(backend_free(machine_backend(f->machine)), BOLT_FREE_KNOWN);
+    assert_int_equal(backend_freelist_state(state_machine_backend(f->machine)),
+                     BOLT_FREELIST_KNOWN);
 }
 
 static void put_many(struct fixture *f, unsigned count)
@@ -379,15 +383,15 @@ static void put_many(struct fixture *f, unsigned count)
         push_put(f, key, "x");
     }
     apply_all(f);
-    write_file(f);
+    commit_backend(f);
 }
 
 /* The revision that is named when whatever was due is done. */
-static int64_t named_at_rest(struct fixture *f)
+static int64_t settled_index_file_rev(struct fixture *f)
 {
-    turns(f);
-    put_and_write(f, "a");
-    return named(f);
+    run_background(f);
+    put_and_commit(f, "a");
+    return index_file_rev(f);
 }
 
 /* They have next to no bytes, and a start would look each of them up. */
@@ -396,30 +400,30 @@ static void test_many_tombstones_make_a_new_index_file(void **state)
     struct fixture *f = *state;
     struct buf body = BUF_INIT;
     put_many(f, 40);
-    assert_int_equal(named_at_rest(f), 41);
-    assert_int_equal(named_at_rest(f), 41);
+    assert_int_equal(settled_index_file_rev(f), 41);
+    assert_int_equal(settled_index_file_rev(f), 41);
     wire_append_bytes(&body, 1, slice_cstr("k"));
     wire_append_bytes(&body, 2, slice_cstr("l"));
     push(f, WIRE_INTERNAL_DELETE_RANGE, &body);
     buf_deinit(&body);
     apply_all(f);
-    write_file(f);
-    turns(f);
-    assert_int_equal(named_at_rest(f), 44);
+    commit_backend(f);
+    run_background(f);
+    assert_int_equal(settled_index_file_rev(f), 44);
 }
 
-static void test_records_behind_the_index_file_count_after_a_start(void **state)
+static void test_records_after_the_index_file_count_on_restart(void **state)
 {
     struct fixture *f = *state;
-    put_and_write(f, "a");
-    assert_int_equal(named_at_rest(f), 2);
+    put_and_commit(f, "a");
+    assert_int_equal(settled_index_file_rev(f), 2);
     put_many(f, 10);
-    assert_int_equal(named_at_rest(f), 2);
+    assert_int_equal(settled_index_file_rev(f), 2);
     close_machine(f);
     open_machine(f);
     put_many(f, 10);
-    turns(f);
-    assert_int_equal(named_at_rest(f), 24);
+    run_background(f);
+    assert_int_equal(settled_index_file_rev(f), 24);
 }
 
 /* The next one is due whenever one is through. */
@@ -428,24 +432,24 @@ static void test_index_files_do_not_pile_up(void **state)
     struct fixture *f = *state;
     for (unsigned i = 0; i < 20; i++) {
         put_many(f, 50);
-        turns(f);
+        run_background(f);
         assert_in_range(count_files(f), 1, 2);
     }
-    assert_true(named(f) > 15 * 50);
+    assert_true(index_file_rev(f) > 15 * 50);
 }
 
 /* Few keys, many revisions: to write it each time would cost the square of them. */
-static void test_a_large_index_file_is_written_more_seldom(void **state)
+static void test_a_large_index_file_is_written_less_often(void **state)
 {
     struct fixture *f = *state;
     for (unsigned i = 0; i < 200; i++) {
         put_many(f, 50);
     }
-    int64_t rev = named_at_rest(f);
-    assert_int_equal(named_at_rest(f), rev);
+    int64_t rev = settled_index_file_rev(f);
+    assert_int_equal(settled_index_file_rev(f), rev);
     put_many(f, 50);
-    turns(f);
-    assert_int_equal(named_at_rest(f), rev);
+    run_background(f);
+    assert_int_equal(settled_index_file_rev(f), rev);
 }
 
 int main(void)
@@ -456,18 +460,18 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_frozen_machine_waits_for_the_next_database, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_a_compaction_is_carried_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_compaction_completes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_compaction_can_skip_its_hash, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_compaction_waits_for_the_index_file, setup_indexing,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_a_compaction_goes_on_without_an_index_file,
+        cmocka_unit_test_setup_teardown(test_a_compaction_continues_without_an_index_file,
                                         setup_indexing, teardown),
         cmocka_unit_test_setup_teardown(test_many_tombstones_make_a_new_index_file, setup_indexing,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_records_behind_the_index_file_count_after_a_start,
+        cmocka_unit_test_setup_teardown(test_records_after_the_index_file_count_on_restart,
                                         setup_indexing, teardown),
         cmocka_unit_test_setup_teardown(test_index_files_do_not_pile_up, setup_indexing, teardown),
-        cmocka_unit_test_setup_teardown(test_a_large_index_file_is_written_more_seldom,
+        cmocka_unit_test_setup_teardown(test_a_large_index_file_is_written_less_often,
                                         setup_indexing, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

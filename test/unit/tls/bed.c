@@ -6,10 +6,10 @@
 #include <setjmp.h>
 #include <cmocka.h>
 
-void bed_issue(struct bed *b, const char *name, const struct certs_spec *spec, bool is_others)
+void bed_issue(struct bed *b, const char *name, const struct certs_spec *spec, bool use_other_ca)
 {
     struct cert c;
-    cert_make(&c, spec, is_others ? &b->other_ca : &b->ca);
+    cert_make(&c, spec, use_other_ca ? &b->other_ca : &b->ca);
     certs_env_put(&b->env, name, &c, NULL);
     cert_free(&c);
 }
@@ -40,7 +40,7 @@ void bed_make(struct bed *b)
     b->client_opts = (struct tls_conn_options){.peer = "127.0.0.1:2379", .alpn = "h2"};
 }
 
-static void end_close(struct end *e)
+static void endpoint_close(struct endpoint *e)
 {
     tls_conn_destroy(e->conn);
     e->conn = NULL;
@@ -51,11 +51,11 @@ static void end_close(struct end *e)
 
 void bed_close(struct bed *b)
 {
-    end_close(&b->server);
-    end_close(&b->client);
+    endpoint_close(&b->server);
+    endpoint_close(&b->client);
 }
 
-void bed_forget(struct bed *b)
+void bed_reset(struct bed *b)
 {
     bed_close(b);
     tls_context_unref(b->server.context);
@@ -65,14 +65,14 @@ void bed_forget(struct bed *b)
 
 void bed_free(struct bed *b)
 {
-    bed_forget(b);
+    bed_reset(b);
     cert_free(&b->ca);
     cert_free(&b->other_ca);
     certs_env_free(&b->env);
 }
 
-static void end_open(struct bed *b, struct end *e, const struct tls_config *conf,
-                     const struct tls_conn_options *opts)
+static void endpoint_open(struct bed *b, struct endpoint *e, const struct tls_config *conf,
+                          const struct tls_conn_options *opts)
 {
     struct buf error = BUF_INIT;
     if (e->context == NULL && tls_context_create(&b->env.env, conf, &e->context, &error) != 0) {
@@ -85,13 +85,13 @@ static void end_open(struct bed *b, struct end *e, const struct tls_config *conf
 void bed_open(struct bed *b)
 {
     bed_close(b);
-    end_open(b, &b->server, &b->server_conf, &b->server_opts);
-    end_open(b, &b->client, &b->client_conf, &b->client_opts);
+    endpoint_open(b, &b->server, &b->server_conf, &b->server_opts);
+    endpoint_open(b, &b->client, &b->client_conf, &b->client_opts);
     b->client.err = tls_conn_feed(b->client.conn, SLICE_NULL, &b->client.got, &b->client.out);
 }
 
 /* From out of one end into the other; false: nothing to carry. */
-static bool carry(struct end *from, struct end *to, size_t chunk)
+static bool transfer(struct endpoint *from, struct endpoint *to, size_t chunk)
 {
     size_t n = from->out.len < chunk ? from->out.len : chunk;
     if (n == 0) {
@@ -109,11 +109,11 @@ static bool carry(struct end *from, struct end *to, size_t chunk)
 
 void bed_run(struct bed *b, size_t chunk)
 {
-    while (carry(&b->client, &b->server, chunk) || carry(&b->server, &b->client, chunk)) {
+    while (transfer(&b->client, &b->server, chunk) || transfer(&b->server, &b->client, chunk)) {
     }
 }
 
-bool bed_shake(struct bed *b)
+bool bed_handshake(struct bed *b)
 {
     bed_open(b);
     bed_run(b, SIZE_MAX);
@@ -121,7 +121,7 @@ bool bed_shake(struct bed *b)
            b->server.err == 0 && b->client.err == 0;
 }
 
-void end_send(struct end *e, struct slice bytes)
+void endpoint_send(struct endpoint *e, struct slice bytes)
 {
-    assert_int_equal(tls_conn_seal(e->conn, &bytes, 1, &e->out), 0);
+    assert_int_equal(tls_conn_encrypt(e->conn, &bytes, 1, &e->out), 0);
 }

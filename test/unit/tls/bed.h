@@ -9,7 +9,7 @@
 #include "certs.h"
 #include "tls/conn.h"
 
-struct end {
+struct endpoint {
     struct tls_context *context;
     struct tls_conn *conn;
     struct buf got; /* plaintext */
@@ -22,7 +22,7 @@ struct bed {
     struct cert ca, other_ca;
     struct tls_config server_conf, client_conf;
     struct tls_conn_options server_opts, client_opts;
-    struct end server, client;
+    struct endpoint server, client;
 };
 
 /* ca, other_ca; files "server" (127.0.0.1, localhost), "client" (CN alice), ca.crt, other.crt; the
@@ -30,15 +30,15 @@ struct bed {
 void bed_make(struct bed *b);
 void bed_free(struct bed *b);
 /* Puts a certificate of the bed's CA (or the other one's) into <name>.crt and .key. */
-void bed_issue(struct bed *b, const char *name, const struct certs_spec *spec, bool is_others);
+void bed_issue(struct bed *b, const char *name, const struct certs_spec *spec, bool use_other_ca);
 /* Contexts from the configurations, if there are none yet, and new connections. */
 void bed_open(struct bed *b);
-void bed_close(struct bed *b);  /* connections; contexts stay */
-void bed_forget(struct bed *b); /* contexts too */
+void bed_close(struct bed *b); /* connections; contexts stay */
+void bed_reset(struct bed *b); /* contexts too */
 /* Carries bytes, at most chunk at a time, until nothing moves or both have failed. */
 void bed_run(struct bed *b, size_t chunk);
 /* bed_open and bed_run; true when both are ready. */
-bool bed_shake(struct bed *b);
-void end_send(struct end *e, struct slice bytes);
+bool bed_handshake(struct bed *b);
+void endpoint_send(struct endpoint *e, struct slice bytes);
 
 #endif

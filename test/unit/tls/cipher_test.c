@@ -28,7 +28,7 @@ static const struct {
      false},
 };
 
-static void lists(void **state)
+static void translates_cipher_lists(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -47,7 +47,7 @@ static void lists(void **state)
 }
 
 /* The default is fine everywhere, and OpenSSL knows every name but those of RC4 and 3DES. */
-static void names_of_openssl(void **state)
+static void openssl_accepts_translated_names(void **state)
 {
     (void)state;
     static const char *const names[] = {
@@ -78,8 +78,8 @@ static void names_of_openssl(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lists),
-        cmocka_unit_test(names_of_openssl),
+        cmocka_unit_test(translates_cipher_lists),
+        cmocka_unit_test(openssl_accepts_translated_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,7 +15,7 @@
 
 /* ---- bytes ---- */
 
-static void pieces_of_every_size(void **state)
+static void works_at_any_fragmentation(void **state)
 {
     (void)state;
     struct bed b;
@@ -28,8 +28,8 @@ static void pieces_of_every_size(void **state)
         assert_string_equal(tls_conn_alpn(b.client.conn), "h2");
         assert_string_equal(tls_conn_common_name(b.server.conn), "alice");
         assert_string_equal(tls_conn_common_name(b.client.conn), "server");
-        end_send(&b.client, SLICE_LIT("question"));
-        end_send(&b.server, SLICE_LIT("answer"));
+        endpoint_send(&b.client, SLICE_LIT("question"));
+        endpoint_send(&b.server, SLICE_LIT("answer"));
         bed_run(&b, chunk);
         assert_true(slice_equal_cstr(buf_slice(&b.server.got), "question"));
         assert_true(slice_equal_cstr(buf_slice(&b.client.got), "answer"));
@@ -38,7 +38,7 @@ static void pieces_of_every_size(void **state)
 }
 
 /* Many parts of random lengths: the same bytes come out, in records that are full. */
-static void parts_make_full_records(void **state)
+static void parts_are_coalesced_into_full_records(void **state)
 {
     (void)state;
     enum { PARTS = 300 };
@@ -48,7 +48,7 @@ static void parts_make_full_records(void **state)
     struct slice parts[PARTS];
     prng_init(&r, 7);
     bed_make(&b);
-    assert_true(bed_shake(&b));
+    assert_true(bed_handshake(&b));
     for (int round = 0; round < 20; round++) {
         size_t count = prng_below(&r, PARTS), at = 0;
         size_t lens[PARTS];
@@ -60,7 +60,7 @@ static void parts_make_full_records(void **state)
         for (size_t i = 0; i < count; at += lens[i], i++) {
             parts[i] = slice_make(all.data + at, lens[i]);
         }
-        assert_int_equal(tls_conn_seal(b.server.conn, parts, count, &b.server.out), 0);
+        assert_int_equal(tls_conn_encrypt(b.server.conn, parts, count, &b.server.out), 0);
         size_t records = (all.len + 16383) / 16384;
         /* A part that begins inside a record ends it: never more than one short record a part that
          * is longer than a record. */
@@ -73,25 +73,25 @@ static void parts_make_full_records(void **state)
     bed_free(&b);
 }
 
-static void an_orderly_end(void **state)
+static void shutdown_closes_one_direction(void **state)
 {
     (void)state;
     struct bed b;
     bed_make(&b);
-    assert_true(bed_shake(&b));
-    end_send(&b.client, SLICE_LIT("last"));
+    assert_true(bed_handshake(&b));
+    endpoint_send(&b.client, SLICE_LIT("last"));
     tls_conn_shutdown(b.client.conn, &b.client.out);
     bed_run(&b, SIZE_MAX);
     assert_int_equal(b.server.err, ERR_END);
     assert_true(slice_equal_cstr(buf_slice(&b.server.got), "last"));
     /* The other direction still works. */
-    end_send(&b.server, SLICE_LIT("bye"));
+    endpoint_send(&b.server, SLICE_LIT("bye"));
     bed_run(&b, 3);
     assert_true(slice_equal_cstr(buf_slice(&b.client.got), "bye"));
     bed_free(&b);
 }
 
-static void nothing_before_the_handshake(void **state)
+static void cannot_send_before_handshake(void **state)
 {
     (void)state;
     struct bed b;
@@ -99,7 +99,7 @@ static void nothing_before_the_handshake(void **state)
     struct slice s = SLICE_LIT("x");
     bed_make(&b);
     bed_open(&b);
-    assert_int_equal(tls_conn_seal(b.client.conn, &s, 1, &out), ERR_CLOSED);
+    assert_int_equal(tls_conn_encrypt(b.client.conn, &s, 1, &out), ERR_CLOSED);
     tls_conn_shutdown(b.server.conn, &out);
     tls_conn_shutdown(b.client.conn, &out);
     assert_int_equal(out.len, 0);
@@ -114,7 +114,7 @@ static void nothing_before_the_handshake(void **state)
 static const struct {
     const char *name;
     struct certs_spec spec;
-    bool is_others;
+    bool use_other_ca;
     const char *server, *client; /* texts; "" fine */
 } client_cases[] = {
     {"good", {.cn = "alice", .usage = "clientAuth"}, false, "", ""},
@@ -142,62 +142,62 @@ static const struct {
      "remote error: tls: expired certificate"},
 };
 
-static void client_certificates(void **state)
+static void verifies_client_certificates(void **state)
 {
     (void)state;
     struct bed b;
     bed_make(&b);
     for (size_t i = 0; i < ARRAY_LEN(client_cases); i++) {
-        bed_issue(&b, "client", &client_cases[i].spec, client_cases[i].is_others);
-        bed_forget(&b);
-        bool ok = bed_shake(&b);
+        bed_issue(&b, "client", &client_cases[i].spec, client_cases[i].use_other_ca);
+        bed_reset(&b);
+        bool ok = bed_handshake(&b);
         assert_string_equal(tls_conn_error(b.server.conn), client_cases[i].server);
         assert_string_equal(tls_conn_error(b.client.conn), client_cases[i].client);
         assert_int_equal(ok, client_cases[i].server[0] == '\0');
     }
     b.client_conf.cert_file = b.client_conf.key_file = NULL;
-    bed_forget(&b);
-    assert_false(bed_shake(&b));
+    bed_reset(&b);
+    assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.server.conn), "tls: client didn't provide a certificate");
     assert_string_equal(tls_conn_error(b.client.conn), "remote error: tls: certificate required");
     b.server_conf.ca_file = NULL; /* no CA, no --client-cert-auth: nobody asks */
-    bed_forget(&b);
-    assert_true(bed_shake(&b));
+    bed_reset(&b);
+    assert_true(bed_handshake(&b));
     assert_string_equal(tls_conn_common_name(b.server.conn), "");
     b.server_conf.needs_peer_cert = true; /* the system's CAs do not know ours */
-    bed_forget(&b);
-    assert_false(bed_shake(&b));
+    bed_reset(&b);
+    assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.server.conn), "tls: client didn't provide a certificate");
     bed_free(&b);
 }
 
 /* A chain over an intermediate, and an intermediate as the anchor. */
-static void chains(void **state)
+static void verifies_chains_with_intermediates(void **state)
 {
     (void)state;
     struct bed b;
-    struct cert middle, leaf;
+    struct cert intermediate, leaf;
     bed_make(&b);
-    cert_make(&middle, &(struct certs_spec){.cn = "middle", .is_ca = true}, &b.ca);
-    cert_make(&leaf, &(struct certs_spec){.cn = "leaf"}, &middle);
-    certs_env_put(&b.env, "client", &leaf, &middle);
-    assert_true(bed_shake(&b));
+    cert_make(&intermediate, &(struct certs_spec){.cn = "middle", .is_ca = true}, &b.ca);
+    cert_make(&leaf, &(struct certs_spec){.cn = "leaf"}, &intermediate);
+    certs_env_put(&b.env, "client", &leaf, &intermediate);
+    assert_true(bed_handshake(&b));
     certs_env_put(&b.env, "client", &leaf, NULL);
-    bed_forget(&b);
-    assert_false(bed_shake(&b));
+    bed_reset(&b);
+    assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.server.conn), UNKNOWN);
-    memfs_put(b.env.fs, "middle.crt", buf_slice(&middle.pem));
+    memfs_put(b.env.fs, "middle.crt", buf_slice(&intermediate.pem));
     b.server_conf.ca_file = "middle.crt";
-    bed_forget(&b);
-    assert_true(bed_shake(&b));
-    cert_free(&middle);
+    bed_reset(&b);
+    assert_true(bed_handshake(&b));
+    cert_free(&intermediate);
     cert_free(&leaf);
     bed_free(&b);
 }
 
 /* A CA renewed under its old name: the file holds both, certificates of both are good; of a third
  * one, they are not. */
-static void renewed_ca_of_the_same_name(void **state)
+static void accepts_renewed_ca_with_same_name(void **state)
 {
     (void)state;
     struct bed b;
@@ -215,8 +215,8 @@ static void renewed_ca_of_the_same_name(void **state)
         struct certs_spec spec = {.cn = "c", .usage = "clientAuth"};
         cert_make(&leaf, &spec, &cas[i]);
         certs_env_put(&b.env, "client", &leaf, NULL);
-        bed_forget(&b);
-        assert_int_equal(bed_shake(&b), i < 2);
+        bed_reset(&b);
+        assert_int_equal(bed_handshake(&b), i < 2);
         if (i == 2) {
             assert_string_equal(tls_conn_error(b.server.conn),
                                 UNKNOWN " (possibly because of \"certificate signature failure\")");
@@ -228,14 +228,14 @@ static void renewed_ca_of_the_same_name(void **state)
         spec = (struct certs_spec){.cn = "c", .usage = "serverAuth"};
         cert_make(&leaf, &spec, &cas[i]);
         certs_env_put(&b.env, "client", &leaf, NULL);
-        bed_forget(&b);
-        assert_false(bed_shake(&b));
+        bed_reset(&b);
+        assert_false(bed_handshake(&b));
         cert_free(&leaf);
         spec = (struct certs_spec){.cn = "c", .to_s = CERTS_NOW_S - 1};
         cert_make(&leaf, &spec, &cas[i]);
         certs_env_put(&b.env, "client", &leaf, NULL);
-        bed_forget(&b);
-        assert_false(bed_shake(&b));
+        bed_reset(&b);
+        assert_false(bed_handshake(&b));
         cert_free(&leaf);
     }
     for (int i = 0; i < 3; i++) {
@@ -248,7 +248,7 @@ static void renewed_ca_of_the_same_name(void **state)
 static const struct {
     const char *san, *cn, *addr, *name; /* name: server_name of the configuration */
     const char *client;
-    const char *asked; /* server name the server has seen */
+    const char *sni; /* server name the server has seen */
 } server_cases[] = {
     {"IP:127.0.0.1", "s", "127.0.0.1:2379", NULL, "", ""},
     {"IP:::1", "s", "[::1]:2379", NULL, "", ""},
@@ -275,7 +275,7 @@ static const struct {
      "x509: certificate is not valid for any names, but wanted to match localhost", NULL},
 };
 
-static void server_names(void **state)
+static void verifies_server_names(void **state)
 {
     (void)state;
     struct bed b;
@@ -285,13 +285,13 @@ static void server_names(void **state)
         bed_issue(&b, "server", &spec, false);
         b.client_opts.peer = server_cases[i].addr;
         b.client_conf.server_name = server_cases[i].name;
-        bed_forget(&b);
-        bool ok = bed_shake(&b);
+        bed_reset(&b);
+        bool ok = bed_handshake(&b);
         const char *error = tls_conn_error(b.client.conn);
         static const char prefix[] = "tls: failed to verify certificate: ";
         if (server_cases[i].client[0] == '\0') {
             assert_string_equal(error, "");
-            assert_string_equal(tls_conn_server_name(b.server.conn), server_cases[i].asked);
+            assert_string_equal(tls_conn_server_name(b.server.conn), server_cases[i].sni);
         } else {
             assert_memory_equal(error, prefix, sizeof(prefix) - 1);
             assert_string_equal(error + sizeof(prefix) - 1, server_cases[i].client);
@@ -305,33 +305,33 @@ static void server_names(void **state)
     assert_int_not_equal(b.client.err, 0);
     assert_non_null(strstr(tls_conn_error(b.client.conn), "either ServerName"));
     b.client_conf.skips_verify = true;
-    bed_forget(&b);
-    assert_true(bed_shake(&b));
+    bed_reset(&b);
+    assert_true(bed_handshake(&b));
     assert_string_equal(tls_conn_common_name(b.client.conn), "");
     bed_free(&b);
 }
 
-static void wrong_ca_for_the_server(void **state)
+static void rejects_server_from_unknown_ca(void **state)
 {
     (void)state;
     struct bed b;
     bed_make(&b);
     b.client_conf.ca_file = "other.crt";
-    assert_false(bed_shake(&b));
+    assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.client.conn), UNKNOWN);
     b.client_conf.ca_file = NULL; /* the system's */
-    bed_forget(&b);
-    assert_false(bed_shake(&b));
+    bed_reset(&b);
+    assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.client.conn), UNKNOWN);
     b.client_conf.skips_verify = true;
-    bed_forget(&b);
-    assert_true(bed_shake(&b));
+    bed_reset(&b);
+    assert_true(bed_handshake(&b));
     bed_free(&b);
 }
 
 /* ---- allowed names, addresses, revocation ---- */
 
-static void allowed_names(void **state)
+static void enforces_allowed_names(void **state)
 {
     (void)state;
     static const char *const cns[] = {"bob", "alice"}, *const others[] = {"bob", "ALICE", "alic"};
@@ -339,10 +339,10 @@ static void allowed_names(void **state)
     struct bed b;
     bed_make(&b);
     b.server_conf.allowed_cns = (struct tls_names){cns, 2};
-    assert_true(bed_shake(&b));
+    assert_true(bed_handshake(&b));
     b.server_conf.allowed_cns = (struct tls_names){others, 3};
-    bed_forget(&b);
-    assert_false(bed_shake(&b));
+    bed_reset(&b);
+    assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.server.conn), "client certificate authentication failed");
     assert_string_equal(tls_conn_error(b.client.conn), "remote error: tls: bad certificate");
     struct buf ips = BUF_INIT, dns = BUF_INIT;
@@ -352,22 +352,22 @@ static void allowed_names(void **state)
     buf_deinit(&dns);
     b.server_conf.allowed_cns = (struct tls_names){0};
     b.server_conf.allowed_hosts = (struct tls_names){hosts, 2};
-    bed_forget(&b);
-    assert_false(bed_shake(&b));
+    bed_reset(&b);
+    assert_false(bed_handshake(&b));
     bed_issue(&b, "client", &(struct certs_spec){.cn = "z", .san = "DNS:*.example"}, false);
-    bed_forget(&b);
-    assert_true(bed_shake(&b));
+    bed_reset(&b);
+    assert_true(bed_handshake(&b));
     /* The dialling side looks at the server's certificate in the same way. */
     b.client_conf.allowed_cns = (struct tls_names){cns, 2};
-    bed_forget(&b);
-    assert_false(bed_shake(&b));
+    bed_reset(&b);
+    assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.client.conn), "client certificate authentication failed");
     bed_free(&b);
 }
 
 static const struct {
     const char *san, *peer, *server;
-    const char *asks; /* NULL: no question */
+    const char *lookup_names; /* NULL: no question */
 } address_cases[] = {
     {NULL, "127.0.0.1:1", "", NULL},
     {"IP:127.0.0.1", "127.0.0.1:1", "", NULL},
@@ -379,7 +379,7 @@ static const struct {
     {"URI:http://x", "127.0.0.1:1", "", NULL},
 };
 
-static void addresses_of_peers(void **state)
+static void checks_peer_address_against_sans(void **state)
 {
     (void)state;
     struct bed b;
@@ -389,18 +389,18 @@ static void addresses_of_peers(void **state)
         struct certs_spec spec = {.cn = "p", .san = address_cases[i].san};
         bed_issue(&b, "client", &spec, false);
         b.server_opts.peer = address_cases[i].peer;
-        bed_forget(&b);
-        bed_shake(&b);
+        bed_reset(&b);
+        bed_handshake(&b);
         struct buf names = BUF_INIT;
         const char *host = "";
-        bool asks = tls_conn_asks(b.server.conn, &host, &names);
+        bool needs_lookup = tls_conn_needs_dns_check(b.server.conn, &host, &names);
         assert_string_equal(tls_conn_error(b.server.conn), address_cases[i].server);
-        assert_int_equal(asks, address_cases[i].asks != NULL);
+        assert_int_equal(needs_lookup, address_cases[i].lookup_names != NULL);
         assert_int_equal(tls_conn_is_ready(b.server.conn),
-                         !asks && address_cases[i].server[0] == '\0');
-        if (asks) {
+                         !needs_lookup && address_cases[i].server[0] == '\0');
+        if (needs_lookup) {
             assert_string_equal(host, "127.0.0.1");
-            assert_memory_equal(names.data, address_cases[i].asks, names.len);
+            assert_memory_equal(names.data, address_cases[i].lookup_names, names.len);
             assert_int_equal(names.data[names.len - 1], 0);
         }
         buf_deinit(&names);
@@ -409,7 +409,7 @@ static void addresses_of_peers(void **state)
 }
 
 /* What the client sends behind its handshake waits for the answer and is not lost. */
-static void answers_about_names(void **state)
+static void data_waits_for_dns_check(void **state)
 {
     (void)state;
     struct bed b;
@@ -429,10 +429,10 @@ static void answers_about_names(void **state)
                                  0);
                 buf_clear(&b.server.out);
             }
-            end_send(&b.client, SLICE_LIT("early"));
+            endpoint_send(&b.client, SLICE_LIT("early"));
             bed_run(&b, chunk);
             assert_int_equal(b.server.got.len, 0);
-            tls_conn_answer(b.server.conn, yes == 1);
+            tls_conn_dns_check_done(b.server.conn, yes == 1);
             int err = tls_conn_feed(b.server.conn, SLICE_NULL, &b.server.got, &b.server.out);
             if (yes == 1) {
                 assert_int_equal(err, 0);
@@ -449,28 +449,28 @@ static void answers_about_names(void **state)
     bed_free(&b);
 }
 
-static void revocation(void **state)
+static void rejects_revoked_certificates(void **state)
 {
     (void)state;
     struct bed b;
-    struct cert middle, leaf;
+    struct cert intermediate, leaf;
     bed_make(&b);
-    cert_make(&middle, &(struct certs_spec){.cn = "middle", .is_ca = true}, &b.ca);
-    cert_make(&leaf, &(struct certs_spec){.cn = "leaf", .san = "DNS:a,IP:10.0.0.1"}, &middle);
-    certs_env_put(&b.env, "client", &leaf, &middle);
+    cert_make(&intermediate, &(struct certs_spec){.cn = "middle", .is_ca = true}, &b.ca);
+    cert_make(&leaf, &(struct certs_spec){.cn = "leaf", .san = "DNS:a,IP:10.0.0.1"}, &intermediate);
+    certs_env_put(&b.env, "client", &leaf, &intermediate);
     b.server_conf.crl_file = "crl";
-    const struct cert *const victims[] = {&leaf, &middle, &b.other_ca};
+    const struct cert *const revoked[] = {&leaf, &intermediate, &b.other_ca};
     for (size_t i = 0; i < 6; i++) {
         struct buf crl = BUF_INIT, want = BUF_INIT;
-        certs_crl(&b.ca, &victims[i / 2], 1, i % 2 == 1, &crl);
+        certs_crl(&b.ca, &revoked[i / 2], 1, i % 2 == 1, &crl);
         memfs_put(b.env.fs, "crl", buf_slice(&crl));
-        bed_forget(&b);
-        (void)bed_shake(&b);
-        if (victims[i / 2] == &b.other_ca) {
+        bed_reset(&b);
+        (void)bed_handshake(&b);
+        if (revoked[i / 2] == &b.other_ca) {
             assert_true(tls_conn_is_ready(b.server.conn));
         } else {
             buf_printf(&want, "transport: certificate serial %04lx revoked",
-                       ASN1_INTEGER_get(X509_get_serialNumber(victims[i / 2]->x509)));
+                       ASN1_INTEGER_get(X509_get_serialNumber(revoked[i / 2]->x509)));
             assert_string_equal(tls_conn_error(b.server.conn), buf_cstr(&want));
             buf_clear(&want);
             buf_clear(&crl);
@@ -481,14 +481,14 @@ static void revocation(void **state)
         buf_deinit(&crl);
         buf_deinit(&want);
     }
-    cert_free(&middle);
+    cert_free(&intermediate);
     cert_free(&leaf);
     bed_free(&b);
 }
 
 /* An entry that speaks of another authority's certificate counts as well: etcd reads serials only.
  */
-static void revocation_of_another_authority(void **state)
+static void revocation_ignores_certificate_issuer(void **state)
 {
     (void)state;
     struct bed b;
@@ -513,7 +513,7 @@ static void revocation_of_another_authority(void **state)
     assert_true(len > (int)text.len);
     memfs_put(b.env.fs, "crl", slice_make(der, (size_t)len));
     b.server_conf.crl_file = "crl";
-    assert_false(bed_shake(&b));
+    assert_false(bed_handshake(&b));
     assert_non_null(strstr(tls_conn_error(b.server.conn), " revoked"));
     OPENSSL_free(der);
     sk_GENERAL_NAME_pop_free(names, GENERAL_NAME_free);
@@ -545,7 +545,7 @@ static const struct {
     {0, 0, 0, 0, "TLS_AES_128_GCM_SHA256", ""},
 };
 
-static void versions_and_suites(void **state)
+static void negotiates_versions_and_suites(void **state)
 {
     (void)state;
     struct bed b;
@@ -556,8 +556,8 @@ static void versions_and_suites(void **state)
         b.client_conf.min_version = version_cases[i].client_min;
         b.client_conf.max_version = version_cases[i].client_max;
         b.server_conf.ciphers = version_cases[i].suites;
-        bed_forget(&b);
-        bool ok = bed_shake(&b);
+        bed_reset(&b);
+        bool ok = bed_handshake(&b);
         assert_string_equal(tls_conn_error(b.server.conn), version_cases[i].server);
         assert_int_equal(ok, version_cases[i].server[0] == '\0');
     }
@@ -576,7 +576,7 @@ static const struct {
     {"h2", "foo", "", "tls: client requested unsupported application protocols ([\"foo\"])"},
 };
 
-static void alpn(void **state)
+static void negotiates_alpn(void **state)
 {
     (void)state;
     struct bed b;
@@ -584,7 +584,7 @@ static void alpn(void **state)
     for (size_t i = 0; i < ARRAY_LEN(alpn_cases); i++) {
         b.server_opts.alpn = alpn_cases[i].server;
         b.client_opts.alpn = alpn_cases[i].client;
-        bool ok = bed_shake(&b);
+        bool ok = bed_handshake(&b);
         assert_string_equal(tls_conn_error(b.server.conn), alpn_cases[i].error);
         assert_int_equal(ok, alpn_cases[i].error[0] == '\0');
         assert_string_equal(tls_conn_alpn(b.server.conn), alpn_cases[i].selected);
@@ -608,7 +608,7 @@ static const struct {
     {"\x16GET / HTTP/1.1", "tls: first record does not look like a TLS handshake"},
 };
 
-static void plain_text(void **state)
+static void rejects_plaintext(void **state)
 {
     (void)state;
     struct bed b;
@@ -628,7 +628,7 @@ static void plain_text(void **state)
 
 /* A first flight that ends anywhere is waited for; one with a flipped bit never gets through whole
  * and never reads or writes where it must not (the sanitizers look). */
-static void cut_and_flipped_hellos(void **state)
+static void survives_truncated_and_corrupt_hellos(void **state)
 {
     (void)state;
     struct bed b;
@@ -654,7 +654,7 @@ static void cut_and_flipped_hellos(void **state)
     bed_free(&b);
 }
 
-static void damaged_records(void **state)
+static void corrupt_records_yield_no_data(void **state)
 {
     (void)state;
     struct bed b;
@@ -662,8 +662,8 @@ static void damaged_records(void **state)
     prng_init(&r, 3);
     bed_make(&b);
     for (int i = 0; i < 40; i++) {
-        assert_true(bed_shake(&b));
-        end_send(&b.client, SLICE_LIT("some bytes that matter"));
+        assert_true(bed_handshake(&b));
+        endpoint_send(&b.client, SLICE_LIT("some bytes that matter"));
         b.client.out.data[prng_below(&r, b.client.out.len)] ^= (uint8_t)(1 + prng_below(&r, 255));
         bed_run(&b, SIZE_MAX);
         /* A longer length leaves the record incomplete: nothing is given out either way. */
@@ -699,7 +699,7 @@ static void raw_free(struct raw *w)
 }
 
 /* Both sides talk until nothing moves. */
-static void raw_run(struct raw *w, struct end *server)
+static void raw_run(struct raw *w, struct endpoint *server)
 {
     for (int quiet = 0; quiet < 3; quiet++) {
         char junk[4096];
@@ -720,7 +720,7 @@ static void raw_run(struct raw *w, struct end *server)
     }
 }
 
-static void renegotiation_is_refused(void **state)
+static void renegotiation_is_rejected(void **state)
 {
     (void)state;
     struct bed b;
@@ -740,7 +740,7 @@ static void renegotiation_is_refused(void **state)
 }
 
 /* Key updates are followed; a flood of them ends. */
-static void key_updates(void **state)
+static void follows_key_updates(void **state)
 {
     (void)state;
     struct bed b;
@@ -757,7 +757,7 @@ static void key_updates(void **state)
         raw_run(&w, &b.server);
     }
     assert_true(slice_equal_cstr(buf_slice(&b.server.got), "xxxxx"));
-    end_send(&b.server, SLICE_LIT("still here"));
+    endpoint_send(&b.server, SLICE_LIT("still here"));
     raw_run(&w, &b.server);
     assert_int_equal(b.server.err, 0);
     raw_free(&w);
@@ -794,7 +794,7 @@ static bool resumes(struct bed *b, const struct cert *cert, bool uses_ticket)
 
 /* A ticket resumes, with the name of the certificate; not once that has run out or is revoked, nor
  * over a change of the CAs. */
-static void tickets(void **state)
+static void resumption_rechecks_certificate(void **state)
 {
     (void)state;
     struct bed b;
@@ -832,28 +832,28 @@ static void tickets(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(pieces_of_every_size),
-        cmocka_unit_test(parts_make_full_records),
-        cmocka_unit_test(an_orderly_end),
-        cmocka_unit_test(nothing_before_the_handshake),
-        cmocka_unit_test(client_certificates),
-        cmocka_unit_test(chains),
-        cmocka_unit_test(renewed_ca_of_the_same_name),
-        cmocka_unit_test(server_names),
-        cmocka_unit_test(wrong_ca_for_the_server),
-        cmocka_unit_test(allowed_names),
-        cmocka_unit_test(addresses_of_peers),
-        cmocka_unit_test(answers_about_names),
-        cmocka_unit_test(revocation),
-        cmocka_unit_test(revocation_of_another_authority),
-        cmocka_unit_test(versions_and_suites),
-        cmocka_unit_test(alpn),
-        cmocka_unit_test(plain_text),
-        cmocka_unit_test(cut_and_flipped_hellos),
-        cmocka_unit_test(damaged_records),
-        cmocka_unit_test(renegotiation_is_refused),
-        cmocka_unit_test(key_updates),
-        cmocka_unit_test(tickets),
+        cmocka_unit_test(works_at_any_fragmentation),
+        cmocka_unit_test(parts_are_coalesced_into_full_records),
+        cmocka_unit_test(shutdown_closes_one_direction),
+        cmocka_unit_test(cannot_send_before_handshake),
+        cmocka_unit_test(verifies_client_certificates),
+        cmocka_unit_test(verifies_chains_with_intermediates),
+        cmocka_unit_test(accepts_renewed_ca_with_same_name),
+        cmocka_unit_test(verifies_server_names),
+        cmocka_unit_test(rejects_server_from_unknown_ca),
+        cmocka_unit_test(enforces_allowed_names),
+        cmocka_unit_test(checks_peer_address_against_sans),
+        cmocka_unit_test(data_waits_for_dns_check),
+        cmocka_unit_test(rejects_revoked_certificates),
+        cmocka_unit_test(revocation_ignores_certificate_issuer),
+        cmocka_unit_test(negotiates_versions_and_suites),
+        cmocka_unit_test(negotiates_alpn),
+        cmocka_unit_test(rejects_plaintext),
+        cmocka_unit_test(survives_truncated_and_corrupt_hellos),
+        cmocka_unit_test(corrupt_records_yield_no_data),
+        cmocka_unit_test(renegotiation_is_rejected),
+        cmocka_unit_test(follows_key_updates),
+        cmocka_unit_test(resumption_rechecks_certificate),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

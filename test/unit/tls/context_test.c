@@ -69,7 +69,7 @@ static void put_bad_files(struct bed *b)
     buf_deinit(&big);
 }
 
-static void starts(void **state)
+static void create_reports_file_errors(void **state)
 {
     (void)state;
     struct bed b;
@@ -96,20 +96,20 @@ static void starts(void **state)
 /* ---- reloading ---- */
 
 /* Text of the refusal, "same" or "new". */
-static void expect_reload(struct bed *b, bool is_asked, const char *want)
+static void expect_reload(struct bed *b, bool is_forced, const char *want)
 {
     struct buf error = BUF_INIT;
     bool is_changed = false;
-    int err = tls_context_reload(b->server.context, is_asked, &is_changed, &error);
+    int err = tls_context_reload(b->server.context, is_forced, &is_changed, &error);
     const char *got = err != 0 ? buf_cstr(&error) : is_changed ? "new" : "same";
     assert_string_equal(got, want);
     buf_deinit(&error);
 }
 
-static void both_talk(struct bed *b)
+static void expect_connection_works(struct bed *b)
 {
-    end_send(&b->client, SLICE_LIT("q"));
-    end_send(&b->server, SLICE_LIT("a"));
+    endpoint_send(&b->client, SLICE_LIT("q"));
+    endpoint_send(&b->server, SLICE_LIT("a"));
     bed_run(b, SIZE_MAX);
     assert_true(slice_equal_cstr(buf_slice(&b->server.got), "q"));
     assert_true(slice_equal_cstr(buf_slice(&b->client.got), "a"));
@@ -117,18 +117,18 @@ static void both_talk(struct bed *b)
     buf_clear(&b->client.got);
 }
 
-static void new_files_are_used(void **state)
+static void reload_applies_to_new_connections(void **state)
 {
     (void)state;
     struct bed b, second;
     bed_make(&b);
-    assert_true(bed_shake(&b));
+    assert_true(bed_handshake(&b));
     expect_reload(&b, false, "same");
     struct certs_spec next = {.cn = "next", .san = "IP:127.0.0.1"};
     bed_issue(&b, "server", &next, false);
     expect_reload(&b, false, "new");
     expect_reload(&b, false, "same");
-    both_talk(&b);
+    expect_connection_works(&b);
     assert_string_equal(tls_conn_common_name(b.client.conn), "server");
     /* A second pair of ends over the same contexts. */
     second = (struct bed){.env = b.env,
@@ -136,14 +136,14 @@ static void new_files_are_used(void **state)
                           .client = {.context = b.client.context},
                           .server_opts = b.server_opts,
                           .client_opts = b.client_opts};
-    assert_true(bed_shake(&second));
+    assert_true(bed_handshake(&second));
     assert_string_equal(tls_conn_common_name(second.client.conn), "next");
-    both_talk(&b);
+    expect_connection_works(&b);
     bed_close(&second);
     bed_free(&b);
 }
 
-static void bad_files_are_refused_once(void **state)
+static void invalid_files_are_reported_once(void **state)
 {
     (void)state;
     struct bed b;
@@ -151,7 +151,7 @@ static void bad_files_are_refused_once(void **state)
     bed_make(&b);
     cert_make(&old, &(struct certs_spec){.cn = "s", .san = "IP:127.0.0.1"}, &b.ca);
     certs_env_put(&b.env, "server", &old, NULL);
-    assert_true(bed_shake(&b));
+    assert_true(bed_handshake(&b));
     memfs_put(b.env.fs, "server.crt", SLICE_LIT("half"));
     expect_reload(&b, false, "tls: failed to find any PEM data in certificate input");
     expect_reload(&b, false, "same");
@@ -162,8 +162,8 @@ static void bad_files_are_refused_once(void **state)
     expect_reload(&b, true, "open server.crt: memfs");
     memfs_put(b.env.fs, "server.crt", SLICE_LIT("half"));
     expect_reload(&b, false, "tls: failed to find any PEM data in certificate input");
-    both_talk(&b);
-    assert_true(bed_shake(&b)); /* the old ones still serve */
+    expect_connection_works(&b);
+    assert_true(bed_handshake(&b)); /* the old ones still serve */
     certs_env_put(&b.env, "server", &old, NULL);
     expect_reload(&b, false, "same");
     memfs_put(b.env.fs, "server.crt", SLICE_LIT("half")); /* told anew after a good time */
@@ -172,27 +172,27 @@ static void bad_files_are_refused_once(void **state)
     bed_free(&b);
 }
 
-#define CUT_OFF                                                                                    \
+#define PEER_LOCKOUT_ERROR                                                                         \
     "the new CAs in ca.crt do not verify the certificate \"alice\" of 1 live connection(s); the "  \
     "files that are in use stay (add the new CA beside the old one first)"
 
-static void live_peers_are_not_cut_off(void **state)
+static void reload_does_not_lock_out_live_peers(void **state)
 {
     (void)state;
     struct bed b;
     struct buf both = BUF_INIT;
     bed_make(&b);
-    b.server_conf.keeps_peers = true;
-    assert_true(bed_shake(&b));
+    b.server_conf.protects_live_peers = true;
+    assert_true(bed_handshake(&b));
     memfs_put(b.env.fs, "ca.crt", buf_slice(&b.other_ca.pem));
-    expect_reload(&b, false, CUT_OFF);
+    expect_reload(&b, false, PEER_LOCKOUT_ERROR);
     expect_reload(&b, false, "same");
     buf_append_slice(&both, buf_slice(&b.ca.pem));
     buf_append_slice(&both, buf_slice(&b.other_ca.pem));
     memfs_put(b.env.fs, "ca.crt", buf_slice(&both));
     expect_reload(&b, false, "new");
     memfs_put(b.env.fs, "ca.crt", buf_slice(&b.other_ca.pem));
-    expect_reload(&b, false, CUT_OFF);
+    expect_reload(&b, false, PEER_LOCKOUT_ERROR);
     /* A certificate that has run out would not come back anyhow. */
     b.env.now_s += 366 * 86400;
     expect_reload(&b, true, "new");
@@ -200,9 +200,9 @@ static void live_peers_are_not_cut_off(void **state)
     memfs_put(b.env.fs, "ca.crt", buf_slice(&b.ca.pem));
     expect_reload(&b, false, "new"); /* nobody whom the present CAs know is cut off */
     bed_close(&b);
-    assert_true(bed_shake(&b));
+    assert_true(bed_handshake(&b));
     memfs_put(b.env.fs, "ca.crt", buf_slice(&b.other_ca.pem));
-    expect_reload(&b, false, CUT_OFF);
+    expect_reload(&b, false, PEER_LOCKOUT_ERROR);
     expect_reload(&b, false, "same");
     bed_close(&b);
     expect_reload(&b, false, "new"); /* nobody is there any more */
@@ -211,37 +211,37 @@ static void live_peers_are_not_cut_off(void **state)
 }
 
 /* Without keeps_peers (clients) a change of CAs is an order. */
-static void clients_may_be_cut_off(void **state)
+static void reload_may_lock_out_clients(void **state)
 {
     (void)state;
     struct bed b;
     bed_make(&b);
-    assert_true(bed_shake(&b));
+    assert_true(bed_handshake(&b));
     memfs_put(b.env.fs, "ca.crt", buf_slice(&b.other_ca.pem));
     expect_reload(&b, false, "new");
-    both_talk(&b);
-    assert_false(bed_shake(&b));
+    expect_connection_works(&b);
+    assert_false(bed_handshake(&b));
     bed_free(&b);
 }
 
 /* ---- threads ---- */
 
-struct storm {
+struct handshake_load {
     struct bed *bed;
-    atomic_bool is_over;
+    atomic_bool is_stopping;
     atomic_int handshakes;
 };
 
-static void *shake_again_and_again(void *arg)
+static void *handshake_loop(void *arg)
 {
-    struct storm *s = arg;
+    struct handshake_load *s = arg;
     struct bed mine = {.env = s->bed->env,
                        .server = {.context = s->bed->server.context},
                        .client = {.context = s->bed->client.context},
                        .server_opts = s->bed->server_opts,
                        .client_opts = s->bed->client_opts};
-    while (!atomic_load(&s->is_over)) {
-        if (bed_shake(&mine)) {
+    while (!atomic_load(&s->is_stopping)) {
+        if (bed_handshake(&mine)) {
             atomic_fetch_add(&s->handshakes, 1);
         }
     }
@@ -249,22 +249,22 @@ static void *shake_again_and_again(void *arg)
     return NULL;
 }
 
-static void reloads_between_handshakes(void **state)
+static void reload_is_safe_during_handshakes(void **state)
 {
     (void)state;
     enum { THREADS = 3, RELOADS = 30 };
     struct bed b;
     struct cert pairs[2];
     pthread_t threads[THREADS];
-    struct storm s = {.bed = &b};
+    struct handshake_load s = {.bed = &b};
     bed_make(&b);
-    b.server_conf.keeps_peers = true;
-    assert_true(bed_shake(&b));
+    b.server_conf.protects_live_peers = true;
+    assert_true(bed_handshake(&b));
     for (int i = 0; i < 2; i++) {
         cert_make(&pairs[i], &(struct certs_spec){.cn = "s", .san = "IP:127.0.0.1"}, &b.ca);
     }
     for (int i = 0; i < THREADS; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, shake_again_and_again, &s), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, handshake_loop, &s), 0);
     }
     for (int i = 0; i < RELOADS; i++) {
         certs_env_put(&b.env, "server", &pairs[i % 2], NULL);
@@ -272,11 +272,11 @@ static void reloads_between_handshakes(void **state)
     }
     while (atomic_load(&s.handshakes) < THREADS) {
     }
-    atomic_store(&s.is_over, true);
+    atomic_store(&s.is_stopping, true);
     for (int i = 0; i < THREADS; i++) {
         pthread_join(threads[i], NULL);
     }
-    both_talk(&b);
+    expect_connection_works(&b);
     for (int i = 0; i < 2; i++) {
         cert_free(&pairs[i]);
     }
@@ -286,12 +286,12 @@ static void reloads_between_handshakes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(starts),
-        cmocka_unit_test(new_files_are_used),
-        cmocka_unit_test(bad_files_are_refused_once),
-        cmocka_unit_test(live_peers_are_not_cut_off),
-        cmocka_unit_test(clients_may_be_cut_off),
-        cmocka_unit_test(reloads_between_handshakes),
+        cmocka_unit_test(create_reports_file_errors),
+        cmocka_unit_test(reload_applies_to_new_connections),
+        cmocka_unit_test(invalid_files_are_reported_once),
+        cmocka_unit_test(reload_does_not_lock_out_live_peers),
+        cmocka_unit_test(reload_may_lock_out_clients),
+        cmocka_unit_test(reload_is_safe_during_handshakes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

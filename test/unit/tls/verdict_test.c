@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "bed.h"
-#include "tls/private.h"
+#include "tls/internal.h"
 
 enum { NAME_BYTES = 128, KINDS = 8 };
 
@@ -91,7 +91,7 @@ static bool next_row(char **at, struct row *out)
 }
 
 /* What follows from the verdict on a certificate is not written down. */
-static void usual(const struct row *r, bool is_server, struct buf *out)
+static void default_handshake_verdict(const struct row *r, bool is_server, struct buf *out)
 {
     const char *v = r->go[is_server ? 2 : 3];
     if (strcmp(v, "ok") == 0) {
@@ -118,7 +118,7 @@ static struct buf file_of(struct bed *b, const struct row *r, const char *kind)
 }
 
 /* A certificate and its key as a server takes them. */
-static void say_pair(struct bed *b, const struct row *r, struct buf *out)
+static void verdict_of_pair(struct bed *b, const struct row *r, struct buf *out)
 {
     char cert[2 * NAME_BYTES], key[2 * NAME_BYTES];
     (void)snprintf(cert, sizeof(cert), "%s/cert", r->name);
@@ -147,33 +147,34 @@ static X509_STORE *pool_of(struct bed *b, const struct row *r, struct buf *out)
 }
 
 /* As tls_conn_on_verify. */
-static void say_shown(struct bed *b, const struct row *r, bool is_server, struct buf *out)
+static void verdict_of_chain(struct bed *b, const struct row *r, bool is_server, struct buf *out)
 {
     struct buf text = file_of(b, r, "cert"), ignored = BUF_INIT;
-    STACK_OF(X509) *shown = NULL;
-    if (tls_pem_certs(buf_slice(&text), false, &shown, out) == 0) {
+    STACK_OF(X509) *presented = NULL;
+    if (tls_pem_certs(buf_slice(&text), false, &presented, out) == 0) {
         X509_STORE *store = pool_of(b, r, &ignored);
-        struct tls_judgement j = {.roots = store,
-                                  .now_ns = b->env.now_s * 1000000000,
-                                  .is_server = is_server,
-                                  .host = is_server && r->host[0] != '\0' ? r->host : NULL};
-        enum tls_verdict v = tls_judge(&j, sk_X509_value(shown, 0), shown, out);
-        assert_int_equal(v == TLS_GOOD, out->len == 0);
+        struct tls_verify_options j = {.roots = store,
+                                       .now_ns = b->env.now_s * 1000000000,
+                                       .is_server = is_server,
+                                       .host = is_server && r->host[0] != '\0' ? r->host : NULL};
+        enum tls_verify_result v =
+            tls_verify_chain(&j, sk_X509_value(presented, 0), presented, out);
+        assert_int_equal(v == TLS_VERIFY_OK, out->len == 0);
         X509_STORE_free(store);
     }
-    sk_X509_pop_free(shown, X509_free);
+    sk_X509_pop_free(presented, X509_free);
     buf_deinit(&ignored);
     buf_deinit(&text);
 }
 
-static const char *end_text(const struct end *e)
+static const char *end_text(const struct endpoint *e)
 {
     return e->err == 0 && tls_conn_is_ready(e->conn) ? "ok" : tls_conn_error(e->conn);
 }
 
 /* Either end has the certificate, the other one looks at it. */
-static void say_handshake(struct bed *b, const struct row *r, bool is_server, enum tls_version v,
-                          struct buf *out)
+static void verdict_of_handshake(struct bed *b, const struct row *r, bool is_server,
+                                 enum tls_version v, struct buf *out)
 {
     char cert[2 * NAME_BYTES], key[2 * NAME_BYTES], ca[2 * NAME_BYTES];
     (void)snprintf(cert, sizeof(cert), "%s/cert", r->name);
@@ -193,22 +194,22 @@ static void say_handshake(struct bed *b, const struct row *r, bool is_server, en
     bed_open(b);
     bed_run(b, SIZE_MAX);
     buf_printf(out, "%s | %s", end_text(&b->server), end_text(&b->client));
-    bed_forget(b);
+    bed_reset(b);
 }
 
-static void say(struct bed *b, const struct row *r, size_t kind, struct buf *out)
+static void our_verdict(struct bed *b, const struct row *r, size_t kind, struct buf *out)
 {
     X509_STORE *store;
     switch (kind) {
-    case 0: say_pair(b, r, out); break;
+    case 0: verdict_of_pair(b, r, out); break;
     case 1:
         store = pool_of(b, r, out);
         X509_STORE_free(store);
         break;
     case 2:
-    case 3: say_shown(b, r, kind == 2, out); break;
+    case 3: verdict_of_chain(b, r, kind == 2, out); break;
     default:
-        say_handshake(b, r, kind <= 5, kind % 2 == 0 ? TLS_VERSION_13 : TLS_VERSION_12, out);
+        verdict_of_handshake(b, r, kind <= 5, kind % 2 == 0 ? TLS_VERSION_13 : TLS_VERSION_12, out);
         break;
     }
     if (out->len == 0) {
@@ -216,7 +217,7 @@ static void say(struct bed *b, const struct row *r, size_t kind, struct buf *out
     }
 }
 
-static bool is_judged(const struct row *r, size_t kind)
+static bool has_verdict(const struct row *r, size_t kind)
 {
     bool has_handshake = r->go[2] != NULL && strcmp(r->go[0], "ok") == 0;
     bool needs_host = kind == 4 || kind == 5;
@@ -262,15 +263,15 @@ static size_t compare(struct bed *b, const struct row *r, const char *difference
     bool has_pair = true;
     for (size_t i = 0; i < KINDS; i++) {
         struct buf go = BUF_INIT, ours = BUF_INIT, line = BUF_INIT;
-        if (!is_judged(r, i) || (i >= 4 && !has_pair)) {
+        if (!has_verdict(r, i) || (i >= 4 && !has_pair)) {
             continue;
         }
         if (r->go[i] == NULL) {
-            usual(r, i <= 5, &go);
+            default_handshake_verdict(r, i <= 5, &go);
         } else {
             buf_append_cstr(&go, r->go[i]);
         }
-        say(b, r, i, &ours);
+        our_verdict(b, r, i, &ours);
         has_pair = i == 0 ? is_accepted(&ours) : has_pair;
         const char *difference = difference_of(&go, &ours);
         buf_printf(&line, "\n%s %s\n", difference == NULL ? "" : difference, r->name);
@@ -286,7 +287,7 @@ static size_t compare(struct bed *b, const struct row *r, const char *difference
     return bad;
 }
 
-static void test_verdicts(void **state)
+static void test_verdicts_match_go(void **state)
 {
     (void)state;
     struct bed b;
@@ -321,17 +322,18 @@ static void test_verdicts(void **state)
 /* other may be NULL.  It is sent along with the leaf, as is the anchor. */
 static bool passes(const struct cert *anchor, const struct cert *other, const struct cert *leaf)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     X509_STORE *roots = X509_STORE_new();
-    STACK_OF(X509) *shown = sk_X509_new_null();
+    STACK_OF(X509) *presented = sk_X509_new_null();
     assert_true(X509_STORE_add_cert(roots, anchor->x509) == 1 &&
-                sk_X509_push(shown, leaf->x509) > 0 && sk_X509_push(shown, anchor->x509) > 0 &&
-                (other == NULL || sk_X509_push(shown, other->x509) > 0));
-    const struct tls_judgement j = {.roots = roots, .now_ns = CERTS_NOW_S * 1000000000};
-    bool is_good = tls_judge(&j, leaf->x509, shown, &why) == TLS_GOOD;
-    sk_X509_free(shown);
+                sk_X509_push(presented, leaf->x509) > 0 &&
+                sk_X509_push(presented, anchor->x509) > 0 &&
+                (other == NULL || sk_X509_push(presented, other->x509) > 0));
+    const struct tls_verify_options j = {.roots = roots, .now_ns = CERTS_NOW_S * 1000000000};
+    bool is_good = tls_verify_chain(&j, leaf->x509, presented, &error) == TLS_VERIFY_OK;
+    sk_X509_free(presented);
     X509_STORE_free(roots);
-    buf_deinit(&why);
+    buf_deinit(&error);
     return is_good;
 }
 
@@ -361,9 +363,9 @@ static void test_leaf_with_its_issuers_subject(void **state)
         {{.cn = "etcd", .is_ca = true}, {.cn = "etcd", .san = "DNS:x.a"}, "permitted;DNS:a", true},
         {{.cn = "etcd", .is_ca = true}, {.cn = "etcd", .san = "DNS:x.b"}, "permitted;DNS:a", false},
     };
-    struct cert root, stranger, issuer, leaf, forged;
+    struct cert root, untrusted, issuer, leaf, forged;
     cert_make(&root, &(struct certs_spec){.cn = "root", .is_ca = true}, NULL);
-    cert_make(&stranger, &(struct certs_spec){.cn = "root", .is_ca = true}, NULL);
+    cert_make(&untrusted, &(struct certs_spec){.cn = "root", .is_ca = true}, NULL);
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         cert_make(&issuer, &rows[i].issuer, &root);
         if (rows[i].constraint != NULL) {
@@ -373,17 +375,17 @@ static void test_leaf_with_its_issuers_subject(void **state)
         cert_make(&forged, &rows[i].leaf, NULL);
         assert_int_equal(passes(&issuer, NULL, &leaf), rows[i].is_good);
         assert_int_equal(passes(&root, &issuer, &leaf), rows[i].is_good);
-        assert_false(passes(&stranger, &issuer, &leaf));
+        assert_false(passes(&untrusted, &issuer, &leaf));
         assert_false(passes(&issuer, NULL, &forged) || passes(&root, &issuer, &forged));
         cert_free(&forged);
         cert_free(&leaf);
         cert_free(&issuer);
     }
-    cert_free(&stranger);
+    cert_free(&untrusted);
     cert_free(&root);
 }
 
-static void test_host_names(void **state)
+static void test_matches_host_names(void **state)
 {
     (void)state;
     static const char *const good[] = {"m1.etcd", "M1.ETCD.", "a.b.example", "10.0.0.1",
@@ -406,8 +408,8 @@ static void test_host_names(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_verdicts),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_verdicts_match_go),
                                        cmocka_unit_test(test_leaf_with_its_issuers_subject),
-                                       cmocka_unit_test(test_host_names)};
+                                       cmocka_unit_test(test_matches_host_names)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -26,7 +26,7 @@ static void check_text(struct slice got, const char *want)
     assert_memory_equal(got.data, want, got.len);
 }
 
-static void test_keys(void **state)
+static void test_key_is_extracted(void **state)
 {
     (void)state;
     struct buf msg = BUF_INIT, op = BUF_INIT, txn = BUF_INIT;
@@ -52,7 +52,7 @@ static void test_keys(void **state)
     buf_deinit(&txn);
 }
 
-static void test_groups(void **state)
+static void test_keys_are_grouped(void **state)
 {
     static const struct {
         const char *key;
@@ -80,12 +80,12 @@ static void test_groups(void **state)
 }
 
 /* Whatever key came before on a connection: the row is that of the key's own group. */
-static void test_marks_mislead_nobody(void **state)
+static void test_stale_group_hint_is_ignored(void **state)
 {
     static const char letters[] = "//a:1b";
     struct usage *u = usage_create();
     struct prng prng;
-    uint64_t mark = 0;
+    uint64_t hint = 0;
     (void)state;
     prng_init(&prng, 3);
     for (int i = 0; i < 100000; i++) {
@@ -95,7 +95,7 @@ static void test_marks_mislead_nobody(void **state)
         for (size_t k = 0; k < len; k++) {
             key[k] = letters[prng_below(&prng, sizeof(letters) - 1)];
         }
-        const struct sketch_row *r = usage_group_row(u, slice_make(key, len), &mark);
+        const struct sketch_row *r = usage_group_row(u, slice_make(key, len), &hint);
         struct slice group = usage_group(slice_make(key, len), &is_whole);
         assert_true(r == NULL || slice_equal(sketch_row_name(r), group));
     }
@@ -103,7 +103,7 @@ static void test_marks_mislead_nobody(void **state)
 }
 
 /* Busy names among thousands that come once in a while keep their rows, and count exactly. */
-static void test_busy_names_stay(void **state)
+static void test_heavy_hitters_are_kept(void **state)
 {
     struct sketch s;
     struct prng prng;
@@ -137,7 +137,7 @@ static void test_busy_names_stay(void **state)
 }
 
 /* Who was busy once makes room for who is now. */
-static void test_old_names_go(void **state)
+static void test_idle_names_are_evicted(void **state)
 {
     struct sketch s;
     char name[32];
@@ -155,33 +155,33 @@ static void test_old_names_go(void **state)
     sketch_deinit(&s);
 }
 
-static void test_time_is_shared_out(void **state)
+static void test_loop_time_is_apportioned(void **state)
 {
     struct usage *u = usage_create();
     const struct usage_work small = {1, 10, 10, 3 * MS}, large = {1, 0, 2 * USAGE_WEIGHT_BYTES, 0};
-    uint64_t mark = 0;
+    uint64_t hint = 0;
     (void)state;
-    struct sketch_row *a = usage_group_row(u, SLICE_LIT("/a/b/c"), &mark);
-    assert_int_equal(mark, a->id);
-    assert_ptr_equal(usage_group_row(u, SLICE_LIT("/a/b/d"), &mark), a);
-    struct sketch_row *b = usage_group_row(u, SLICE_LIT("/a/c/d"), &mark);
+    struct sketch_row *a = usage_group_row(u, SLICE_LIT("/a/b/c"), &hint);
+    assert_int_equal(hint, a->id);
+    assert_ptr_equal(usage_group_row(u, SLICE_LIT("/a/b/d"), &hint), a);
+    struct sketch_row *b = usage_group_row(u, SLICE_LIT("/a/c/d"), &hint);
     assert_ptr_not_equal(a, b);
     usage_add(a, &small, usage_weight(&small));
     usage_add(&u->methods[0], &small, usage_weight(&small));
     usage_add(b, &large, usage_weight(&large));
     usage_add(&u->methods[1], &large, usage_weight(&large));
-    u->alone_ns = 3 * MS;
+    u->measured_ns = 3 * MS;
     usage_share(u, 1 * MS, 11 * MS); /* 8 ms for many: weights 1 and 3 */
-    assert_int_equal(a->work.worked_ns, 5 * MS);
-    assert_int_equal(b->work.worked_ns, 6 * MS);
-    assert_int_equal(u->methods[0].work.worked_ns + u->methods[1].work.worked_ns, 11 * MS);
+    assert_int_equal(a->work.busy_ns, 5 * MS);
+    assert_int_equal(b->work.busy_ns, 6 * MS);
+    assert_int_equal(u->methods[0].work.busy_ns + u->methods[1].work.busy_ns, 11 * MS);
     assert_false(usage_is_due(u, 2 * MS));
     usage_share(u, 2000 * MS, 13 * MS); /* for nobody */
-    assert_int_equal(u->own_ns, 2 * MS);
+    assert_int_equal(u->unattributed_ns, 2 * MS);
     usage_destroy(u);
 }
 
-static void test_slowest(void **state)
+static void test_slowest_requests_are_kept(void **state)
 {
     struct usage *u = usage_create();
     uint64_t total = 0;
@@ -209,13 +209,13 @@ static void test_slowest(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_keys),
-        cmocka_unit_test(test_groups),
-        cmocka_unit_test(test_marks_mislead_nobody),
-        cmocka_unit_test(test_busy_names_stay),
-        cmocka_unit_test(test_old_names_go),
-        cmocka_unit_test(test_time_is_shared_out),
-        cmocka_unit_test(test_slowest),
+        cmocka_unit_test(test_key_is_extracted),
+        cmocka_unit_test(test_keys_are_grouped),
+        cmocka_unit_test(test_stale_group_hint_is_ignored),
+        cmocka_unit_test(test_heavy_hitters_are_kept),
+        cmocka_unit_test(test_idle_names_are_evicted),
+        cmocka_unit_test(test_loop_time_is_apportioned),
+        cmocka_unit_test(test_slowest_requests_are_kept),
     };
     return cmocka_run_group_tests_name("usage", tests, NULL, NULL);
 }

@@ -29,7 +29,7 @@ static const char *const texts[][2] = {
     {"sealed", "k8s:enc:aescbc:v1:key1:\x01\x02"},
 };
 
-static void test_json(void **state)
+static void json_objects_are_classified(void **state)
 {
     static const char *const names[] = {"other", "whole", "ending", "sealed"};
     (void)state;
@@ -40,16 +40,16 @@ static void test_json(void **state)
 
 /* A namespace, and the same after `kubectl delete`, as Kubernetes 1.34's own library writes them.
  */
-static const char WHOLE[] =
+static const char ACTIVE_HEX[] =
     "6b3873000a0f0a02763112094e616d657370616365123a0a260a0470726f6412001a0022002a0275"
     "3132003800420808c08f9cd90610005a060a0161120162120c0a0a6b756265726e657465731a020a"
     "001a002200";
-static const char ENDING[] =
+static const char TERMINATING_HEX[] =
     "6b3873000a0f0a02763112094e616d65737061636512440a300a0470726f6412001a0022002a0275"
     "3132003800420808c08f9cd90610004a0808c08f9cd90610005a060a0161120162120c0a0a6b7562"
     "65726e657465731a020a001a002200";
 
-static enum kube_state printed(const char *hex)
+static enum kube_state state_of_hex(const char *hex)
 {
     struct buf value = BUF_INIT;
     for (size_t i = 0; hex[i] != '\0'; i += 2) {
@@ -63,11 +63,11 @@ static enum kube_state printed(const char *hex)
 
 /* "k8s\0", Unknown{1: type, 2: object{1: metadata, 2: spec}}; the object is cut by so many bytes.
  */
-static enum kube_state stored(bool is_ending, size_t cut)
+static enum kube_state state_of_built(bool is_terminating, size_t cut)
 {
     struct buf metadata = BUF_INIT, object = BUF_INIT, out = BUF_INIT;
     wire_append_bytes(&metadata, 1, SLICE_LIT("web"));
-    if (is_ending) {
+    if (is_terminating) {
         wire_append_bytes(&metadata, 9, SLICE_LIT("\x08\x01"));
     }
     wire_append_message(&object, 1, buf_slice(&metadata));
@@ -83,22 +83,22 @@ static enum kube_state stored(bool is_ending, size_t cut)
     return s;
 }
 
-static void test_protobuf(void **state)
+static void protobuf_objects_are_classified(void **state)
 {
     (void)state;
-    assert_int_equal(printed(WHOLE), KUBE_WHOLE);
-    assert_int_equal(printed(ENDING), KUBE_ENDING);
-    assert_int_equal(stored(false, 0), KUBE_WHOLE);
-    assert_int_equal(stored(true, 0), KUBE_ENDING);
-    assert_int_equal(stored(true, 1), KUBE_OTHER);
+    assert_int_equal(state_of_hex(ACTIVE_HEX), KUBE_LIVE);
+    assert_int_equal(state_of_hex(TERMINATING_HEX), KUBE_TERMINATING);
+    assert_int_equal(state_of_built(false, 0), KUBE_LIVE);
+    assert_int_equal(state_of_built(true, 0), KUBE_TERMINATING);
+    assert_int_equal(state_of_built(true, 1), KUBE_OTHER);
     assert_int_equal(kube_state_of(SLICE_LIT("k8s\0")), KUBE_OTHER);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_json),
-        cmocka_unit_test(test_protobuf),
+        cmocka_unit_test(json_objects_are_classified),
+        cmocka_unit_test(protobuf_objects_are_classified),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -35,7 +35,7 @@ struct fixture {
 static int setup(void **state)
 {
     struct fixture *f = calloc(1, sizeof(*f));
-    assert_int_equal(os_env_create(&(struct os_options){.no_lanes = true}, &f->env), 0);
+    assert_int_equal(os_env_create(&(struct os_options){.no_workers = true}, &f->env), 0);
     snprintf(f->dir, sizeof(f->dir), "/tmp/cairn_utl_test.XXXXXX");
     assert_non_null(mkdtemp(f->dir));
     snprintf(f->data_dir, sizeof(f->data_dir), "%s/data", f->dir);
@@ -58,7 +58,7 @@ static int teardown(void **state)
 static struct restore_conf conf_of(struct fixture *f)
 {
     return (struct restore_conf){.disk = f->env->disk,
-                                 .disk_error = os_last_text_go,
+                                 .disk_error = os_last_error_text_go,
                                  .file = SNAPSHOT,
                                  .name = "m1",
                                  .initial_cluster = CLUSTER,
@@ -75,7 +75,7 @@ static void check_hash(struct fixture *f, const char *path, int64_t rev, uint32_
     assert_int_equal(h.hash, hash);
 }
 
-static void tells_the_status(void **state)
+static void status_matches_etcdutl(void **state)
 {
     struct fixture *f = *state;
     struct utl_status st;
@@ -97,7 +97,7 @@ static void tells_the_status(void **state)
     assert_string_equal(buf_cstr(&f->reason), "invalid database");
 }
 
-static void hashes_like_the_reference(void **state)
+static void hashkv_matches_etcdutl(void **state)
 {
     struct fixture *f = *state;
     struct print_db_hashkv h;
@@ -146,7 +146,7 @@ static void check_snap(struct fixture *f)
     snap_file_deinit(&s);
 }
 
-static void restores_what_the_reference_restores(void **state)
+static void restore_matches_etcdutl(void **state)
 {
     struct fixture *f = *state;
     struct restore_conf conf = conf_of(f);
@@ -258,7 +258,7 @@ static void migrates_both_ways(void **state)
     check_version(f, "3.6.0");
 }
 
-static void refuses_bad_targets(void **state)
+static void rejects_invalid_target_versions(void **state)
 {
     struct fixture *f = *state;
     static const struct {
@@ -279,7 +279,7 @@ static void refuses_bad_targets(void **state)
 }
 
 /* A copy of the snapshot with one byte changed, or cut. */
-static void damaged_copy(struct fixture *f, char *path, size_t size, size_t cut)
+static void corrupt_copy(struct fixture *f, char *path, size_t size, size_t cut)
 {
     struct buf bytes = BUF_INIT;
     snprintf(path, size, "%s/copy.db", f->dir);
@@ -290,7 +290,7 @@ static void damaged_copy(struct fixture *f, char *path, size_t size, size_t cut)
     buf_deinit(&bytes);
 }
 
-static void check_refused(struct fixture *f, const struct restore_conf *conf, const char *text)
+static void check_rejected(struct fixture *f, const struct restore_conf *conf, const char *text)
 {
     buf_clear(&f->reason);
     assert_int_not_equal(restore_snapshot(conf, &f->reason), 0);
@@ -301,68 +301,68 @@ static void check_refused(struct fixture *f, const struct restore_conf *conf, co
     assert_false(env_exists(f->env->disk, member));
 }
 
-static void refuses_bad_files(void **state)
+static void rejects_invalid_snapshots(void **state)
 {
     struct fixture *f = *state;
     struct restore_conf conf = conf_of(f);
     char path[96];
     conf.file = "/nonexistent";
-    check_refused(f, &conf, "open /nonexistent: no such file or directory");
-    damaged_copy(f, path, sizeof(path), 0);
+    check_rejected(f, &conf, "open /nonexistent: no such file or directory");
+    corrupt_copy(f, path, sizeof(path), 0);
     conf.file = path;
-    check_refused(f, &conf, "expected sha256 [");
-    damaged_copy(f, path, sizeof(path), 32);
-    check_refused(f, &conf, "snapshot missing hash but --skip-hash-check=false");
+    check_rejected(f, &conf, "expected sha256 [");
+    corrupt_copy(f, path, sizeof(path), 32);
+    check_rejected(f, &conf, "snapshot missing hash but --skip-hash-check=false");
     assert_int_equal(env_write_file(f->env->disk, path, SLICE_LIT("short"), 0600), 0);
     conf.is_skip_hash_check = true;
-    check_refused(f, &conf, "seek ");
+    check_rejected(f, &conf, "seek ");
     conf.file = TEST_DATA "/ctl/print.txt";
-    check_refused(f, &conf, "failed to open database: ");
+    check_rejected(f, &conf, "failed to open database: ");
 }
 
-static void refuses_bad_clusters(void **state)
+static void rejects_invalid_clusters(void **state)
 {
     struct fixture *f = *state;
     struct restore_conf conf = conf_of(f);
     conf.name = "zzz";
-    check_refused(f, &conf,
-                  "couldn't find local name \"zzz\" in the initial cluster configuration");
+    check_rejected(f, &conf,
+                   "couldn't find local name \"zzz\" in the initial cluster configuration");
     conf = conf_of(f);
     conf.initial_advertise_peer_urls = "bogus";
-    check_refused(f, &conf, "URL scheme must be http, https, unix, or unixs: bogus");
+    check_rejected(f, &conf, "URL scheme must be http, https, unix, or unixs: bogus");
     conf = conf_of(f);
     conf.initial_advertise_peer_urls = "http://127.0.0.1:1";
-    check_refused(f, &conf, "--initial-cluster has m1=http://127.0.0.1:36001 but missing from ");
+    check_rejected(f, &conf, "--initial-cluster has m1=http://127.0.0.1:36001 but missing from ");
     conf = conf_of(f);
     conf.initial_cluster = "m1=http://127.0.0.1:36001,m2=http://127.0.0.1:36001";
-    check_refused(f, &conf, "initial cluster m1=");
+    check_rejected(f, &conf, "initial cluster m1=");
 }
 
-static void make(struct fixture *f, char *path, size_t size, const char *name)
+static void dir_make(struct fixture *f, char *path, size_t size, const char *name)
 {
     (void)snprintf(path, size, "%s/%s", f->dir, name);
     assert_int_equal(env_mkdir_all(f->env->disk, path, 0700), 0);
 }
 
 /* Directories that were there before: links, volumes, and somebody's files. */
-static void keeps_what_is_not_its_own(void **state)
+static void restore_keeps_existing_files(void **state)
 {
     struct fixture *f = *state;
     struct restore_conf conf = conf_of(f);
     char target[96], wal[96], file[128], found[128];
-    make(f, target, sizeof(target), "volume");
-    make(f, found, sizeof(found), "volume/lost+found");
+    dir_make(f, target, sizeof(target), "volume");
+    dir_make(f, found, sizeof(found), "volume/lost+found");
     (void)snprintf(wal, sizeof(wal), "%s/wal", f->dir);
     (void)snprintf(file, sizeof(file), "%s/letters", target);
     assert_int_equal(symlink(target, wal), 0);
     conf.wal_dir = wal;
     assert_int_equal(env_write_file(f->env->disk, file, SLICE_LIT("dear"), 0600), 0);
-    check_refused(f, &conf, "wal-dir ");
+    check_rejected(f, &conf, "wal-dir ");
     assert_true(env_exists(f->env->disk, file));
     assert_int_equal(f->env->disk->ops->unlink(f->env->disk, file), 0);
     conf.file = TEST_DATA "/ctl/print.txt"; /* fails behind the checks */
     conf.is_skip_hash_check = true;
-    check_refused(f, &conf, "failed to open database: ");
+    check_rejected(f, &conf, "failed to open database: ");
     conf.file = SNAPSHOT;
     assert_int_equal(restore_snapshot(&conf, &f->reason), 0);
     assert_true(wal_exists(f->env->disk, target));
@@ -374,16 +374,16 @@ int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(tells_the_status),
-        TEST(hashes_like_the_reference),
-        TEST(restores_what_the_reference_restores),
+        TEST(status_matches_etcdutl),
+        TEST(hashkv_matches_etcdutl),
+        TEST(restore_matches_etcdutl),
         TEST(bumps_the_revision),
         TEST(defragments),
         TEST(migrates_both_ways),
-        TEST(refuses_bad_targets),
-        TEST(refuses_bad_files),
-        TEST(refuses_bad_clusters),
-        TEST(keeps_what_is_not_its_own),
+        TEST(rejects_invalid_target_versions),
+        TEST(rejects_invalid_snapshots),
+        TEST(rejects_invalid_clusters),
+        TEST(restore_keeps_existing_files),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,7 +24,7 @@ static size_t segments_on_disk(struct memfs *fs)
     return n;
 }
 
-static void purge_stops_at_a_lock(void **state)
+static void purge_stops_at_locked_segment(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -65,8 +65,8 @@ static void purge_stops_at_a_lock(void **state)
 static void with_an_old_segment(struct wal_fixture *f)
 {
     wal_fixture_init(f);
-    f->opts.zero_spares = true;
-    f->opts.kept = KEPT;
+    f->opts.zero_segments = true;
+    f->opts.max_segments = KEPT;
     wal_fixture_create(f, SEGMENT);
     wal_fixture_append(f, 1, BATCH, 1, LEN, 10);
     wal_fixture_append(f, 11, BATCH, 1, LEN, 20);
@@ -76,21 +76,21 @@ static void with_an_old_segment(struct wal_fixture *f)
     assert_int_equal(segments_on_disk(f->fs), KEPT + 1);
 }
 
-static struct memfs_node *make_spare(struct wal_fixture *f)
+static struct memfs_node *preallocate(struct wal_fixture *f)
 {
     static const uint8_t zeros[SEGMENT];
-    struct wal_spare_job job;
-    assert_true(wal_spare_begin(f->wal, &job));
-    wal_spare_run(&job);
-    struct memfs_node *spare = memfs_find(f->fs, job.path);
-    assert_int_equal(wal_spare_end(f->wal, &job), 0);
-    assert_true(slice_equal(buf_slice(&spare->bytes), slice_make(zeros, SEGMENT)));
+    struct wal_prealloc_job job;
+    assert_true(wal_prealloc_begin(f->wal, &job));
+    wal_prealloc_run(&job);
+    struct memfs_node *segment = memfs_find(f->fs, job.path);
+    assert_int_equal(wal_prealloc_end(f->wal, &job), 0);
+    assert_true(slice_equal(buf_slice(&segment->bytes), slice_make(zeros, SEGMENT)));
     assert_null(memfs_find(f->fs, REUSED));
-    return spare;
+    return segment;
 }
 
 /* Into the spare, and a little further. */
-static void log_goes_on(struct wal_fixture *f)
+static void append_and_verify(struct wal_fixture *f)
 {
     wal_fixture_append(f, 21, BATCH, 1, LEN, 30);
     wal_fixture_append(f, 31, 1, 1, LEN, 31);
@@ -100,7 +100,7 @@ static void log_goes_on(struct wal_fixture *f)
     wal_fixture_deinit(f);
 }
 
-static void the_oldest_segment_is_the_next_spare(void **state)
+static void oldest_segment_is_recycled(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -108,10 +108,10 @@ static void the_oldest_segment_is_the_next_spare(void **state)
     const struct memfs_node *oldest = memfs_find(f.fs, WAL_SEG0);
     f.fs->space = 0; /* it needs none */
     memfs_put(f.fs, REUSED, SLICE_LIT("left by a crash"));
-    assert_ptr_equal(make_spare(&f), oldest);
+    assert_ptr_equal(preallocate(&f), oldest);
     assert_int_equal(segments_on_disk(f.fs), KEPT);
     f.fs->space = 1 << 20;
-    log_goes_on(&f);
+    append_and_verify(&f);
 }
 
 /* A stop interrupts the zeroing of a reused segment. Its old records must not become the spare. */
@@ -122,45 +122,45 @@ static void a_closing_wal_writes_no_zeros(void **state)
     with_an_old_segment(&f);
     wal_prepare_close(f.wal);
     unsigned writes = f.fs->calls[MEMFS_WRITE];
-    make_spare(&f);
+    preallocate(&f);
     assert_int_equal(f.fs->calls[MEMFS_WRITE], writes);
-    log_goes_on(&f);
+    append_and_verify(&f);
 }
 
-static void segments_that_are_needed_or_wanted_stay(void **state)
+static void needed_and_retained_segments_are_not_recycled(void **state)
 {
     (void)state;
     struct wal_fixture f;
     with_an_old_segment(&f);
-    make_spare(&f);
+    preallocate(&f);
     wal_fixture_append(&f, 21, BATCH, 1, LEN, 30);
-    make_spare(&f); /* the oldest one has the snapshot */
+    preallocate(&f); /* the oldest one has the snapshot */
     assert_int_equal(segments_on_disk(f.fs), KEPT + 1);
     wal_fixture_deinit(&f);
 
     for (unsigned kept = 0; kept <= KEPT + 2; kept += KEPT + 2) { /* all; more than there are */
         with_an_old_segment(&f);
-        f.opts.kept = kept;
+        f.opts.max_segments = kept;
         assert_int_equal(wal_fixture_recover(&f, 15, 1), 0);
         wal_fixture_append(&f, 21, BATCH, 1, LEN, 30);
-        make_spare(&f);
+        preallocate(&f);
         assert_non_null(memfs_find(f.fs, WAL_SEG0));
         wal_fixture_deinit(&f);
     }
 }
 
-static void a_start_reuses_nothing_before_its_first_sync(void **state)
+static void nothing_is_recycled_before_first_sync(void **state)
 {
     (void)state;
     struct wal_fixture f;
     with_an_old_segment(&f);
     assert_int_equal(wal_fixture_recover(&f, 15, 1), 0);
-    make_spare(&f);
+    preallocate(&f);
     assert_non_null(memfs_find(f.fs, WAL_SEG0));
-    log_goes_on(&f);
+    append_and_verify(&f);
 }
 
-static void whichever_call_fails_there_is_a_spare(void **state)
+static void preallocation_survives_any_single_failure(void **state)
 {
     (void)state;
     for (enum memfs_op op = MEMFS_OPEN; op < MEMFS_OPS; op++) {
@@ -169,15 +169,15 @@ static void whichever_call_fails_there_is_a_spare(void **state)
             struct wal_fixture f;
             with_an_old_segment(&f);
             memfs_fail(f.fs, op, after, ERR_IO);
-            make_spare(&f);
+            preallocate(&f);
             has_failed = f.fs->fail_op == MEMFS_NONE;
             f.fs->fail_op = MEMFS_NONE;
-            log_goes_on(&f);
+            append_and_verify(&f);
         }
     }
 }
 
-static struct wal_fixture *overtaken;
+static struct wal_fixture *racing_fixture;
 static const struct env_disk_ops *memfs_ops;
 
 /* The reader has the first segment open when it is taken. */
@@ -186,11 +186,11 @@ static int open_and_reuse(struct env_disk *d, const char *path, unsigned flags, 
 {
     int err = memfs_ops->open(d, path, flags, mode, out);
     d->ops = memfs_ops;
-    make_spare(overtaken);
+    preallocate(racing_fixture);
     return err;
 }
 
-static void a_reader_does_not_believe_a_segment_that_was_taken(void **state)
+static void reader_detects_recycled_segment(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -202,7 +202,7 @@ static void a_reader_does_not_believe_a_segment_that_was_taken(void **state)
     assert_int_equal(wal_read_range(&f.opts, 1, 3, 1000, &cursor, &c), 0);
     struct env_disk_ops ops = *f.fs->disk.ops;
     ops.open = open_and_reuse;
-    overtaken = &f;
+    racing_fixture = &f;
     memfs_ops = f.fs->disk.ops;
     f.fs->disk.ops = &ops;
     assert_int_equal(wal_read_range(&f.opts, 3, 15, 10000, &cursor, &c), ERR_NOT_FOUND);
@@ -214,12 +214,12 @@ static void a_reader_does_not_believe_a_segment_that_was_taken(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(purge_stops_at_a_lock),
-        cmocka_unit_test(the_oldest_segment_is_the_next_spare),
-        cmocka_unit_test(segments_that_are_needed_or_wanted_stay),
-        cmocka_unit_test(a_start_reuses_nothing_before_its_first_sync),
-        cmocka_unit_test(whichever_call_fails_there_is_a_spare),
-        cmocka_unit_test(a_reader_does_not_believe_a_segment_that_was_taken),
+        cmocka_unit_test(purge_stops_at_locked_segment),
+        cmocka_unit_test(oldest_segment_is_recycled),
+        cmocka_unit_test(needed_and_retained_segments_are_not_recycled),
+        cmocka_unit_test(nothing_is_recycled_before_first_sync),
+        cmocka_unit_test(preallocation_survives_any_single_failure),
+        cmocka_unit_test(reader_detects_recycled_segment),
         cmocka_unit_test(a_closing_wal_writes_no_zeros),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -12,7 +12,7 @@
 #include "base/prng.h"
 #include "wal_fixture.h"
 
-static void range_follows_the_log(void **state)
+static void range_returns_requested_entries(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -44,7 +44,7 @@ static void range_follows_the_log(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void cursor_goes_on_where_it_ended(void **state)
+static void cursor_resumes_after_last_entry(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -98,7 +98,7 @@ static void range_skips_replaced_entries(void **state)
 }
 
 /* A reader does not stumble over what the log lane is just writing. */
-static void range_with_half_a_record_behind(void **state)
+static void range_ignores_later_partial_record(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -226,7 +226,7 @@ static void old_segments_are_not_read(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void an_own_snapshot_brings_its_commit(void **state)
+static void local_snapshot_advances_commit(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -245,16 +245,16 @@ static void an_own_snapshot_brings_its_commit(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(range_follows_the_log),
-        cmocka_unit_test(cursor_goes_on_where_it_ended),
+        cmocka_unit_test(range_returns_requested_entries),
+        cmocka_unit_test(cursor_resumes_after_last_entry),
         cmocka_unit_test(range_skips_replaced_entries),
-        cmocka_unit_test(range_with_half_a_record_behind),
+        cmocka_unit_test(range_ignores_later_partial_record),
         cmocka_unit_test(big_records_cross_chunks),
         cmocka_unit_test(entries_share_buffers),
         cmocka_unit_test(snapshots_above_the_commit_are_left_out),
         cmocka_unit_test(highest_snapshot_is_found_over_segments),
         cmocka_unit_test(old_segments_are_not_read),
-        cmocka_unit_test(an_own_snapshot_brings_its_commit),
+        cmocka_unit_test(local_snapshot_advances_commit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,7 +17,7 @@
 enum { LAST_RECORD_BYTES = 3044, ENTRIES = 10 };
 
 /* Ten entries; the last record is about 3 KB, as in the matrix of the spec. */
-static uint64_t make(struct wal_fixture *f)
+static uint64_t make_wal(struct wal_fixture *f)
 {
     wal_fixture_init(f);
     wal_fixture_create(f, 64 << 10);
@@ -45,60 +45,60 @@ static void expect_repaired(struct wal_fixture *f)
     wal_fixture_deinit(f);
 }
 
-static void cut_in_the_middle(void **state)
+static void repairs_truncated_record(void **state)
 {
     (void)state;
     struct wal_fixture f;
-    uint64_t off = make(&f);
+    uint64_t off = make_wal(&f);
     segment(&f)->len = off + 1500;
     expect_repaired(&f);
 }
 
-static void cut_in_the_length_field(void **state)
+static void repairs_truncated_length_field(void **state)
 {
     (void)state;
     struct wal_fixture f;
-    uint64_t off = make(&f);
+    uint64_t off = make_wal(&f);
     segment(&f)->len = off + 5;
     expect_repaired(&f);
 }
 
-static void one_sector_zeroed(void **state)
+static void repairs_zeroed_sector(void **state)
 {
     (void)state;
     struct wal_fixture f;
-    uint64_t off = make(&f);
+    uint64_t off = make_wal(&f);
     memset(segment(&f)->data + (off / 512 + 2) * 512, 0, 512);
     expect_repaired(&f);
 }
 
-static void second_half_zeroed(void **state)
+static void repairs_zeroed_tail(void **state)
 {
     (void)state;
     struct wal_fixture f;
-    uint64_t off = make(&f);
+    uint64_t off = make_wal(&f);
     memset(segment(&f)->data + off + 1500, 0, 2000);
     expect_repaired(&f);
 }
 
-static void length_beyond_the_file(void **state)
+static void repairs_length_beyond_file(void **state)
 {
     (void)state;
     static const uint64_t lengths[] = {UINT64_C(1) << 40, UINT64_MAX};
     for (size_t i = 0; i < ARRAY_LEN(lengths); i++) {
         struct wal_fixture f;
-        uint64_t off = make(&f);
+        uint64_t off = make_wal(&f);
         store_le64(segment(&f)->data + off, lengths[i]);
         expect_repaired(&f);
     }
 }
 
-static void damage_inside_a_sector_is_refused(void **state)
+static void corruption_inside_a_sector_is_rejected(void **state)
 {
     (void)state;
     for (int kind = 0; kind < 2; kind++) {
         struct wal_fixture f;
-        uint64_t off = make(&f);
+        uint64_t off = make_wal(&f);
         if (kind == 0) {
             memset(segment(&f)->data + (off / 512 + 2) * 512 + 50, 0, 400);
         } else {
@@ -113,11 +113,11 @@ static void damage_inside_a_sector_is_refused(void **state)
     }
 }
 
-static void garbage_behind_a_zero_length_is_zeroed(void **state)
+static void garbage_after_a_zero_length_is_zeroed(void **state)
 {
     (void)state;
     struct wal_fixture f;
-    uint64_t off = make(&f);
+    uint64_t off = make_wal(&f);
     store_le64(segment(&f)->data + off, 0);
     assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
     assert_int_equal(f.contents.count, ENTRIES - 1);
@@ -129,18 +129,18 @@ static void garbage_behind_a_zero_length_is_zeroed(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void damage_before_the_last_record_is_refused(void **state)
+static void corruption_before_last_record_is_rejected(void **state)
 {
     (void)state;
     struct wal_fixture f;
-    (void)make(&f);
+    (void)make_wal(&f);
     segment(&f)->data[200] ^= 1;
     assert_int_equal(wal_fixture_recover(&f, 0, 0), ERR_CHECKSUM);
     wal_fixture_deinit(&f);
 }
 
 /* Only the last segment may be torn. */
-static void torn_segment_in_the_middle_is_refused(void **state)
+static void torn_earlier_segment_is_rejected(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -156,7 +156,7 @@ static void torn_segment_in_the_middle_is_refused(void **state)
 }
 
 /* Whatever the length of the last file: a prefix of what was written, or a plain refusal. */
-static void cut_at_every_byte(void **state)
+static void any_truncation_yields_a_prefix(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -182,7 +182,7 @@ static void cut_at_every_byte(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void flipped_bits(void **state)
+static void bit_flips_never_yield_wrong_entries(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -226,7 +226,7 @@ static void flipped_bits(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void gap_and_mismatch(void **state)
+static void detects_gap_and_snapshot_mismatch(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -269,7 +269,7 @@ static void gap_and_mismatch(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void selection_of_segments(void **state)
+static void open_selects_segments_by_snapshot(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -303,19 +303,19 @@ static void selection_of_segments(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(cut_in_the_middle),
-        cmocka_unit_test(cut_in_the_length_field),
-        cmocka_unit_test(one_sector_zeroed),
-        cmocka_unit_test(second_half_zeroed),
-        cmocka_unit_test(length_beyond_the_file),
-        cmocka_unit_test(damage_inside_a_sector_is_refused),
-        cmocka_unit_test(garbage_behind_a_zero_length_is_zeroed),
-        cmocka_unit_test(damage_before_the_last_record_is_refused),
-        cmocka_unit_test(torn_segment_in_the_middle_is_refused),
-        cmocka_unit_test(cut_at_every_byte),
-        cmocka_unit_test(flipped_bits),
-        cmocka_unit_test(gap_and_mismatch),
-        cmocka_unit_test(selection_of_segments),
+        cmocka_unit_test(repairs_truncated_record),
+        cmocka_unit_test(repairs_truncated_length_field),
+        cmocka_unit_test(repairs_zeroed_sector),
+        cmocka_unit_test(repairs_zeroed_tail),
+        cmocka_unit_test(repairs_length_beyond_file),
+        cmocka_unit_test(corruption_inside_a_sector_is_rejected),
+        cmocka_unit_test(garbage_after_a_zero_length_is_zeroed),
+        cmocka_unit_test(corruption_before_last_record_is_rejected),
+        cmocka_unit_test(torn_earlier_segment_is_rejected),
+        cmocka_unit_test(any_truncation_yields_a_prefix),
+        cmocka_unit_test(bit_flips_never_yield_wrong_entries),
+        cmocka_unit_test(detects_gap_and_snapshot_mismatch),
+        cmocka_unit_test(open_selects_segments_by_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -29,7 +29,7 @@ static size_t count_names(struct memfs *fs, const char *suffix)
 }
 
 /* storage-formats 3.3: start of a real WAL of etcd. */
-static void create_writes_the_bytes_of_etcd(void **state)
+static void create_matches_etcd_bytes(void **state)
 {
     (void)state;
     static const uint8_t want[] = {
@@ -95,7 +95,7 @@ static void spec_wal(struct buf *b)
     assert_int_equal(b->len, 280);
 }
 
-static void hand_made_280_bytes_are_read(void **state)
+static void reads_spec_example(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
@@ -122,7 +122,7 @@ static void hand_made_280_bytes_are_read(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void hand_made_280_bytes_are_written(void **state)
+static void writes_spec_example(void **state)
 {
     (void)state;
     struct buf want = BUF_INIT;
@@ -150,7 +150,7 @@ static void hand_made_280_bytes_are_written(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void one_write_and_one_sync_a_batch(void **state)
+static void one_write_and_one_sync_per_batch(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -181,7 +181,7 @@ static void one_write_and_one_sync_a_batch(void **state)
 }
 
 /* Random batches, segments and emissions against a plain list of entries. */
-static void model_of_append_and_reopen(void **state)
+static void append_and_reopen_match_model(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
@@ -194,7 +194,7 @@ static void model_of_append_and_reopen(void **state)
         struct raft_hard_state hs = {0, 0, 0};
         prng_init(&p, seed);
         wal_fixture_init(&f);
-        f.opts.emission = seed % 2 == 0 ? RAFTPB_SPARSE : RAFTPB_ZEROS;
+        f.opts.encoding = seed % 2 == 0 ? RAFTPB_SPARSE : RAFTPB_ZEROS;
         wal_fixture_create(&f, 2048 + prng_below(&p, 8192));
         for (int step = 0; step < 60; step++) {
             if (prng_chance(&p, 1, 6) && n > hs.commit) { /* a new leader replaces a tail */
@@ -215,7 +215,7 @@ static void model_of_append_and_reopen(void **state)
                 hs = (struct raft_hard_state){term, 1, commit};
             }
             if (prng_chance(&p, 1, 8)) {
-                wal_emission_set(f.wal, prng_chance(&p, 1, 2) ? RAFTPB_SPARSE : RAFTPB_ZEROS);
+                wal_set_encoding(f.wal, prng_chance(&p, 1, 2) ? RAFTPB_SPARSE : RAFTPB_ZEROS);
                 assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
             }
         }
@@ -267,11 +267,11 @@ static void cut_makes_the_next_segment(void **state)
     struct wal_fixture f;
     wal_fixture_init(&f);
     wal_fixture_create(&f, 1024);
-    struct wal_spare_job job;
-    assert_true(wal_spare_begin(f.wal, &job));
-    assert_false(wal_spare_begin(f.wal, &(struct wal_spare_job){.err = 0}));
-    wal_spare_run(&job);
-    assert_int_equal(wal_spare_end(f.wal, &job), 0);
+    struct wal_prealloc_job job;
+    assert_true(wal_prealloc_begin(f.wal, &job));
+    assert_false(wal_prealloc_begin(f.wal, &(struct wal_prealloc_job){.err = 0}));
+    wal_prealloc_run(&job);
+    assert_int_equal(wal_prealloc_end(f.wal, &job), 0);
     assert_non_null(memfs_find(f.fs, WAL_DIR "/0.tmp"));
     wal_fixture_append(&f, 1, 20, 1, 100, 5);
     assert_int_equal(wal_seq(f.wal), 1);
@@ -287,9 +287,9 @@ static void cut_makes_the_next_segment(void **state)
     assert_int_equal(one->bytes.data[9], 0x04);
     assert_int_equal(wal_segment_count(f.wal), 2);
     /* the other name next */
-    assert_true(wal_spare_begin(f.wal, &job));
-    wal_spare_run(&job);
-    assert_int_equal(wal_spare_end(f.wal, &job), 0);
+    assert_true(wal_prealloc_begin(f.wal, &job));
+    wal_prealloc_run(&job);
+    assert_int_equal(wal_prealloc_end(f.wal, &job), 0);
     assert_non_null(memfs_find(f.fs, WAL_DIR "/1.tmp"));
     assert_int_equal(wal_fixture_recover(&f, 0, 0), 0); /* a clean stop removes the spare */
     assert_null(memfs_find(f.fs, WAL_DIR "/1.tmp"));
@@ -299,7 +299,7 @@ static void cut_makes_the_next_segment(void **state)
 }
 
 /* What a crash left in a spare must not shine through behind a shorter header. */
-static void stale_spare_is_emptied(void **state)
+static void stale_preallocated_file_is_cleared(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -315,17 +315,17 @@ static void stale_spare_is_emptied(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void full_disk_keeps_the_log_going(void **state)
+static void full_disk_postpones_the_cut(void **state)
 {
     (void)state;
     struct wal_fixture f;
     wal_fixture_init(&f);
     wal_fixture_create(&f, 4096);
     f.fs->space = 3000; /* no room for another segment, some to grow this one */
-    struct wal_spare_job job;
-    assert_true(wal_spare_begin(f.wal, &job));
-    wal_spare_run(&job);
-    assert_int_equal(wal_spare_end(f.wal, &job), ERR_NO_SPACE);
+    struct wal_prealloc_job job;
+    assert_true(wal_prealloc_begin(f.wal, &job));
+    wal_prealloc_run(&job);
+    assert_int_equal(wal_prealloc_end(f.wal, &job), ERR_NO_SPACE);
     assert_true(wal_is_short_of_space(f.wal));
     assert_null(memfs_find(f.fs, WAL_DIR "/0.tmp")); /* nothing is held back */
     wal_fixture_append(&f, 1, 40, 1, 100, 40);       /* past the size: the cut is put off */
@@ -366,7 +366,7 @@ static void failed_sync_is_never_retried(void **state)
 
 /* Every disk call of a life fails once: an error comes back, nothing crashes, and what was synced
  * before is there afterwards. */
-static void each_call_fails_once(void **state)
+static void synced_entries_survive_any_single_failure(void **state)
 {
     (void)state;
     for (int op = MEMFS_OPEN; op < MEMFS_OPS; op++) {
@@ -420,7 +420,7 @@ static void create_removes_nothing(void **state)
 {
     (void)state;
     struct wal_fixture f;
-    struct wal_detail detail;
+    struct wal_error_text detail;
     wal_fixture_init(&f);
     const struct wal_metadata m = {1, 2};
     f.opts.segment_bytes = 1024;
@@ -439,7 +439,7 @@ static void create_removes_nothing(void **state)
     wal_fixture_deinit(&f);
 }
 
-static void no_malloc_grows_with_records(void **state)
+static void large_batches_need_one_sync_each(void **state)
 {
     (void)state;
     struct wal_fixture f;
@@ -456,20 +456,20 @@ static void no_malloc_grows_with_records(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(create_writes_the_bytes_of_etcd),
-        cmocka_unit_test(hand_made_280_bytes_are_read),
-        cmocka_unit_test(hand_made_280_bytes_are_written),
-        cmocka_unit_test(one_write_and_one_sync_a_batch),
-        cmocka_unit_test(model_of_append_and_reopen),
+        cmocka_unit_test(create_matches_etcd_bytes),
+        cmocka_unit_test(reads_spec_example),
+        cmocka_unit_test(writes_spec_example),
+        cmocka_unit_test(one_write_and_one_sync_per_batch),
+        cmocka_unit_test(append_and_reopen_match_model),
         cmocka_unit_test(a_touch_changes_nothing),
         cmocka_unit_test(cut_makes_the_next_segment),
-        cmocka_unit_test(stale_spare_is_emptied),
-        cmocka_unit_test(full_disk_keeps_the_log_going),
+        cmocka_unit_test(stale_preallocated_file_is_cleared),
+        cmocka_unit_test(full_disk_postpones_the_cut),
         cmocka_unit_test(failed_sync_is_never_retried),
-        cmocka_unit_test(each_call_fails_once),
+        cmocka_unit_test(synced_entries_survive_any_single_failure),
         cmocka_unit_test(create_failure_after_rename_leaves_nothing),
         cmocka_unit_test(create_removes_nothing),
-        cmocka_unit_test(no_malloc_grows_with_records),
+        cmocka_unit_test(large_batches_need_one_sync_each),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

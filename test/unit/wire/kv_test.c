@@ -24,7 +24,7 @@ static void encode_kv(struct buf *out, const struct wire_kv *kv)
 }
 
 /* storage-formats 2.2: bytes as etcd stores them. */
-static void test_kv_vectors(void **state)
+static void test_kv_matches_etcd_bytes(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
@@ -48,7 +48,7 @@ static void test_kv_vectors(void **state)
     buf_deinit(&b);
 }
 
-static void test_kv_random(void **state)
+static void test_random_kv_round_trips(void **state)
 {
     (void)state;
     struct prng p;
@@ -156,7 +156,7 @@ static void random_requests(const ProtobufCMessageDescriptor *d, check_fn check,
     arena_deinit(&a);
 }
 
-static void test_requests_random(void **state)
+static void test_random_requests_round_trip(void **state)
 {
     (void)state;
     random_requests(&etcdserverpb__range_request__descriptor, check_range, 2);
@@ -167,7 +167,7 @@ static void test_requests_random(void **state)
 }
 
 /* Every prefix: either refused, or the cut fell between two fields. */
-static void test_truncation(void **state)
+static void test_truncation_is_detected(void **state)
 {
     (void)state;
     struct buf in = hex_buf("0a0461626364 1080808001 18ffffffffffffffffff01 2a03787878 3096ffff0f");
@@ -196,7 +196,7 @@ static int decode_hex(const char *hex, struct wire_put_req *r)
     return err;
 }
 
-static void test_malformed(void **state)
+static void test_validates_wire_format(void **state)
 {
     static const struct {
         const char *hex;
@@ -236,7 +236,7 @@ static void test_malformed(void **state)
     }
 }
 
-static void test_last_wins(void **state)
+static void test_last_field_value_wins(void **state)
 {
     (void)state;
     struct wire_put_req r = {0};
@@ -246,7 +246,7 @@ static void test_last_wins(void **state)
     assert_true(r.lease == 1);
 }
 
-static void test_group_depth(void **state)
+static void test_group_depth_is_limited(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
@@ -266,7 +266,7 @@ static void test_group_depth(void **state)
     buf_deinit(&b);
 }
 
-static void test_append(void **state)
+static void test_appends_fields(void **state)
 {
     (void)state;
     struct buf b = BUF_INIT;
@@ -283,7 +283,7 @@ static void test_append(void **state)
     buf_deinit(&b);
 }
 
-static void test_prefix_end(void **state)
+static void test_computes_prefix_end(void **state)
 {
     (void)state;
     static const struct {
@@ -309,11 +309,15 @@ static void test_prefix_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_kv_vectors),      cmocka_unit_test(test_kv_random),
-        cmocka_unit_test(test_requests_random), cmocka_unit_test(test_truncation),
-        cmocka_unit_test(test_malformed),       cmocka_unit_test(test_last_wins),
-        cmocka_unit_test(test_group_depth),     cmocka_unit_test(test_append),
-        cmocka_unit_test(test_prefix_end),
+        cmocka_unit_test(test_kv_matches_etcd_bytes),
+        cmocka_unit_test(test_random_kv_round_trips),
+        cmocka_unit_test(test_random_requests_round_trip),
+        cmocka_unit_test(test_truncation_is_detected),
+        cmocka_unit_test(test_validates_wire_format),
+        cmocka_unit_test(test_last_field_value_wins),
+        cmocka_unit_test(test_group_depth_is_limited),
+        cmocka_unit_test(test_appends_fields),
+        cmocka_unit_test(test_computes_prefix_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -136,7 +136,7 @@ static void check_vector(const ProtobufCMessageDescriptor *d, const char *hex, c
 }
 
 /* What Go makes of 864 inputs, a third of them damaged or odd. */
-static void test_go_vectors(void **state)
+static void test_matches_go_vectors(void **state)
 {
     (void)state;
     char line[1024], name[100], hex[400], result[400];
@@ -159,7 +159,7 @@ static void test_go_vectors(void **state)
     assert_int_equal(count, 864);
 }
 
-static void test_random(void **state)
+static void test_random_messages_round_trip(void **state)
 {
     (void)state;
     struct prng p;
@@ -198,7 +198,7 @@ static int unpack_watch(const char *hex, struct arena *a, Etcdserverpb__WatchCre
     return err;
 }
 
-static void test_packed(void **state)
+static void test_decodes_packed_fields(void **state)
 {
     (void)state;
     struct arena a;
@@ -214,7 +214,7 @@ static void test_packed(void **state)
     arena_deinit(&a);
 }
 
-static void test_strings(void **state)
+static void test_validates_strings(void **state)
 {
     static const struct {
         const char *hex;
@@ -239,7 +239,7 @@ static void test_strings(void **state)
     arena_deinit(&a);
 }
 
-static void test_limits(void **state)
+static void test_limits_depth_and_memory(void **state)
 {
     (void)state;
     struct arena a;
@@ -269,9 +269,11 @@ static void test_limits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_go_vectors), cmocka_unit_test(test_random),
-        cmocka_unit_test(test_packed),     cmocka_unit_test(test_strings),
-        cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_matches_go_vectors),
+        cmocka_unit_test(test_random_messages_round_trip),
+        cmocka_unit_test(test_decodes_packed_fields),
+        cmocka_unit_test(test_validates_strings),
+        cmocka_unit_test(test_limits_depth_and_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -122,7 +122,7 @@ static void check(const ProtobufCMessageDescriptor *d, recode_fn recode, uint64_
     arena_deinit(&a);
 }
 
-static void test_random(void **state)
+static void test_random_responses_round_trip(void **state)
 {
     (void)state;
     check(&etcdserverpb__range_response__descriptor, recode_range, 31, false);
@@ -132,7 +132,7 @@ static void test_random(void **state)
     check(&etcdserverpb__watch_response__descriptor, recode_watch, 35, true);
 }
 
-static void test_stream_and_compaction(void **state)
+static void test_decodes_stream_and_compaction_responses(void **state)
 {
     (void)state;
     struct arena a;
@@ -152,7 +152,7 @@ static void test_stream_and_compaction(void **state)
     arena_deinit(&a);
 }
 
-static void test_depth(void **state)
+static void test_txn_depth_is_limited(void **state)
 {
     (void)state;
     struct wire_txn_resp r;
@@ -174,9 +174,9 @@ static void test_depth(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random),
-        cmocka_unit_test(test_stream_and_compaction),
-        cmocka_unit_test(test_depth),
+        cmocka_unit_test(test_random_responses_round_trip),
+        cmocka_unit_test(test_decodes_stream_and_compaction_responses),
+        cmocka_unit_test(test_txn_depth_is_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

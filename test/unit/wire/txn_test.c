@@ -6,7 +6,7 @@
 
 enum { ROUNDS = 2000 };
 
-static void test_random(void **state)
+static void test_random_txn_round_trips(void **state)
 {
     (void)state;
     struct prng p;
@@ -33,7 +33,7 @@ static void test_random(void **state)
 }
 
 /* Forms that other encoders write, or that somebody makes by hand: larger than ours, always. */
-static void test_other_forms(void **state)
+static void test_min_size_ignores_redundant_encoding(void **state)
 {
     (void)state;
     static const struct {
@@ -67,15 +67,15 @@ static void test_other_forms(void **state)
     }
     struct wire_delete_req d;
     assert_int_equal(wire_delete_req_decode(slice_make("\x0a\x01k\x12\x00", 5), &d), 0);
-    assert_true(wire_came_empty(d.range_end));
+    assert_true(wire_is_present_but_empty(d.range_end));
     assert_int_equal(wire_delete_req_size_min(&d), 3);
     assert_int_equal(wire_delete_req_decode(slice_make("\x0a\x01k", 3), &d), 0);
-    assert_false(wire_came_empty(d.range_end));
+    assert_false(wire_is_present_but_empty(d.range_end));
     arena_deinit(&a);
 }
 
 /* The scanning decoder and the one by descriptor accept the same inputs with the same meaning. */
-static void test_mutations_agree(void **state)
+static void test_decoders_agree_on_mutated_input(void **state)
 {
     (void)state;
     struct prng p;
@@ -130,7 +130,7 @@ static int recode(const char *hex, struct arena *a, struct buf *out)
     return err;
 }
 
-static void test_merge(void **state)
+static void test_follows_merge_semantics(void **state)
 {
     static const struct {
         const char *in;
@@ -183,7 +183,7 @@ static void nest(struct buf *out, int n)
     }
 }
 
-static void test_depth(void **state)
+static void test_depth_is_limited(void **state)
 {
     (void)state;
     struct wire_txn_req r = {.compare_count = 77};
@@ -201,7 +201,7 @@ static void test_depth(void **state)
 }
 
 /* Two bytes an op on the wire: the memory bound holds before the arrays are made. */
-static void test_memory_bound(void **state)
+static void test_memory_is_limited(void **state)
 {
     (void)state;
     struct wire_txn_req r;
@@ -220,7 +220,7 @@ static void test_memory_bound(void **state)
 
 /* Many pieces of one nested Txn stay linear: this would take minutes if each made the arrays anew.
  */
-static void test_many_pieces(void **state)
+static void test_merging_takes_linear_time(void **state)
 {
     (void)state;
     enum { PIECES = 200000 };
@@ -242,10 +242,13 @@ static void test_many_pieces(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random),          cmocka_unit_test(test_other_forms),
-        cmocka_unit_test(test_mutations_agree), cmocka_unit_test(test_merge),
-        cmocka_unit_test(test_depth),           cmocka_unit_test(test_memory_bound),
-        cmocka_unit_test(test_many_pieces),
+        cmocka_unit_test(test_random_txn_round_trips),
+        cmocka_unit_test(test_min_size_ignores_redundant_encoding),
+        cmocka_unit_test(test_decoders_agree_on_mutated_input),
+        cmocka_unit_test(test_follows_merge_semantics),
+        cmocka_unit_test(test_depth_is_limited),
+        cmocka_unit_test(test_memory_is_limited),
+        cmocka_unit_test(test_merging_takes_linear_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

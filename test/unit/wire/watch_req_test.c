@@ -44,7 +44,7 @@ static void filters_may_be_packed(void **state)
     assert_int_equal(untouched.kind, WIRE_WATCH_PROGRESS);
 }
 
-static void the_last_member_counts(void **state)
+static void last_oneof_member_wins(void **state)
 {
     (void)state;
     struct wire_watch_req r = DECODE("\x0a\x03\x0a\x01k\x12\x02\x08\x03");
@@ -57,7 +57,7 @@ static void the_last_member_counts(void **state)
     assert_int_equal(r.kind, WIRE_WATCH_NONE);
 }
 
-static void cut_short_is_refused(void **state)
+static void truncated_input_is_rejected(void **state)
 {
     (void)state;
     struct wire_watch_req r;
@@ -70,8 +70,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(create_has_all_fields),
         cmocka_unit_test(filters_may_be_packed),
-        cmocka_unit_test(the_last_member_counts),
-        cmocka_unit_test(cut_short_is_refused),
+        cmocka_unit_test(last_oneof_member_wins),
+        cmocka_unit_test(truncated_input_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * sim/backup_faults: what goes wrong with a backup while its cluster is well: each of these alone, with
+ * a store that is honest but for that, and bounds of its own.
+ *
+ *   B2 the store answers, and some member reaches it: what is written is there within seconds,
+ *      whoever shipped before
+ *   B3 the store is down: compactions come to their end
+ *   B7 clocks jump by days: nothing that is young is removed, and points have the store's time
+ *   B8 two members ship at once: that is judged by what is in the store then (backup_checker.c)
+ */
+#include <inttypes.h>
+
+#include "node/backup.h"
+#include "sim/bucket.h"
+#include "sim/run.h"
+
+enum {
+    LAG_MAX_MS = 15000, /* an idle cluster says every 12 s that it lives */
+    CATCH_UP_MS = 200000,
+    UPLOAD_MS = 10000,   /* an interval, the commit of the file, the call */
+    FAILOVER_MS = 40000, /* a call that hangs, two looks at each other, an image under way */
+    BACKOFF_MS = 90000,
+    COMPACTED_MS = 60000, /* twice what a pin lives */
+    OVERLAP_MS = 150000,
+    OVERLAP_ANSWER_MS = 1000,
+    CLOCK_MS = 150000, /* some images */
+    CLOCK_SKEW_MAX_MS = 20000,
+};
+#define TEN_DAYS_MS INT64_C(864000000)
+
+static const struct node_backup *backup_of(const struct run_slot *s)
+{
+    return s->is_used && s->member != NULL ? s->member->parts->backup : NULL;
+}
+
+static struct run_slot *uploader(struct run *r)
+{
+    struct backup_uploader_stats st;
+    for (unsigned i = 0; i < r->slot_count; i++) {
+        const struct node_backup *b = backup_of(&r->slots[i]);
+        if (b != NULL && &r->slots[i] != r->failed_uploader) {
+            backup_uploader_stats(b->uploader, &st);
+            if (st.is_uploading && st.has_point) {
+                return &r->slots[i];
+            }
+        }
+    }
+    return NULL;
+}
+
+/* ---- B2 ---- */
+
+static bool is_up_to_date(struct run *r)
+{
+    const struct run_slot *s = uploader(r);
+    struct backup_uploader_stats st = {0};
+    if (s != NULL) {
+        backup_uploader_stats(backup_of(s)->uploader, &st);
+    }
+    return s != NULL && st.revision >= model_rev(r->model) && st.lag_ms < LAG_MAX_MS;
+}
+
+void backup_expect_up_to_date(struct run *r, uint64_t ms, const char *when)
+{
+    if (!r->is_failed && !run_until(r, is_up_to_date, ms)) {
+        run_fail(r, "B2: the backup is up to date within %" PRIu64 " simulated seconds %s",
+                 ms / 1000, when);
+    }
+}
+
+static void write_and_expect(struct run *r, uint64_t ms, const char *when)
+{
+    admin_put(r, when);
+    (void)run_until(r, admin_is_idle, ms);
+    backup_expect_up_to_date(r, ms, when);
+}
+
+/* Whoever could not write a while ago is not the first to be asked again. */
+static bool has_no_backoff(struct run *r)
+{
+    for (unsigned i = 0; i < r->slot_count; i++) {
+        const struct node_backup *b = backup_of(&r->slots[i]);
+        if (b != NULL && (b->probe.is_failing || !b->probe.has_listed ||
+                          env_mono_ms(b->probe.env) < b->election.holdoff_until_ms)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static size_t candidates(const struct run *r)
+{
+    size_t n = 0;
+    for (unsigned i = 0; i < r->slot_count; i++) {
+        const struct run_slot *s = &r->slots[i];
+        n += backup_of(s) != NULL && !core_is_learner(slot_core(s)) ? 1 : 0;
+    }
+    return n;
+}
+
+enum failure { CUT_OFF, PAUSED, KILLED, FAILURES_COUNT };
+
+static void fail_set(struct run_slot *s, enum failure how, bool is_failing)
+{
+    if (how == CUT_OFF) {
+        sim_bucket_cut(backup_of(s)->store, is_failing);
+    } else if (how == PAUSED) {
+        sim_host_pause(s->host, is_failing);
+    } else if (is_failing) {
+        slot_crash(s, false, FAILOVER_MS + UPLOAD_MS);
+    }
+}
+
+/* Who ships fails, and another one goes on. */
+static void uploader_failure(struct run *r)
+{
+    static const char *const descriptions[] = {"does not reach the store", "stands still", "dies"};
+    enum failure how = (enum failure)prng_below(&r->prng, FAILURES_COUNT);
+    if (!run_until(r, has_no_backoff, BACKOFF_MS)) {
+        run_fail(r, "B2: nobody doubts a store that answers");
+        return;
+    }
+    struct run_slot *s = uploader(r);
+    /* Two members cannot do without one of them. */
+    if (s == NULL || candidates(r) < (how == CUT_OFF ? 2 : 3)) {
+        return;
+    }
+    trace(r, "%s ships, and %s", s->name, descriptions[how]);
+    r->failed_uploader = s;
+    fail_set(s, how, true);
+    uint64_t end_ms = run_now_ms(r) + FAILOVER_MS;
+    write_and_expect(r, FAILOVER_MS, "when the member that ships fails");
+    /* One that had just begun beside him may give way once more before it is his turn. */
+    uint64_t left_ms = end_ms > run_now_ms(r) + UPLOAD_MS ? end_ms - run_now_ms(r) : UPLOAD_MS;
+    write_and_expect(r, left_ms, "when another one ships");
+    fail_set(s, how, false);
+    r->failed_uploader = NULL;
+}
+
+/* ---- B3 ---- */
+
+static bool is_compacted(struct run *r)
+{
+    for (unsigned i = 0; i < r->slot_count; i++) {
+        const struct run_slot *s = &r->slots[i];
+        if (s->is_used && s->member != NULL &&
+            mvcc_compact_state(core_store(slot_core(s))) != MVCC_COMPACT_IDLE) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A write, and a compaction of all before it: neither can be brought into the store. */
+static void repository_outage(struct run *r)
+{
+    struct buf body = BUF_INIT;
+    trace(r, "the store is down");
+    sim_bucket_down_set(r->bucket, true);
+    admin_put(r, "unshipped");
+    (void)run_until(r, admin_is_idle, COMPACTED_MS);
+    const struct wire_compaction_req req = {.revision = model_rev(r->model)};
+    wire_compaction_req_encode(&body, &req);
+    admin_propose(r, WIRE_INTERNAL_COMPACTION, buf_slice(&body));
+    (void)run_until(r, admin_is_idle, COMPACTED_MS);
+    buf_deinit(&body);
+    if (!r->is_failed && !run_until(r, is_compacted, COMPACTED_MS)) {
+        run_fail(r, "B3: a compaction ends within %d simulated seconds when the store is down",
+                 COMPACTED_MS / 1000);
+    }
+    sim_bucket_down_set(r->bucket, false);
+    backup_expect_up_to_date(r, CATCH_UP_MS, "when the store is back");
+}
+
+/* ---- B7 ---- */
+
+static uint64_t pruned_objects(const struct run *r)
+{
+    uint64_t n = 0;
+    for (unsigned i = 0; i < r->slot_count; i++) {
+        const struct node_backup *b = backup_of(&r->slots[i]);
+        n += b != NULL ? b->prune.removed : 0;
+    }
+    return n;
+}
+
+static void check_point_time(struct run *r)
+{
+    const struct run_slot *s = uploader(r);
+    struct backup_uploader_stats st;
+    if (s != NULL) {
+        backup_uploader_stats(backup_of(s)->uploader, &st);
+        int64_t skew_ms = sim_bucket_now_ms(r->bucket) - st.point_s * 1000;
+        if (skew_ms > CLOCK_SKEW_MAX_MS || skew_ms < -CLOCK_SKEW_MAX_MS) {
+            run_fail(r, "B7: a point has the store's time: it is %" PRId64 " s off",
+                     skew_ms / 1000);
+        }
+    }
+}
+
+/* The members' clocks go wrong by days: nobody may notice.  Then the store's does, and comes back:
+ * what is old by that may go, but never the newest, and an idle cluster still says that it lives.
+ */
+static void clocks_jump(struct run *r)
+{
+    uint64_t before = pruned_objects(r);
+    for (unsigned i = 0; i < r->slot_count; i++) {
+        if (r->slots[i].is_used) {
+            sim_wall_offset_set(sim_host_env(r->slots[i].host), TEN_DAYS_MS * INT64_C(1000000));
+        }
+    }
+    admin_put(r, "when all clocks are wrong");
+    run_for(r, CLOCK_MS);
+    if (pruned_objects(r) != before) {
+        run_fail(r, "B7: nothing that is young is removed, whatever the members' clocks say");
+    }
+    check_point_time(r);
+    sim_bucket_clock_set(r->bucket, TEN_DAYS_MS);
+    run_for(r, CLOCK_MS);
+    check_point_time(r);
+    trace(r, "removed behind the jump of the store's clock: %" PRIu64, pruned_objects(r) - before);
+    sim_bucket_clock_set(r->bucket, 0);
+    run_for(r, CLOCK_MS);
+    backup_expect_up_to_date(r, LAG_MAX_MS, "when the store's clock has gone back");
+}
+
+/* ---- B8 ---- */
+
+/* Who ships is not heard by the other followers: the first of them goes on as well.  Both send
+ * images of the same revision at the same time, slowly. */
+static void concurrent_uploaders(struct run *r)
+{
+    const struct sim_bucket_faults slow = {.latency_min_ms = 1,
+                                           .latency_max_ms = OVERLAP_ANSWER_MS};
+    const struct run_slot *one = uploader(r), *leader = slot_leader(r);
+    if (one == NULL || one == leader) {
+        return;
+    }
+    trace(r, "%s ships, and the other followers do not hear it", one->name);
+    sim_bucket_faults_set(r->bucket, &slow);
+    for (int is_cut = 1; is_cut >= 0; is_cut--) {
+        for (unsigned i = 0; i < r->slot_count; i++) {
+            const struct run_slot *s = &r->slots[i];
+            if (s->is_used && s != one && s != leader) {
+                sim_net_cut(r->sim, one->name, s->name, is_cut != 0);
+            }
+        }
+        run_for(r, is_cut != 0 ? OVERLAP_MS : 0);
+    }
+    sim_bucket_faults_set(r->bucket, &(struct sim_bucket_faults){0});
+    backup_expect_up_to_date(r, CATCH_UP_MS, "when two have shipped");
+}
+
+/* ---- all of it ---- */
+
+void backup_faults_run(struct run *r)
+{
+    static const struct {
+        void (*inject)(struct run *r);
+        unsigned percent;
+    } all[] = {{repository_outage, 40},
+               {uploader_failure, 60},
+               {concurrent_uploaders, 40},
+               {clocks_jump, 20}};
+    backup_expect_up_to_date(r, CATCH_UP_MS, "when all is healed");
+    for (size_t i = 0; i < ARRAY_LEN(all) && !r->is_failed; i++) {
+        if (run_chance(r, all[i].percent)) {
+            all[i].inject(r);
+        }
+    }
+}

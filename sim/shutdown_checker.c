@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * sim/shutdown_checker: what an orderly stop promises: leadership goes to somebody who can take it before the
+ * connections end, and what was applied is in the file: the next start has nothing to repeat.
+ */
+#include <inttypes.h>
+
+#include "core/internal.h"
+#include "replica/internal.h"
+#include "sim/disk.h"
+#include "sim/run.h"
+
+/* Only then is it known who could take it. */
+static bool is_fault_free(const struct run *r)
+{
+    bool has_only_stops = (r->o.faults & ~(1u << FAULT_STOP)) == 0 && !r->o.isolates_leaders;
+    bool is_reconnected = r->undone_ns == 0 ||
+                          sim_now_ns(r->sim) - r->undone_ns >= RUN_RECONNECT_MS * UINT64_C(1000000);
+    return r->undo_count == 0 && is_reconnected && (!r->has_faults || has_only_stops);
+}
+
+/* Serves, and is not behind. */
+static bool is_caught_up(const struct run_slot *transferee, raft_index committed)
+{
+    return transferee != NULL && slot_is_ready(transferee) &&
+           raft_log_last_index(replica_raft(slot_core(transferee)->replica)) >= committed;
+}
+
+void shutdown_begin(struct run_slot *s)
+{
+    const struct core *c = slot_core(s);
+    struct core_status st;
+    core_status(c, &st);
+    uint64_t transferee =
+        st.raft.role == RAFT_LEADER ? replica_longest_connected(c->replica, 0) : 0;
+    bool is_checked =
+        is_fault_free(s->run) && is_caught_up(slot_of_id(s->run, transferee), st.committed);
+    s->transferee = is_checked ? transferee : 0;
+}
+
+void shutdown_check_transfer(struct run_slot *s)
+{
+    if (s->transferee == 0 || node_stage(s->member->node) < NODE_DISCONNECTING) {
+        return;
+    }
+    const struct run_slot *transferee = slot_of_id(s->run, s->transferee);
+    struct core_status st;
+    core_status(slot_core(s), &st);
+    s->transferee = 0;
+    if (transferee == NULL || !slot_is_ready(transferee)) { /* it stops too */
+        return;
+    }
+    s->run->stats.leader_transfers++;
+    if (st.raft.role == RAFT_LEADER) {
+        run_fail(s->run, "a stop hands over: %s still leads, and %s could take it", s->name,
+                 transferee->name);
+    }
+}
+
+void shutdown_end(struct run_slot *s)
+{
+    bool is_clean =
+        !s->has_failed && !s->has_disk_fault && !sim_disk_is_cut(sim_host_disk(s->host));
+    s->applied_at_stop = is_clean ? core_applied_index(slot_core(s)) : 0;
+}
+
+void shutdown_check_restart(struct run_slot *s)
+{
+    raft_index applied = core_applied_index(slot_core(s));
+    if (applied < s->applied_at_stop && s->corrupt_file[0] == 0) {
+        run_fail(s->run,
+                 "a stop leaves nothing to repeat: %s had applied %" PRIu64
+                 ", its file has %" PRIu64,
+                 s->name, s->applied_at_stop, applied);
+    }
+    s->applied_at_stop = 0;
+}

@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "base/rate_limiter.h"
+
+#include "base/assert.h"
+
+enum {
+    MS_PER_S = 1000,
+    NS_PER_US = 1000,
+    EWMA_DIVISOR_IDLE =
+        8, /* the usual moves by one part in so many a step while there is no upkeep, */
+    EWMA_DIVISOR_BUSY =
+        128 /* and while there is: a disk may have become slower for other reasons */
+};
+
+void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max)
+{
+    uint64_t max_rate =
+        requested_max < RATE_LIMITER_MIN_BYTES ? RATE_LIMITER_MIN_BYTES : requested_max;
+    *p = (struct rate_limiter){.max_rate = max_rate};
+    p->rate = max_rate < RATE_LIMITER_INITIAL_BYTES ? max_rate : RATE_LIMITER_INITIAL_BYTES;
+}
+
+/* ---- the rate ---- */
+
+/* Below this there would be more to do each second. */
+static uint64_t rate_floor(const struct rate_limiter *p)
+{
+    uint64_t floor = 2 * p->client_write_rate;
+    floor = floor < RATE_LIMITER_MIN_BYTES ? RATE_LIMITER_MIN_BYTES : floor;
+    if (p->quota_percent > RATE_LIMITER_QUOTA_LOW) {
+        uint64_t part = p->quota_percent < RATE_LIMITER_QUOTA_HIGH
+                            ? p->quota_percent - RATE_LIMITER_QUOTA_LOW
+                            : (uint64_t)RATE_LIMITER_QUOTA_HIGH - RATE_LIMITER_QUOTA_LOW;
+        uint64_t urgent = p->max_rate * part / (RATE_LIMITER_QUOTA_HIGH - RATE_LIMITER_QUOTA_LOW);
+        floor = urgent > floor ? urgent : floor;
+    }
+    return floor < p->max_rate ? floor : p->max_rate;
+}
+
+static uint64_t moving_average(uint64_t baseline, uint64_t sample, uint64_t divisor)
+{
+    return sample > baseline ? baseline + (sample - baseline + divisor - 1) / divisor
+                             : baseline - (baseline - sample) / divisor;
+}
+
+static bool is_sync_slow(struct rate_limiter *p)
+{
+    if (p->syncs == 0) {
+        return false;
+    }
+    uint64_t mean = p->sync_us / p->syncs, baseline = p->baseline_sync_us;
+    p->last_sync_us = mean;
+    bool is_slow =
+        baseline != 0 && mean > RATE_LIMITER_SYNC_FLOOR_US && mean > baseline + baseline / 2;
+    p->baseline_sync_us =
+        baseline == 0 ? mean
+                      : moving_average(baseline, mean,
+                                       p->is_exhausted ? EWMA_DIVISOR_BUSY : EWMA_DIVISOR_IDLE);
+    return is_slow;
+}
+
+static void adjust_rate(struct rate_limiter *p, uint64_t elapsed_ms)
+{
+    bool was_idle =
+        elapsed_ms > RATE_LIMITER_IDLE_MS; /* nobody asked: what was felt then was not upkeep */
+    bool is_congested = (is_sync_slow(p) || p->has_slow_loop) && !was_idle;
+    p->client_write_rate =
+        moving_average(p->client_write_rate, p->written * MS_PER_S / elapsed_ms, EWMA_DIVISOR_IDLE);
+    if (is_congested) {
+        p->rate /= 2;
+    } else if (p->is_exhausted && !was_idle) {
+        p->rate += p->rate / 10;
+    }
+    uint64_t floor = rate_floor(p);
+    p->rate = p->rate < floor ? floor : p->rate;
+    p->rate = p->rate > p->max_rate ? p->max_rate : p->rate;
+    p->is_exhausted = p->has_slow_loop = false;
+    p->sync_us = p->syncs = p->written = 0;
+}
+
+/* ---- shares ---- */
+
+static uint64_t step_bytes(const struct rate_limiter *p)
+{
+    return p->rate * RATE_LIMITER_STEP_MS / MS_PER_S;
+}
+
+static bool is_active(const struct rate_limiter *p, unsigned user)
+{
+    return p->users[user].has_requested &&
+           p->now_ms < p->users[user].last_request_ms + RATE_LIMITER_IDLE_MS;
+}
+
+static void distribute(struct rate_limiter *p, uint64_t bytes)
+{
+    unsigned active = 0;
+    for (unsigned i = 0; i < RATE_LIMITER_USERS; i++) {
+        active += is_active(p, i);
+    }
+    for (unsigned i = 0; i < RATE_LIMITER_USERS && active > 0; i++) {
+        if (is_active(p, i)) {
+            uint64_t part = --active > 0 ? bytes - bytes / 4 : bytes;
+            uint64_t budget = p->users[i].budget + part;
+            p->users[i].budget = budget < step_bytes(p) ? budget : step_bytes(p);
+            bytes -= part;
+        }
+    }
+}
+
+static void refill(struct rate_limiter *p, uint64_t now_ms)
+{
+    uint64_t elapsed_ms = now_ms > p->now_ms ? now_ms - p->now_ms : 0;
+    p->now_ms += elapsed_ms;
+    distribute(p, p->rate *
+                      (elapsed_ms < RATE_LIMITER_STEP_MS ? elapsed_ms : RATE_LIMITER_STEP_MS) /
+                      MS_PER_S);
+    if (p->now_ms >= p->step_ms + RATE_LIMITER_STEP_MS) {
+        adjust_rate(p, p->now_ms - p->step_ms);
+        p->step_ms = p->now_ms;
+    }
+}
+
+uint64_t rate_limiter_request(struct rate_limiter *p, enum rate_limiter_user user, uint64_t want,
+                              uint64_t item_bytes, uint64_t now_ms)
+{
+    if (p == NULL) {
+        return want;
+    }
+    ensure(user < RATE_LIMITER_USERS);
+    ensure(item_bytes > 0);
+    refill(p, now_ms);
+    if (!is_active(p, user)) { /* a little work is done at once */
+        p->users[user].budget = step_bytes(p);
+        p->users[user].has_requested = true;
+    }
+    p->users[user].last_request_ms = p->now_ms;
+    uint64_t granted = p->users[user].budget / item_bytes;
+    p->is_exhausted = p->is_exhausted || granted < want;
+    granted = granted < want ? granted : want;
+    p->users[user].budget -= granted * item_bytes;
+    return granted;
+}
+
+void rate_limiter_refund(struct rate_limiter *p, enum rate_limiter_user user, uint64_t bytes)
+{
+    if (p != NULL) {
+        p->users[user].budget += bytes;
+    }
+}
+
+/* ---- what happens ---- */
+
+void rate_limiter_on_wal_sync(struct rate_limiter *p, uint64_t ns)
+{
+    p->sync_us += ns / NS_PER_US;
+    p->syncs++;
+}
+
+void rate_limiter_on_loop_time(struct rate_limiter *p, uint64_t ns)
+{
+    p->has_slow_loop = p->has_slow_loop || ns / NS_PER_US > RATE_LIMITER_SLOW_LOOP_US;
+}
+
+void rate_limiter_on_client_write(struct rate_limiter *p, uint64_t bytes)
+{
+    if (p != NULL) {
+        p->written += bytes;
+    }
+}
+
+void rate_limiter_on_quota_usage(struct rate_limiter *p, unsigned percent)
+{
+    p->quota_percent = percent;
+}
+
+bool rate_limiter_is_urgent(const struct rate_limiter *p)
+{
+    return p != NULL && p->quota_percent > RATE_LIMITER_QUOTA_LOW;
+}
+
+bool rate_limiter_is_disk_fast(const struct rate_limiter *p)
+{
+    return p != NULL && p->last_sync_us > 0 && p->last_sync_us <= RATE_LIMITER_FAST_SYNC_US;
+}

@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "os/async_log.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <time.h>
+
+#include "os/internal.h"
+#include "os/log_file.h"
+
+#define NS_PER_MS INT64_C(1000000)
+
+struct os_async_log {
+    struct os_log_file *file; /* the thread's; NULL: standard output */
+    struct buf writing;       /* the same */
+    size_t queue_bytes_max;
+    void (*format_lost)(struct buf *out, uint64_t lines);
+    pthread_t thread;
+    pthread_mutex_t mutex;        /* of all that follows */
+    pthread_cond_t wake;          /* the thread */
+    pthread_cond_t state_changed; /* whoever opens or closes */
+    struct buf queue;
+    size_t tried_bytes; /* the part of queue that came from os_async_log_try_write */
+    uint64_t lost;      /* lines that no line tells of yet */
+    uint64_t lost_total;
+    int open_errno;
+    bool is_check_requested;
+    bool is_opened; /* it was tried */
+    bool is_idle;   /* the thread waits for a line */
+    bool is_stopping;
+    bool is_done;      /* the thread touches nothing any more */
+    bool is_abandoned; /* nobody else does: it is the thread's to free */
+};
+
+/* ---- the thread ---- */
+
+/* A step of the wall clock must not lengthen or shorten a timed wait. */
+static void init_monotonic(pthread_cond_t *c)
+{
+    pthread_condattr_t attr;
+    ensure(pthread_condattr_init(&attr) == 0);
+    ensure(pthread_condattr_setclock(&attr, CLOCK_MONOTONIC) == 0);
+    ensure(pthread_cond_init(c, &attr) == 0);
+    (void)pthread_condattr_destroy(&attr);
+}
+
+/* With the lock.  False: the time is over. */
+static bool wait_ms(struct os_async_log *f, pthread_cond_t *c, uint64_t ms)
+{
+    struct timespec end;
+    ensure(clock_gettime(CLOCK_MONOTONIC, &end) == 0);
+    int64_t ns = end.tv_nsec + (int64_t)ms * NS_PER_MS;
+    end.tv_sec += ns / (1000 * NS_PER_MS);
+    end.tv_nsec = ns % (1000 * NS_PER_MS);
+    return pthread_cond_timedwait(c, &f->mutex, &end) == 0;
+}
+
+static uint64_t count_lines(struct slice s)
+{
+    uint64_t count = 0;
+    for (const uint8_t *p = s.data, *end = p + s.len;
+         p < end && (p = memchr(p, '\n', (size_t)(end - p))) != NULL; p++) {
+        count++;
+    }
+    return count;
+}
+
+/* As many whole lines as a piece may have, one at least. */
+static struct slice next_chunk(struct slice lines, size_t bytes_max)
+{
+    if (lines.len <= bytes_max) {
+        return lines;
+    }
+    ensure(lines.data != NULL);
+    const uint8_t *end = memrchr(lines.data, '\n', bytes_max);
+    end = end != NULL ? end : memchr(lines.data, '\n', lines.len);
+    return slice_make(lines.data, end == NULL ? lines.len : (size_t)(end + 1 - lines.data));
+}
+
+/* Returns how many lines could not be written. */
+static uint64_t write_lines(struct os_log_file *file, struct slice lines)
+{
+    uint64_t lost = 0;
+    while (lines.len > 0) {
+        /* Other writers may share a pipe, where only PIPE_BUF bytes are written atomically. */
+        struct slice chunk = next_chunk(lines, file != NULL ? ASYNC_LOG_CHUNK_BYTES : PIPE_BUF);
+        size_t left =
+            file != NULL ? os_log_file_append(file, chunk) : os_log_write(OS_STDOUT, chunk);
+        lost += count_lines(slice_skip(chunk, chunk.len - left));
+        lines = slice_skip(lines, chunk.len);
+    }
+    return lost;
+}
+
+static int file_ensure_open(struct os_async_log *f)
+{
+    return f->file != NULL ? os_log_file_ensure_open(f->file) : 0;
+}
+
+static void file_close(struct os_async_log *f)
+{
+    if (f->file != NULL) {
+        os_log_file_close(f->file);
+    }
+}
+
+/* With the lock, which it lets go meanwhile. */
+static void write_queue(struct os_async_log *f)
+{
+    struct buf batch = f->queue, notice = BUF_INIT;
+    uint64_t lost = f->lost;
+    f->queue = f->writing;
+    f->tried_bytes = 0;
+    f->is_check_requested = false;
+    pthread_mutex_unlock(&f->mutex);
+    int open_errno = file_ensure_open(f);
+    uint64_t unwritten = write_lines(f->file, buf_slice(&batch)), recorded = 0;
+    lost += unwritten;
+    if (lost > 0) {
+        f->format_lost(&notice, lost);
+        recorded = write_lines(f->file, buf_slice(&notice)) == 0 ? lost : 0;
+        buf_deinit(&notice);
+    }
+    buf_clear(&batch);
+    f->writing = batch;
+    pthread_mutex_lock(&f->mutex);
+    f->lost = f->lost + unwritten - recorded;
+    f->lost_total += unwritten;
+    f->open_errno = open_errno;
+}
+
+static void destroy(struct os_async_log *f)
+{
+    buf_deinit(&f->queue);
+    buf_deinit(&f->writing);
+    pthread_cond_destroy(&f->wake);
+    pthread_cond_destroy(&f->state_changed);
+    pthread_mutex_destroy(&f->mutex);
+    mem_free(f);
+}
+
+static void *writer_main(void *arg)
+{
+    struct os_async_log *f = arg;
+    int open_errno = file_ensure_open(f);
+    pthread_mutex_lock(&f->mutex);
+    f->open_errno = open_errno;
+    f->is_opened = true;
+    pthread_cond_signal(&f->state_changed);
+    while (f->queue.len > 0 || !f->is_stopping) {
+        if (f->queue.len == 0 && !f->is_check_requested) {
+            f->is_idle = true;
+            pthread_cond_wait(&f->wake, &f->mutex);
+            f->is_idle = false;
+        } else if (f->is_stopping || !wait_ms(f, &f->wake, ASYNC_LOG_BATCH_MS)) {
+            write_queue(f);
+        }
+    }
+    if (f->lost > 0) {
+        write_queue(f); /* the last chance to record them */
+    }
+    pthread_mutex_unlock(&f->mutex);
+    file_close(f);
+    pthread_mutex_lock(&f->mutex);
+    f->is_done = true;
+    pthread_cond_signal(&f->state_changed);
+    bool is_abandoned = f->is_abandoned;
+    pthread_mutex_unlock(&f->mutex);
+    if (is_abandoned) {
+        destroy(f);
+    }
+    return NULL;
+}
+
+/* ---- for everybody else ---- */
+
+/* What is wrong with the path, and stays so; NULL: the disk may be better later. */
+static const char *permanent_error_text(int error)
+{
+    switch (error) {
+    case ELOOP: return "it is a link; name the file itself, or - for standard output";
+    case EMLINK: return "it has another name, too; remove one of them";
+    case EISDIR: return "it is a directory; name a file in it";
+    case ENOTSUP:
+    case ENXIO: return "it is no regular file";
+    case EPERM: return "it belongs to another user; move it away";
+    case EACCES: return "this user may not write there; make the folder his";
+    case ENOTDIR: return "a part of the path is no directory";
+    default: return NULL;
+    }
+}
+
+int os_async_log_open(const struct os_async_log_options *o, struct os_async_log **out,
+                      struct buf *error)
+{
+    const struct os_log_rotation rotation = {
+        .bytes_max = o->file_bytes_max, .files_max = o->files_max, .is_private = true};
+    struct os_async_log *f = mem_zalloc(sizeof(*f));
+    f->file = strcmp(o->path, "-") == 0 ? NULL : os_log_file_open(o->path, &rotation);
+    f->queue_bytes_max = o->queue_bytes_max;
+    f->format_lost = o->format_lost;
+    pthread_mutex_init(&f->mutex, NULL);
+    init_monotonic(&f->wake);
+    init_monotonic(&f->state_changed);
+    int err = os_pthread_create(&f->thread, "cairn-audit", writer_main, f);
+    if (err != 0) {
+        buf_printf(error, "no thread for %s: %s", o->path, os_last_error_text_go());
+        file_close(f);
+        destroy(f);
+        return err;
+    }
+    pthread_mutex_lock(&f->mutex);
+    while (!f->is_opened && wait_ms(f, &f->state_changed, ASYNC_LOG_TIMEOUT_MS)) {
+    }
+    const char *reason = f->is_opened ? permanent_error_text(f->open_errno) : NULL;
+    if (!f->is_opened) {
+        buf_append_cstr(error, "its disk does not answer");
+    } else if (f->open_errno != 0 && reason == NULL) {
+        (void)os_fail_with(f->open_errno);
+        buf_append_cstr(error, os_last_error_text_go());
+    }
+    pthread_mutex_unlock(&f->mutex);
+    if (reason != NULL) {
+        buf_printf(error, "cannot write %s: %s", o->path, reason);
+        os_async_log_close(f);
+        return ERR_INVALID;
+    }
+    *out = f;
+    return 0;
+}
+
+static bool enqueue(struct os_async_log *f, struct slice line, bool is_try)
+{
+    pthread_mutex_lock(&f->mutex);
+    bool must_wake = f->is_idle;
+    size_t used = is_try ? f->tried_bytes : f->queue.len - f->tried_bytes;
+    bool fits = used < f->queue_bytes_max; /* a line longer than the bound must fit, too */
+    if (fits) {
+        buf_append_slice(&f->queue, line);
+        f->tried_bytes += is_try ? line.len : 0;
+        f->is_idle = false; /* one call wakes it */
+    } else {
+        f->lost += is_try ? 0 : 1;
+        f->lost_total++;
+    }
+    pthread_mutex_unlock(&f->mutex);
+    if (must_wake) {
+        pthread_cond_signal(&f->wake);
+    }
+    return fits;
+}
+
+void os_async_log_write(struct os_async_log *f, struct slice line)
+{
+    (void)enqueue(f, line, false);
+}
+
+bool os_async_log_try_write(struct os_async_log *f, struct slice line)
+{
+    return enqueue(f, line, true);
+}
+
+void os_async_log_check(struct os_async_log *f)
+{
+    pthread_mutex_lock(&f->mutex);
+    bool must_wake = f->is_idle;
+    f->is_check_requested = true;
+    f->is_idle = false;
+    pthread_mutex_unlock(&f->mutex);
+    if (must_wake) {
+        pthread_cond_signal(&f->wake);
+    }
+}
+
+void os_async_log_get_status(struct os_async_log *f, struct os_async_log_status *out)
+{
+    pthread_mutex_lock(&f->mutex);
+    const char *reason = permanent_error_text(f->open_errno);
+    *out = (struct os_async_log_status){
+        .lost_lines = f->lost_total,
+        .is_failing = f->open_errno != 0 || f->lost > 0,
+        .reason = reason != NULL       ? reason
+                  : f->open_errno != 0 ? "it cannot be opened"
+                                       : "writes fail or are too slow",
+    };
+    pthread_mutex_unlock(&f->mutex);
+}
+
+void os_async_log_close(struct os_async_log *f)
+{
+    pthread_t thread = f->thread;
+    pthread_mutex_lock(&f->mutex);
+    f->is_stopping = true;
+    pthread_cond_signal(&f->wake);
+    while (!f->is_done && wait_ms(f, &f->state_changed, ASYNC_LOG_TIMEOUT_MS)) {
+    }
+    f->is_abandoned = !f->is_done;
+    bool is_abandoned = f->is_abandoned;
+    pthread_mutex_unlock(&f->mutex);
+    if (is_abandoned) {
+        (void)pthread_detach(thread);
+    } else {
+        pthread_join(thread, NULL);
+        destroy(f);
+    }
+}

@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * os/send_queue: what a connection has to send.
+ *
+ * Problem     The kernel copies what it is given, and over loopback delivers it, too, inside the call: a megabyte
+ *             for one client costs the main loop half a millisecond, in which nobody else is served.
+ * Design      Little is handed to the kernel at once; what it does not take is copied. Much comes to be kept
+ *             (write_zero_copy): another thread sends it from where it lies, one call a job, so that connections take
+ *             turns, while the loop makes what comes next. If that thread has enough to do, the loop sends, too.
+ *
+ *                 write ------ nothing waits --> the kernel
+ *                   \--------- else -----------> rest ----------> the kernel, when it takes more
+ *                 write_zero_copy -- no rest -------> pieces --> thread --^
+ *
+ * Invariants  O1 bytes leave in the order of writes: pieces before rest. O2 while is_offloaded the thread has the first
+ *             piece and the socket, which is not closed before it is back (os_conn_on_send_done).
+ * Thread      main loop; send_run: any.
+ * Limits      LIMIT_SENDER_BYTES are away, over all connections; else the caller's, who looks at queued().
+ */
+#include <errno.h>
+#include <sys/uio.h>
+
+#include "base/limits.h"
+#include "os/net_internal.h"
+
+enum { SEND_IOV_MAX = 64, COPY_BUFFER_KEEP_BYTES = 65536 };
+
+struct send_chunk {
+    struct list_node node;
+    struct env_pinned_buf *pinned;
+    const struct slice *parts; /* from the first that is not through */
+    size_t count;
+    size_t off; /* in the first */
+    size_t left;
+};
+
+static size_t copied_unsent(const struct os_send_queue *o)
+{
+    return o->copied.len - o->copied_off;
+}
+
+size_t os_send_queue_unsent(const struct os_conn *c)
+{
+    return c->out.chunk_bytes + copied_unsent(&c->out);
+}
+
+static struct send_chunk *first_chunk(const struct os_send_queue *o)
+{
+    ensure(!list_is_empty(&o->chunks));
+    return LIST_ENTRY(list_first(&o->chunks), struct send_chunk, node);
+}
+
+size_t os_send_queue_waiting(const struct os_conn *c)
+{
+    return os_send_queue_unsent(c) - (c->out.is_offloaded ? first_chunk(&c->out)->left : 0);
+}
+
+static void chunk_free(struct os_send_queue *o, struct send_chunk *p)
+{
+    list_remove(&p->node);
+    o->chunk_bytes -= p->left;
+    p->pinned->release(p->pinned);
+    mem_free(p);
+}
+
+void os_send_queue_deinit(struct os_send_queue *o)
+{
+    while (!list_is_empty(&o->chunks)) {
+        chunk_free(o, first_chunk(o));
+    }
+    buf_deinit(&o->copied);
+}
+
+/* ---- the kernel ---- */
+
+/* Bytes taken, 0 when the socket is full, or -1 with errno. */
+static ssize_t socket_send(int fd, struct iovec *iov, size_t count)
+{
+    struct msghdr msg = {.msg_iov = iov, .msg_iovlen = count};
+    ssize_t n;
+    do {
+        n = sendmsg(fd, &msg, MSG_NOSIGNAL);
+    } while (n < 0 && errno == EINTR);
+    return n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK) ? 0 : n;
+}
+
+static size_t gather(const struct slice *parts, size_t count, size_t off, struct iovec *iov)
+{
+    size_t n = count < SEND_IOV_MAX ? count : SEND_IOV_MAX;
+    for (size_t i = 0; i < n; i++, off = 0) {
+        struct slice s = slice_skip(parts[i], off);
+        iov[i] = (struct iovec){(void *)(uintptr_t)s.data, s.len};
+    }
+    return n;
+}
+
+/* ---- pieces ---- */
+
+static void send_run(struct env_job *job)
+{
+    struct os_conn *c = container_of(job, struct os_conn, out.job);
+    const struct send_chunk *p = first_chunk(&c->out);
+    struct iovec iov[SEND_IOV_MAX];
+    size_t count = gather(p->parts, p->count, p->off, iov);
+    c->out.sent = socket_send(c->fd, iov, count);
+    c->out.errnum = errno;
+}
+
+/* What send_run has done.  False: the socket is full, or no more. */
+static bool apply_send_result(struct os_conn *c)
+{
+    struct os_send_queue *o = &c->out;
+    struct send_chunk *p = first_chunk(o);
+    if (o->sent < 0) {
+        os_conn_fail(c, os_fail_with(o->errnum));
+        return false;
+    }
+    size_t n = (size_t)o->sent;
+    ensure(n <= p->left);
+    p->left -= n;
+    o->chunk_bytes -= n;
+    while (p->count > 0 && n >= p->parts->len - p->off) {
+        n -= p->parts->len - p->off;
+        p->off = 0;
+        p->parts++;
+        p->count--;
+    }
+    p->off += n;
+    if (p->left == 0) {
+        chunk_free(o, p);
+    }
+    return o->sent > 0;
+}
+
+static void send_done(struct env_job *job)
+{
+    struct os_conn *c = container_of(job, struct os_conn, out.job);
+    c->net->offloaded_bytes -= first_chunk(&c->out)->left;
+    c->out.is_offloaded = false;
+    if (!os_conn_on_send_done(c)) {
+        return;
+    }
+    if (apply_send_result(c)) {
+        os_send_queue_flush(c);
+    }
+    os_conn_on_sent(c);
+}
+
+static void send_chunks(struct os_conn *c)
+{
+    struct os_send_queue *o = &c->out;
+    do {
+        size_t left = first_chunk(o)->left;
+        if (c->net->offloaded_bytes + left <= LIMIT_SENDER_BYTES) {
+            c->net->offloaded_bytes += left;
+            o->is_offloaded = true;
+            os_worker_submit(&os_env_of_net(&c->net->base)->exec.queues[OS_THREAD_SEND], &o->job);
+            return;
+        }
+        o->job.run(&o->job);
+    } while (apply_send_result(c) && !list_is_empty(&o->chunks));
+}
+
+/* ---- copied ---- */
+
+static void append_copied(struct os_conn *c, const struct slice *parts, size_t count, size_t skip)
+{
+    for (size_t i = 0; i < count; i++) {
+        size_t off = skip < parts[i].len ? skip : parts[i].len;
+        skip -= off;
+        buf_append_slice(&c->out.copied, slice_skip(parts[i], off));
+    }
+}
+
+static void send_copied(struct os_conn *c)
+{
+    struct os_send_queue *o = &c->out;
+    struct iovec iov = {o->copied.data + o->copied_off, copied_unsent(o)};
+    ssize_t n = socket_send(c->fd, &iov, 1);
+    if (n < 0) {
+        os_conn_fail(c, os_fail());
+        return;
+    }
+    o->copied_off += (size_t)n;
+    if (copied_unsent(o) == 0) {
+        o->copied_off = 0;
+        if (o->copied.cap > COPY_BUFFER_KEEP_BYTES) {
+            buf_deinit(&o->copied); /* an idle connection is small again */
+        } else {
+            buf_clear(&o->copied);
+        }
+    } else if (o->copied_off >= COPY_BUFFER_KEEP_BYTES && o->copied_off > o->copied.len / 2) {
+        buf_consume(&o->copied, o->copied_off);
+        o->copied_off = 0;
+    }
+}
+
+/* ---- the face ---- */
+
+void os_send_queue_init(struct os_send_queue *o)
+{
+    list_init(&o->chunks);
+    o->job.run = send_run;
+    o->job.done = send_done;
+}
+
+void os_send_queue_write(struct os_conn *c, const struct slice *parts, size_t count)
+{
+    bool can_send = c->state == CONN_OPEN && os_send_queue_unsent(c) == 0;
+    while (count > 0 && can_send) {
+        struct iovec iov[SEND_IOV_MAX];
+        size_t total = 0, n = gather(parts, count, 0, iov);
+        for (size_t i = 0; i < n; i++) {
+            total += parts[i].len;
+        }
+        ssize_t sent = total == 0 ? 0 : socket_send(c->fd, iov, n);
+        if (sent < 0) {
+            os_conn_fail(c, os_fail());
+            return;
+        }
+        can_send = (size_t)sent == total;
+        append_copied(c, parts, n, (size_t)sent);
+        parts += n;
+        count -= n;
+    }
+    append_copied(c, parts, count, 0);
+}
+
+void os_send_queue_write_zero_copy(struct os_conn *c, const struct slice *parts, size_t count,
+                                   struct env_pinned_buf *pinned)
+{
+    struct os_send_queue *o = &c->out;
+    if (copied_unsent(o) > 0 || c->state != CONN_OPEN ||
+        !os_env_of_net(&c->net->base)->exec.has_workers) {
+        os_send_queue_write(c, parts, count);
+        pinned->release(pinned);
+        return;
+    }
+    struct send_chunk *p = mem_alloc(sizeof(*p));
+    *p = (struct send_chunk){.pinned = pinned, .parts = parts, .count = count};
+    for (size_t i = 0; i < count; i++) {
+        p->left += parts[i].len;
+    }
+    bool is_first = list_is_empty(&o->chunks);
+    o->chunk_bytes += p->left;
+    list_push_back(&o->chunks, &p->node);
+    if (is_first) {
+        send_chunks(c);
+    }
+}
+
+void os_send_queue_flush(struct os_conn *c)
+{
+    ensure(!c->out.is_offloaded);
+    if (!list_is_empty(&c->out.chunks)) {
+        send_chunks(c);
+    } else if (copied_unsent(&c->out) > 0) {
+        send_copied(c);
+    }
+}

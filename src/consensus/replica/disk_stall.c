@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * replica/disk_stall: does the own disk still take writes? (architecture.md, When things go wrong)
+ *
+ * Problem     A write that hangs is no error, so nobody is told of it; and a leader with such a
+ *             disk keeps all members waiting.
+ * Design      What tells is that nothing became durable for two election time-outs although
+ *             something waits: long enough for a slow disk, and clients do not give up yet. Where
+ *             nothing is written for LIMIT_DISK_IDLE_MS an append without entries finds out: the
+ *             log lane writes zeros over zeros and syncs. A member whose disk hangs says so (log,
+ *             health pages, metric), and hands its leadership over.
+ * Invariants  Who stood still himself (a stopped process, a machine that was moved) cannot say how
+ *             long the disk took: time without ticks does not count.
+ */
+#include "base/limits.h"
+#include "base/log.h"
+#include "replica/internal.h"
+
+enum { NS_PER_MS = 1000000 };
+
+uint64_t replica_disk_stall_ms(const struct replica *r)
+{
+    ensure(r->disk.stalled_since_ms <= r->now_ms);
+    return r->disk.stalled_since_ms == 0 ? 0 : r->now_ms - r->disk.stalled_since_ms;
+}
+
+static void log_stall(struct replica *r)
+{
+    if (r->disk.last_log_ms != 0 && r->now_ms < r->disk.last_log_ms + LIMIT_STALL_LOG_MS) {
+        return;
+    }
+    r->disk.last_log_ms = r->now_ms;
+    log_warn("the disk stands still: nothing that was written becomes durable; look at the disk of "
+             "the data directory",
+             LOG_HEX("local-member-id", r->config.member_id),
+             LOG_STR("waits-for", replica_appends_in_flight(r) > 0 ? "log" : "database"),
+             LOG_NS("for", replica_disk_stall_ms(r) * NS_PER_MS));
+}
+
+uint64_t replica_detect_pause_ms(struct replica *r)
+{
+    ensure(r->disk.last_tick_ms <= r->now_ms);
+    uint64_t gap = r->now_ms - r->disk.last_tick_ms;
+    bool is_pause = r->disk.last_tick_ms != 0 && gap >= replica_election_timeout_ms(r) &&
+                    r->disk.stalled_since_ms == 0;
+    r->disk.last_tick_ms = r->now_ms;
+    if (!is_pause) {
+        return 0;
+    }
+    replica_appends_pause(r, gap);
+    return gap;
+}
+
+void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms)
+{
+    ensure(r->disk.last_tick_ms == r->now_ms); /* replica_detect_pause_ms was first */
+    uint64_t threshold_ms = 2 * replica_election_timeout_ms(r);
+    uint64_t log_since_ms = replica_appends_since_ms(r);
+    uint64_t since = log_since_ms < db_pending_since_ms ? log_since_ms : db_pending_since_ms;
+    bool is_stalled = since != UINT64_MAX && r->now_ms >= since + threshold_ms;
+    if (is_stalled) {
+        r->disk.stalled_since_ms = r->disk.stalled_since_ms == 0 ? since : r->disk.stalled_since_ms;
+        log_stall(r);
+        replica_transfer_to_best_voter(r, "the disk of this leader stands still");
+    } else if (r->disk.stalled_since_ms != 0) {
+        log_warn("the disk goes on", LOG_HEX("local-member-id", r->config.member_id),
+                 LOG_NS("stood-still-for", replica_disk_stall_ms(r) * NS_PER_MS));
+        r->disk.stalled_since_ms = r->disk.last_log_ms = 0;
+    }
+    replica_append_probe(r, LIMIT_DISK_IDLE_MS);
+}

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * replica/logging: elections and who leads, in the log, with the lines of etcd's raft.
+ *
+ * Problem     Whoever looks at a log after a bad night asks who led, since when, and why no longer.
+ * Design      raft's own decisions in etcd's words, at etcd's levels.  What it says of each single
+ *             request or write is for level debug: it would be all that the log holds.
+ */
+#include <inttypes.h>
+
+#include "base/log.h"
+#include "raft/text.h"
+#include "replica/internal.h"
+
+static enum log_level log_level_for(enum raft_trace_kind kind)
+{
+    bool is_frequent = kind == RAFT_TRACE_DROP_NO_LEADER || kind == RAFT_TRACE_DROP_UNCOMMITTED ||
+                       kind == RAFT_TRACE_READ_NO_LEADER || kind == RAFT_TRACE_STABLE_MISSING;
+    return is_frequent ? LOG_DEBUG : raft_text_level(kind);
+}
+
+static void emit_line(enum log_level level, struct buf *text)
+{
+    log_at_(level, "raft", buf_cstr(text));
+    buf_deinit(text);
+}
+
+void replica_on_trace(void *arg, const struct raft *r, const struct raft_trace_line *line)
+{
+    enum log_level level = log_level_for(line->kind);
+    (void)arg;
+    if (log_is_on(level)) {
+        struct buf text = BUF_INIT;
+        (void)raft_text_trace(&text, r, line);
+        emit_line(level, &text);
+    }
+}
+
+void replica_log_leader_change(const struct replica *r, uint64_t old_leader, uint64_t new_leader)
+{
+    struct raft_status st;
+    struct buf text = BUF_INIT;
+    if (old_leader == new_leader || !log_is_on(LOG_INFO)) {
+        return;
+    }
+    raft_status(r->raft, &st);
+    buf_printf(&text, "raft.node: %" PRIx64, r->config.member_id);
+    if (new_leader == 0) {
+        buf_printf(&text, " lost leader %" PRIx64, old_leader);
+    } else if (old_leader == 0) {
+        buf_printf(&text, " elected leader %" PRIx64, new_leader);
+    } else {
+        buf_printf(&text, " changed leader from %" PRIx64 " to %" PRIx64, old_leader, new_leader);
+    }
+    buf_printf(&text, " at term %" PRIu64, st.hard.term);
+    emit_line(LOG_INFO, &text);
+}

@@ -1,0 +1,350 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * auto_restore/stage: turns a recovery point into a staged data directory and its plan.
+ */
+#include <inttypes.h>
+
+#include "auto_restore/internal.h"
+#include "backup/restored_cluster.h"
+#include "base/thread_role.h"
+#include "base/log.h"
+
+/* ---- listing the repositories ---- */
+
+/* Raises *fence above the destination's timelines. */
+static int destination_list(struct auto_restore *ar, int64_t *start_revision, struct buf *why)
+{
+    struct backup_timeline_info *timelines;
+    size_t count;
+    int err = backup_fetch_timelines(&ar->destination, &timelines, &count, why);
+    if (err == 0) {
+        int64_t above = backup_restored_start_revision(timelines, count, 0);
+        *start_revision = above > *start_revision ? above : *start_revision;
+        ar->destination_timeline = count == 0 ? 0 : timelines[count - 1].timeline.number;
+        mem_free(timelines);
+    }
+    return err;
+}
+
+int auto_restore_list(struct auto_restore *ar, struct buf *why)
+{
+    struct backup_timeline_info *timelines = NULL;
+    size_t count = 0;
+    int64_t reserved = 0;
+    int err = backup_fetch_timelines(&ar->fetch, &timelines, &count, why);
+    err = err != 0 ? err : backup_reservation_highest(&ar->fetch, &reserved, why);
+    int64_t start_revision = backup_restored_start_revision(timelines, count, reserved);
+    if (err == 0 && ar->destination.store != NULL) {
+        err = backup_reservation_highest(&ar->destination, &reserved, why);
+        start_revision = backup_bump_revision(reserved) > start_revision
+                             ? backup_bump_revision(reserved)
+                             : start_revision;
+        err = err != 0 ? err : destination_list(ar, &start_revision, why);
+    }
+    if (err != 0) {
+        mem_free(timelines);
+        return err;
+    }
+    mem_free(ar->timelines);
+    ar->timelines = timelines;
+    ar->timeline_count = count;
+    ar->min_start_revision = start_revision;
+    ar->listed_ms = env_mono_ms(ar->env);
+    return 0;
+}
+
+static uint64_t random_u64(const struct auto_restore *ar)
+{
+    uint64_t n;
+    ar->env->rand->ops->fill(ar->env->rand, &n, sizeof(n));
+    return n;
+}
+
+/* ---- the directory, on a thread: it copies and syncs the whole database ---- */
+
+struct stage_job {
+    struct env_job job;
+    struct auto_restore *ar;
+    const struct restore_conf *conf;
+    struct backup_origin origin;
+    struct slice plan;
+    struct buf why;
+    int err;
+    bool is_done;
+};
+
+static void stage_run(struct env_job *job)
+{
+    struct stage_job *m = container_of(job, struct stage_job, job);
+    const struct restore_staging *b = &m->ar->options.staging;
+    char *staged_dir = restore_staging_data_dir(b);
+    unsigned before = thread_role_set(THREAD_ALL); /* nobody else has these files yet */
+    m->err = restore_staging_build(b, m->conf, &m->why);
+    if (m->err == 0 && (m->err = backup_origin_save(b->disk, staged_dir, &m->origin)) != 0) {
+        buf_printf(&m->why, "cannot write %s/member/" BACKUP_ORIGIN_NAME ": %s", staged_dir,
+                   b->disk_error != NULL ? b->disk_error() : err_text(m->err));
+    }
+    m->err = m->err != 0 ? m->err : restore_staging_write_plan(b, m->plan, &m->why);
+    (void)thread_role_set(before);
+    mem_free(staged_dir);
+}
+
+static void stage_done(struct env_job *job)
+{
+    struct stage_job *m = container_of(job, struct stage_job, job);
+    m->is_done = true;
+    auto_restore_wake(m->ar);
+}
+
+static int directory_build(struct auto_restore *ar, const struct restore_conf *conf,
+                           const struct backup_origin *origin)
+{
+    struct stage_job m = {.job = {.run = stage_run, .done = stage_done},
+                          .ar = ar,
+                          .conf = conf,
+                          .origin = *origin,
+                          .plan = buf_slice(&ar->plan),
+                          .why = BUF_INIT};
+    ar->env->exec->ops->submit(ar->env->exec, ENV_THREAD_WORKER, &m.job);
+    while (!m.is_done) {
+        auto_restore_wait(ar);
+    }
+    buf_append_slice(ar->why, buf_slice(&m.why));
+    buf_deinit(&m.why);
+    return m.err;
+}
+
+/* ---- the plan ---- */
+
+/* --initial-cluster is often as old as the cluster, so it counts only with --restore-from. */
+static int members_find(struct auto_restore *ar, const char *file, struct buf *out)
+{
+    const char *given = ar->member->initial_cluster;
+    int err = 0;
+    if (ar->options.has_restore_from) {
+        buf_append_cstr(out, given);
+    } else {
+        err = restore_members_read(ar->env->disk, file, out, ar->why);
+    }
+    return err != 0 ? err : restore_members_resolve(out, given, ar->options.without, ar->why);
+}
+
+static int cluster_derive(struct auto_restore *ar, const char *file, const struct backup_point *p,
+                          struct backup_restored_cluster *out)
+{
+    struct buf members = BUF_INIT;
+    int err = members_find(ar, file, &members);
+    if (err == 0) {
+        const struct backup_restored_spec spec = {p->timeline, p, buf_slice(&members),
+                                                  ar->member->name};
+        int64_t start_revision =
+            ar->options.start_revision != 0 ? ar->options.start_revision : ar->min_start_revision;
+        err = backup_restored_init(&spec, start_revision, out, ar->why);
+    }
+    if (err == ERR_INVALID && !ar->options.has_restore_from) {
+        buf_printf(ar->why,
+                   ". To rename or resize the cluster to the members of ETCD_INITIAL_CLUSTER, set "
+                   "ETCD_RESTORE_FROM to the URL of the repository, %s",
+                   ar->fetch.store->url);
+    }
+    if (err == 0 && ar->options.is_clone) {
+        /* An origin names a timeline of the same repository, and the clone writes to another. */
+        out->origin =
+            (struct backup_origin){.start_revision = out->start_revision, .time_s = p->time_s};
+    }
+    buf_deinit(&members);
+    return err;
+}
+
+static int plan_write(struct auto_restore *ar, const struct backup_point *p,
+                      const struct backup_restored_cluster *h, uint64_t state_hash)
+{
+    const struct restore_barrier_status status = {
+        .name = slice_cstr(ar->member->name),
+        .settings = buf_slice(&ar->settings),
+        .timeline = ar->end_at_download.timeline.number,
+        .plan = {h->cluster.cluster_id, p->revision, p->time_s, buf_slice(&h->cluster.members),
+                 state_hash},
+        .start_revision = (uint64_t)h->start_revision,
+        .attempt = random_u64(ar),
+    };
+    buf_clear(&ar->plan);
+    restore_barrier_status_encode(&status, &ar->plan);
+    int err = restore_barrier_status_decode(buf_slice(&ar->plan), &ar->staged);
+    if (err != 0) {
+        buf_append_cstr(ar->why, "the restore settings are too long or contain a line break");
+    }
+    return err;
+}
+
+static int member_stage(struct auto_restore *ar, const char *file, const struct backup_point *p)
+{
+    struct backup_restored_cluster cluster = {0};
+    uint64_t state_hash = 0;
+    int err = cluster_derive(ar, file, p, &cluster);
+    if (err == 0 && ar->options.is_clone) {
+        err = restore_state_hash(ar->env->disk, file, &state_hash, ar->why);
+    }
+    err = err != 0 ? err : plan_write(ar, p, &cluster, state_hash);
+    if (err == 0) {
+        const struct restore_conf conf = backup_restored_conf(&cluster, ar->member->name, file);
+        err = directory_build(ar, &conf, &cluster.origin);
+    }
+    ar->is_staged = err == 0;
+    if (err == 0) {
+        log_info("restored from the backup; waiting for the others",
+                 LOG_I64("revision", p->revision), LOG_I64("next-revision", cluster.start_revision),
+                 LOG_HEX("cluster-id", cluster.cluster.cluster_id),
+                 LOG_STR("members", buf_cstr(&cluster.cluster.members)));
+    }
+    backup_restored_deinit(&cluster);
+    return err;
+}
+
+/* ---- checks ---- */
+
+/* Only whoever restores needs it to be there. */
+static int key_open(struct auto_restore *ar)
+{
+    if (ar->key != NULL || ar->options.key_file[0] == '\0') {
+        return 0;
+    }
+    struct buf text = BUF_INIT;
+    int err = cms_key_load(ar->env->disk, ar->options.key_file, &ar->key, &text);
+    if (err != 0) {
+        buf_printf(ar->why, "%s: %s", ar->fetch.key_setting, buf_cstr(&text));
+    }
+    buf_deinit(&text);
+    ar->fetch.key = ar->key;
+    return err;
+}
+
+/* With --restore-from left in the settings, a second disaster would replace the clone's own data
+ * with a new copy of the source. */
+static int destination_check(struct auto_restore *ar)
+{
+    if (ar->destination_timeline <= ar->options.abandon) {
+        return 0;
+    }
+    buf_printf(ar->why,
+               "refusing to restore from %s: ETCD_BACKUP_TO, %s, already holds a backup, which may "
+               "have newer data. To restore that one, remove ETCD_RESTORE_FROM and set "
+               "ETCD_RESTORE=latest. To abandon it, set ETCD_RESTORE_ABANDON=%" PRIu32,
+               ar->fetch.store->url, ar->destination.store->url, ar->destination_timeline);
+    return ERR_EXISTS;
+}
+
+/* Fails before the download if the reservation cannot be written later. */
+static int start_revision_check(struct auto_restore *ar)
+{
+    struct buf text = BUF_INIT;
+    int err = 0;
+    if (ar->options.start_revision != 0 && ar->options.start_revision < ar->min_start_revision) {
+        buf_printf(ar->why,
+                   "ETCD_RESTORE_START_REVISION=%" PRId64 " is too low: clients may have seen such "
+                   "revisions. Remove the setting, or use at least %" PRId64,
+                   ar->options.start_revision, ar->min_start_revision);
+        err = ERR_EXISTS;
+    } else if (ar->options.start_revision == 0 && !ar->is_writable) {
+        err = backup_reservation_probe(auto_restore_reservation_repo(ar), random_u64(ar), &text);
+        ar->is_writable = err == 0;
+        if (err != 0) {
+            buf_printf(ar->why,
+                       "cannot record the restore in the repository: %s. A later restore could "
+                       "then reuse its revisions and cluster ID. Allow writing, or set the same "
+                       "ETCD_RESTORE_START_REVISION on every machine: at least %" PRId64
+                       ", and above every revision of earlier restores",
+                       buf_cstr(&text), ar->min_start_revision);
+        }
+    }
+    buf_deinit(&text);
+    return err;
+}
+
+/* A fixed point or timeline that was left in the settings must not undo the work done since. */
+static int reuse_check(struct auto_restore *ar, size_t from, const struct backup_point *p)
+{
+    bool is_latest = ar->target.kind == BACKUP_LATEST;
+    if (ar->options.is_clone || (is_latest && ar->timeline == 0)) {
+        return 0;
+    }
+    const struct backup_timeline_info *e = backup_restored_find_existing(
+        ar->timelines, ar->timeline_count, from, p, is_latest, (uint32_t)ar->options.abandon);
+    if (e == NULL) {
+        return 0;
+    }
+    buf_printf(ar->why,
+               "refusing ETCD_RESTORE=%s (revision %" PRId64 " of timeline %" PRIu32
+               "): timeline %" PRIu32 " %s and has moved on. To restore the newest data, set "
+               "ETCD_RESTORE=latest. To go back to this point and abandon that timeline, also set "
+               "ETCD_RESTORE_ABANDON=%" PRIu32,
+               ar->options.restore, p->revision, ar->timelines[from].timeline.number,
+               e->timeline.number,
+               e->has_origin ? "was already restored from it"
+                             : "may have been restored from it (its origin cannot be read)",
+               e->timeline.number);
+    return ERR_EXISTS;
+}
+
+/* ---- the download ---- */
+
+static int point_fetch(struct auto_restore *ar, size_t from, struct backup_target target,
+                       const char *file, struct backup_point *out)
+{
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(ar->end_at_download.time_s, time);
+    log_warn("this member has no data; restoring it from the backup",
+             LOG_STR("store", ar->fetch.store->url), LOG_STR("asked", ar->options.restore),
+             LOG_STR("newest", time), LOG_I64("newest-revision", ar->end_at_download.revision));
+    return backup_fetch_point(&ar->fetch, ar->timelines[from].timeline, target, file, out, ar->why);
+}
+
+static int timeline_choose(struct auto_restore *ar, size_t *out)
+{
+    int err = backup_timeline_choose(ar->timelines, ar->timeline_count, ar->timeline, out, ar->why);
+    if (err != 0) {
+        buf_append_cstr(ar->why, "; --life 2 is ETCD_RESTORE=2:latest here");
+        return err;
+    }
+    ar->end_at_download = ar->last_end = ar->timelines[*out];
+    ar->last_end_ms = ar->listed_ms;
+    /* The newest timeline is watched for a live cluster, even if the point lies in an ancestor. */
+    return ar->timeline == 0 ? backup_timeline_for_target(ar->timelines, ar->timeline_count,
+                                                          ar->target, out, ar->why)
+                             : 0;
+}
+
+void auto_restore_discard(struct auto_restore *ar)
+{
+    const struct restore_staging *b = &ar->options.staging;
+    struct buf text = BUF_INIT;
+    ar->is_staged = false;
+    if (restore_staging_clear(b, &text) != 0) {
+        log_warn("cannot remove the files of a failed restore", LOG_STR("error", buf_cstr(&text)));
+    } else if (!ar->had_data_dir) {
+        (void)b->disk->ops->rmdir(b->disk, b->data_dir);
+    }
+    buf_deinit(&text);
+}
+
+int auto_restore_stage(struct auto_restore *ar, struct backup_target target)
+{
+    struct backup_point point;
+    char *file = NULL;
+    size_t at = 0;
+    ensure(ar->mode == RESTORE_MODE_RESTORE);
+    ar->is_staged = false;
+    int err = key_open(ar);
+    err = err != 0 ? err : destination_check(ar);
+    err = err != 0 ? err : timeline_choose(ar, &at);
+    err = err != 0 ? err : start_revision_check(ar);
+    err = err != 0 ? err : restore_staging_begin(&ar->options.staging, &file, ar->why);
+    err = err != 0 ? err : point_fetch(ar, at, target, file, &point);
+    err = err != 0 ? err : reuse_check(ar, at, &point);
+    err = err != 0 ? err : member_stage(ar, file, &point);
+    if (err != 0) {
+        auto_restore_discard(ar);
+    }
+    mem_free(file);
+    return err;
+}

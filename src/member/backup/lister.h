@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/lister: lists one timeline: all base backups, and the change log after the base backup that
+ * a target is built on.
+ *
+ * Design      With `repo` set, the last piece of that base backup is verified first.  Its header has
+ *             the size of all other pieces, so one read exposes forged, empty and truncated base
+ *             backups.  A rejected one is marked in the list, and the next older one is tried.
+ * Ownership   The caller's struct, zeroed, with the inputs set.  backup_lister_deinit frees the list.
+ * Thread      main loop.
+ * Limits      BACKUP_LIST_MAX names.
+ * Failure     call.err and call.why.
+ */
+#ifndef BACKUP_LISTER_H
+#define BACKUP_LISTER_H
+
+#include "backup/plan.h"
+#include "backup/repo.h"
+
+struct backup_lister {
+    /* In. */
+    struct objstore *store;
+    struct backup_timeline timeline;
+    struct backup_target target;
+    bool lists_whole_log;     /* also the change log before the base backup */
+    struct backup_repo *repo; /* NULL: the base backup is not verified */
+    uint64_t timeline_id;     /* with repo */
+    void (*on_done)(struct backup_lister *l);
+    void *arg;
+    /* Out. */
+    struct backup_list list;
+    struct objstore_call call;
+    struct backup_seal base_seal; /* with repo: of the last piece of the base backup, if any */
+    char rejected
+        [OBJSTORE_ERROR_BYTES]; /* with repo: why the newest base backup is invalid, or "" */
+    /* Private. */
+    struct backup_read read;
+    bool is_in_log;
+    char after[BACKUP_NAME_BYTES];
+};
+
+/* on_done is called once, later. */
+void backup_lister_start(struct backup_lister *l);
+/* Suppresses on_done.  Safe on a zeroed struct. */
+void backup_lister_cancel(struct backup_lister *l);
+void backup_lister_deinit(struct backup_lister *l);
+
+/* Copies the error, its text and the repository's clock from one finished call to another. */
+void backup_call_copy(struct objstore_call *to, const struct objstore_call *from);
+
+#endif

@@ -1,0 +1,358 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/restore_barrier: see the header.
+ */
+#include "backup/restore_barrier.h"
+
+#include <inttypes.h>
+
+#include "base/err.h"
+#include "base/gocompat.h"
+#include "base/hex.h"
+
+/* ---- the first question ---- */
+
+static void disk_lost_describe(const struct restore_startup *s, struct buf *why)
+{
+    const struct restore_live_peer *l = &s->live_peer;
+    buf_printf(why, "the cluster lives (%s answers), and this machine has no data", l->url);
+    if (l->member_id != 0) {
+        buf_printf(
+            why,
+            ": its disk is lost, not the cluster.  With the endpoints of the others: cairnctl "
+            "member replace %s; it prints what to do here",
+            s->name);
+    } else {
+        buf_printf(
+            why,
+            " and is not a member.  With the endpoints of the others: cairnctl member add %s "
+            "--peer-urls=%s; then start this one with ETCD_INITIAL_CLUSTER_STATE=existing and the "
+            "ETCD_INITIAL_CLUSTER that it printed",
+            s->name, s->peer_urls);
+    }
+    buf_append_cstr(why, ".  If the others have no majority any more: \"Losing the quorum\" in "
+                         "docs/operations.md");
+}
+
+/* Somebody lives: is it a start that he waits for? */
+static enum restore_action decide_with_live_peer(const struct restore_startup *s, struct buf *why)
+{
+    const struct restore_live_peer *l = &s->live_peer;
+    bool is_known = l->member_id != 0;
+    bool is_added = is_known && !l->is_started;
+    bool is_bootstrapping = is_known && !l->is_published && l->cluster_id == s->cluster_id;
+    bool is_unknown_joiner =
+        !is_known && s->is_existing; /* the checks of a join have better words */
+    if (is_added || is_unknown_joiner || (is_bootstrapping && l->is_serving)) {
+        return RESTORE_ACTION_START;
+    }
+    if (is_bootstrapping) {
+        buf_printf(
+            why,
+            "%s is starting a new, empty cluster, but this machine %s. To restore, stop that "
+            "member, remove its data directory, and check its ETCD_RESTORE and its "
+            "repository. To create a new cluster, start once with ETCD_RESTORE=none",
+            l->url,
+            s->mode == RESTORE_MODE_RESTORE ? "is set to restore a backup"
+                                            : "does not see an empty backup repository");
+        return RESTORE_ACTION_EXIT;
+    }
+    disk_lost_describe(s, why);
+    return RESTORE_ACTION_EXIT;
+}
+
+/* An unmounted file system looks like an empty repository, so emptiness proves nothing. */
+static enum restore_action decide_without_backup(const struct restore_startup *s, struct buf *why)
+{
+    if (s->repo_state == RESTORE_REPO_UNUSABLE) {
+        buf_printf(why,
+                   "this machine has no data, and %s has no usable recovery point although it is "
+                   "not empty (it contains %s). Check the URL and the keys with `cairnutl backup "
+                   "ls`. To create a new cluster anyway, start once with ETCD_RESTORE=none",
+                   s->repo_url, s->repo_detail);
+    } else if (s->mode == RESTORE_MODE_RESTORE) {
+        buf_printf(why,
+                   "this machine has no data and is set to restore a backup, but %s is empty. "
+                   "Check that the file system is mounted and the URL is correct. To create a new "
+                   "cluster, start once with ETCD_RESTORE=ask and without ETCD_RESTORE_FROM",
+                   s->repo_url);
+    } else if (s->restoring_url != NULL) {
+        buf_printf(why,
+                   "%s is restoring this cluster from a backup, but on this machine %s is empty. "
+                   "Check that the file system is mounted, and set the same ETCD_RESTORE here",
+                   s->restoring_url, s->repo_url);
+    } else {
+        return RESTORE_ACTION_START;
+    }
+    return RESTORE_ACTION_EXIT;
+}
+
+enum restore_action restore_startup_decide(const struct restore_startup *s, struct buf *why)
+{
+    if (s->mode == RESTORE_MODE_NONE) {
+        return RESTORE_ACTION_START;
+    }
+    if (s->live_peer.url != NULL) {
+        bool is_ordinary = s->mode == RESTORE_MODE_REFUSE && s->repo_state == RESTORE_REPO_EMPTY;
+        return is_ordinary ? RESTORE_ACTION_START : decide_with_live_peer(s, why);
+    }
+    if (s->repo_state == RESTORE_REPO_UNREACHABLE) {
+        buf_printf(
+            why,
+            "this machine has no data, nobody else answers, and whether there is a backup to "
+            "restore cannot be seen: %s.  To begin a new cluster without looking: "
+            "ETCD_RESTORE=none, for this one start",
+            s->repo_detail);
+        return RESTORE_ACTION_EXIT;
+    }
+    if (s->repo_state != RESTORE_REPO_HAS_BACKUP) {
+        return decide_without_backup(s, why);
+    }
+    if (s->mode == RESTORE_MODE_REFUSE) {
+        buf_printf(
+            why,
+            "this machine has no data, nobody else answers, and %s holds a backup up to %s.  "
+            "To bring it back: ETCD_RESTORE=latest on every machine.  For a new cluster: "
+            "another ETCD_BACKUP_TO",
+            s->repo_url, s->newest);
+        return RESTORE_ACTION_EXIT;
+    }
+    return RESTORE_ACTION_RESTORE;
+}
+
+/* ---- the roll call ---- */
+
+static void peer_describe(const struct restore_barrier_peer *o, struct buf *reason)
+{
+    buf_printf(reason, "%s%s (%s): ", reason->len > 0 ? "; " : "", o->name, o->url);
+}
+
+static void point_describe(const struct restore_barrier_plan *p, struct buf *reason)
+{
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(p->time_s, time);
+    buf_printf(reason, "revision %" PRId64 " of %s", p->revision, time);
+}
+
+static bool is_same_point(const struct restore_barrier_plan *a,
+                          const struct restore_barrier_plan *b)
+{
+    return a->revision == b->revision && a->state_hash == b->state_hash &&
+           (a->state_hash != 0 || a->time_s == b->time_s);
+}
+
+static bool is_agreed(const struct restore_barrier *r, const struct restore_barrier_peer *o)
+{
+    return o->state == BARRIER_PEER_WAITING && o->plan.cluster_id == r->plan.cluster_id &&
+           is_same_point(&o->plan, &r->plan);
+}
+
+static void wait_describe(const struct restore_barrier *r, const struct restore_barrier_peer *o,
+                          struct buf *reason)
+{
+    peer_describe(o, reason);
+    if (o->state == BARRIER_PEER_UNREACHABLE) {
+        buf_printf(reason,
+                   "no answer; if that machine is lost for good: ETCD_RESTORE_WITHOUT=%s on the "
+                   "others",
+                   o->name);
+    } else if (o->state == BARRIER_PEER_FORBIDDEN) {
+        buf_append_cstr(reason, "tells only members, and cannot see that this is one: with TLS "
+                                "ETCD_PEER_CLIENT_CERT_AUTH=true on all machines, without it "
+                                "ETCD_BACKUP_PLAIN_PEERS=true");
+    } else if (o->plan.cluster_id == 0) {
+        buf_printf(reason, "still restores, %" PRIu64 " of %" PRIu64 " objects", o->objects_done,
+                   o->objects_total);
+    } else if (!is_same_point(&o->plan, &r->plan)) {
+        buf_append_cstr(reason, "restores ");
+        point_describe(&o->plan, reason);
+        buf_append_cstr(reason, ", this machine ");
+        point_describe(&r->plan, reason);
+        buf_append_cstr(reason, "; ETCD_RESTORE must be the same on all");
+    } else {
+        buf_printf(reason,
+                   "restores a cluster of %.*s, this machine one of %.*s; ETCD_RESTORE_WITHOUT and "
+                   "ETCD_INITIAL_CLUSTER must be the same on all",
+                   (int)o->plan.members.len, (const char *)o->plan.members.data,
+                   (int)r->plan.members.len, (const char *)r->plan.members.data);
+    }
+}
+
+enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barrier *r,
+                                                       struct buf *reason)
+{
+    bool has_running_peer = false;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct restore_barrier_peer *o = &r->peers[i];
+        if (o->state != BARRIER_PEER_RUNNING) {
+            continue;
+        }
+        if (o->plan.cluster_id != r->plan.cluster_id) {
+            buf_clear(reason);
+            peer_describe(o, reason);
+            buf_printf(reason,
+                       "lives in cluster %" PRIx64
+                       ", which is not the restored one: not all of it was lost",
+                       o->plan.cluster_id);
+            return BARRIER_REFUSE;
+        }
+        if (o->has_seen_us_serve) {
+            buf_clear(reason);
+            peer_describe(o, reason);
+            buf_append_cstr(reason,
+                            "has had this machine in the restored cluster: its disk was lost "
+                            "again, and with it votes that it gave");
+            return BARRIER_REFUSE;
+        }
+        has_running_peer = true;
+    }
+    if (has_running_peer) {
+        return BARRIER_PROCEED;
+    }
+    for (size_t i = 0; i < r->count; i++) {
+        if (!r->peers[i].is_excluded && !is_agreed(r, &r->peers[i])) {
+            wait_describe(r, &r->peers[i], reason);
+        }
+    }
+    if (r->quiet_ms < r->quiet_min_ms) {
+        buf_printf(reason,
+                   "%sthe old cluster may still write to the backup: %" PRIu64
+                   " s more without anything new are needed",
+                   reason->len > 0 ? "; " : "", (r->quiet_min_ms - r->quiet_ms + 999) / 1000);
+    }
+    return reason->len > 0 ? BARRIER_WAIT : BARRIER_PROCEED;
+}
+
+bool restore_barrier_is_outdated(const struct restore_barrier_plan *p,
+                                 const struct backup_timeline_info *end_at_download,
+                                 const struct backup_timeline_info *end)
+{
+    const struct backup_timeline_info planned = {.revision = p->revision, .time_s = p->time_s};
+    /* In place of a damaged image the one before it counts, whose time is another one. */
+    bool is_complete =
+        p->revision == end_at_download->revision && backup_timeline_same_end(end, end_at_download);
+    return !is_complete && !backup_timeline_same_end(end, &planned);
+}
+
+bool restore_barrier_is_split(const struct restore_barrier *r)
+{
+    bool differs = false;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct restore_barrier_peer *o = &r->peers[i];
+        if (o->is_excluded) {
+            continue;
+        }
+        if (o->state != BARRIER_PEER_WAITING || o->plan.cluster_id == 0) {
+            return false;
+        }
+        differs = differs || !is_agreed(r, o);
+    }
+    return differs;
+}
+
+const struct restore_barrier_plan *restore_barrier_newer_plan(const struct restore_barrier *r)
+{
+    const struct restore_barrier_plan *newest = &r->plan;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct restore_barrier_plan *p = &r->peers[i].plan;
+        bool is_newer = p->revision != newest->revision
+                            ? p->revision > newest->revision
+                            : p->time_s > newest->time_s && !is_same_point(p, &r->plan);
+        if (!r->peers[i].is_excluded && r->peers[i].state == BARRIER_PEER_WAITING && is_newer) {
+            newest = p;
+        }
+    }
+    return newest == &r->plan ? NULL : newest;
+}
+
+/* ---- the page: a key and its value a line ---- */
+
+static void line_add(struct buf *out, const char *key, struct slice value)
+{
+    buf_printf(out, "%s ", key);
+    buf_append_slice(out, value);
+    buf_append_byte(out, '\n');
+}
+
+void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out)
+{
+    line_add(out, "name", p->name);
+    line_add(out, "asked", p->settings);
+    line_add(out, "members", p->plan.members);
+    buf_printf(out,
+               "life %" PRIu32 "\ncluster %" PRIx64 "\nrevision %" PRId64 "\ntime %" PRId64
+               "\ndone %" PRIu64 "\nof %" PRIu64 "\n",
+               p->timeline, p->plan.cluster_id, p->plan.revision, p->plan.time_s, p->objects_done,
+               p->objects_total);
+    buf_printf(out, "fence %" PRIu64 "\nattempt %" PRIu64 "\nstate %" PRIu64 "\n",
+               p->start_revision, p->attempt, p->plan.state_hash);
+}
+
+static int field_decode(struct restore_barrier_status *p, struct slice key, struct slice value)
+{
+    const struct {
+        const char *key;
+        struct slice *text;
+    } texts[] = {{"name", &p->name}, {"asked", &p->settings}, {"members", &p->plan.members}};
+    uint64_t timeline = p->timeline;
+    uint64_t revision = (uint64_t)p->plan.revision;
+    uint64_t time = (uint64_t)p->plan.time_s;
+    const struct {
+        const char *key;
+        uint64_t *number;
+        int bits;
+    } numbers[] = {{"life", &timeline, 16},       {"revision", &revision, 53},
+                   {"time", &time, 38},           {"done", &p->objects_done, 64},
+                   {"of", &p->objects_total, 64}, {"fence", &p->start_revision, 53},
+                   {"attempt", &p->attempt, 64},  {"state", &p->plan.state_hash, 64}};
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        if (slice_equal_cstr(key, texts[i].key)) {
+            *texts[i].text = value;
+        }
+    }
+    int err = slice_equal_cstr(key, "cluster") ? hex_parse(value, &p->plan.cluster_id) : 0;
+    for (size_t i = 0; err == 0 && i < ARRAY_LEN(numbers); i++) {
+        if (slice_equal_cstr(key, numbers[i].key)) {
+            err = gocompat_parse_uint(value, 10, numbers[i].bits, numbers[i].number);
+        }
+    }
+    p->timeline = (uint32_t)timeline;
+    p->plan.revision = (int64_t)revision;
+    p->plan.time_s = (int64_t)time;
+    return err;
+}
+
+int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out)
+{
+    struct restore_barrier_status p = {0};
+    if (text.len > BARRIER_STATUS_BYTES_MAX) {
+        return ERR_MALFORMED;
+    }
+    while (text.len > 0) {
+        const uint8_t *end = memchr(text.data, '\n', text.len);
+        const uint8_t *space =
+            end == NULL ? NULL : memchr(text.data, ' ', (size_t)(end - text.data));
+        if (space == NULL) {
+            return ERR_MALFORMED;
+        }
+        struct slice key = slice_make(text.data, (size_t)(space - text.data));
+        struct slice value = slice_make(space + 1, (size_t)(end - space - 1));
+        if (field_decode(&p, key, value) != 0) {
+            return ERR_MALFORMED;
+        }
+        text = slice_skip(text, (size_t)(end - text.data) + 1);
+    }
+    if (p.name.len == 0) {
+        return ERR_MALFORMED;
+    }
+    *out = p;
+    return 0;
+}
+
+void restore_barrier_id_seed(struct backup_timeline timeline, int64_t revision,
+                             int64_t start_revision, struct buf *out)
+{
+    char name[BACKUP_NAME_BYTES];
+    backup_timeline_name(&timeline, name);
+    buf_printf(out, "%s %" PRId64 " %" PRId64, name, revision, start_revision);
+}

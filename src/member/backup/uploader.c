@@ -1,0 +1,568 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/uploader: the turn of the timer, the log, failures, the end.  Taking over is in uploader_search.c,
+ * images are in uploader_base.c.
+ */
+#include "backup/internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/err.h"
+#include "base/log.h"
+
+uint64_t uploader_now_ms(const struct backup_uploader *s)
+{
+    return env_mono_ms(s->options.env);
+}
+
+/* ---- what is held ---- */
+
+static void pin_move(struct backup_uploader *s)
+{
+    uploader_unpin(s);
+    mvcc_pin_add(s->mvcc, &s->pin, s->rev);
+    s->has_pin = true;
+    s->pin_ms = uploader_now_ms(s);
+}
+
+void uploader_unpin(struct backup_uploader *s)
+{
+    if (s->has_pin) {
+        mvcc_pin_remove(&s->pin);
+        s->has_pin = false;
+    }
+}
+
+struct backend_view *uploader_pin_view(const struct backup_uploader *s, int64_t *rev)
+{
+    struct backend *b = s->options.source.backend(s->options.source.arg);
+    int64_t first = backend_buffer_first_rev(b);
+    *rev = first == INT64_MAX ? mvcc_rev(s->mvcc) : first - 1;
+    return backend_view_pin(b);
+}
+
+static void state_reset(struct backup_uploader *s)
+{
+    uploader_unpin(s);
+    uploader_base_release(s);
+    rcbuf_unref(s->segment.object);
+    s->segment.object = NULL;
+    s->state = UPLOADER_STANDBY;
+    uploader_search_reset(s);
+    s->must_restart = s->wants_restart = false;
+    s->lacks_key = false;
+    s->quorum_hash = (struct backup_quorum_hash){0};
+    s->abandoned.piece = 0; /* backup/retention.h: it is old in a day */
+    s->is_full = false;
+    s->next_base_ms = s->base_backoff_ms = 0;
+    s->has_log = false;
+    s->has_base = false;
+}
+
+/* ---- calls and jobs ---- */
+
+static void job_done(struct env_job *job)
+{
+    struct backup_uploader *s = container_of(job, struct backup_uploader, job);
+    s->is_in_job = false;
+    s->on_job_done(job);
+}
+
+void uploader_submit_job(struct backup_uploader *s, void (*run)(struct env_job *job),
+                         void (*done)(struct env_job *job))
+{
+    s->is_busy = true;
+    s->is_in_job = true;
+    s->job.run = run;
+    s->job.done = job_done;
+    s->on_job_done = done;
+    s->options.env->exec->ops->submit(s->options.env->exec, ENV_THREAD_WORKER, &s->job);
+}
+
+/* A route that swallows everything must be noticed in time for another member to go on. */
+void uploader_call_prepare(struct backup_uploader *s, void (*on_done)(struct objstore_call *c),
+                           size_t bytes)
+{
+    uint64_t ms = UPLOADER_CALL_TIMEOUT_MS + bytes / UPLOADER_MIN_BYTES_PER_MS;
+    s->is_busy = true;
+    s->call_ms = uploader_now_ms(s);
+    s->call_kind = UPLOADER_CALL_OTHER;
+    s->call.on_done = on_done;
+    s->call.arg = s;
+    s->call.timeout_ms = s->is_stopping              ? UPLOADER_STOP_TIMEOUT_MS
+                         : ms < LIMIT_OBJECT_CALL_MS ? ms
+                                                     : LIMIT_OBJECT_CALL_MS;
+}
+
+void uploader_origin_get(struct backup_uploader *s, void (*on_done)(struct objstore_call *c))
+{
+    char name[BACKUP_NAME_BYTES];
+    backup_timeline_path(&s->timeline, BACKUP_ORIGIN_NAME, name);
+    uploader_call_prepare(s, on_done, 0);
+    objstore_get(s->options.repo->store, name, &s->call);
+}
+
+bool uploader_origin_matches(const struct backup_uploader *s, const struct objstore_call *c)
+{
+    return c->err == 0 && c->bytes->len <= BACKUP_ORIGIN_BYTES_MAX &&
+           backup_timeline_id(rcbuf_slice(c->bytes)) == s->timeline_id;
+}
+
+static void on_upload_origin(struct objstore_call *c)
+{
+    struct backup_uploader *s = c->arg;
+    const struct uploader_pending_put *u = &s->upload;
+    enum uploader_call_kind kind = s->call_kind;
+    uint64_t start_ms = s->call_ms;
+    if (uploader_origin_matches(s, c)) {
+        uploader_call_prepare(s, u->on_done, u->body->len);
+        s->call_kind = kind;
+        s->call_ms = start_ms;
+        objstore_put(s->options.repo->store, u->name, u->body, c);
+    } else if (c->err == 0 || c->err == ERR_NOT_FOUND || c->err == ERR_TOO_LARGE) {
+        log_error("the timeline that this cluster was writing is no longer in the backup "
+                  "repository; check that the right file system is mounted",
+                  LOG_STR("store", s->options.repo->store->url),
+                  LOG_U64("timeline", s->timeline.number));
+        /* Without a base backup it may just have lost a race to create this timeline. */
+        s->vanished_id = s->vanished_id != 0 || s->base_s == 0 ? s->vanished_id : s->timeline_id;
+        s->is_busy = false;
+        s->must_restart = true;
+        s->retry_ms = uploader_now_ms(s) + UPLOADER_RETRY_MS;
+        uploader_step(s);
+    } else {
+        u->on_done(c);
+    }
+}
+
+void uploader_put(struct backup_uploader *s, const char *name, struct rcbuf *body,
+                  void (*on_done)(struct objstore_call *c))
+{
+    ensure(s->state == UPLOADER_ACTIVE && s->term != 0 && s->timeline_id != 0);
+    s->upload = (struct uploader_pending_put){.body = body, .on_done = on_done};
+    (void)snprintf(s->upload.name, sizeof(s->upload.name), "%s", name);
+    uploader_origin_get(s, on_upload_origin); /* R5 */
+    s->call_kind = UPLOADER_CALL_LOG;
+}
+
+bool uploader_call_finish(struct backup_uploader *s)
+{
+    uint64_t now = uploader_now_ms(s);
+    s->is_busy = false;
+    if (s->call.err == 0) {
+        uploader_failure_clear(s, UPLOADER_CALL_OTHER);
+        if (s->call_kind == UPLOADER_CALL_LOG) {
+            uploader_failure_clear(s, UPLOADER_CALL_LOG);
+        }
+        if (s->call.server_time_ms > 0) {
+            s->repo_clock_ms = s->call.server_time_ms;
+            s->repo_clock_seen_ms = now;
+        }
+        s->failing_ms = 0;
+        s->backoff_ms = 0;
+        s->is_full = false;
+        return true;
+    }
+    uint64_t jitter;
+    s->options.env->rand->ops->fill(s->options.env->rand, &jitter, sizeof(jitter));
+    s->stats.failures++;
+    s->failing_ms = s->failing_ms == 0 ? s->call_ms : s->failing_ms;
+    s->backoff_ms = s->backoff_ms == 0 ? UPLOADER_RETRY_MS : 2 * s->backoff_ms;
+    s->backoff_ms = s->backoff_ms > UPLOADER_RETRY_MAX_MS ? UPLOADER_RETRY_MAX_MS : s->backoff_ms;
+    s->retry_ms = now + s->backoff_ms / 2 + jitter % (s->backoff_ms / 2 + 1);
+    uploader_failure_set(s, s->call_kind, s->call.error);
+    if (s->call.err == ERR_NO_SPACE) {
+        uploader_on_no_space(s);
+    }
+    return false;
+}
+
+/* ---- the log ---- */
+
+static void gap_record(struct backup_uploader *s)
+{
+    s->has_log = false;
+    s->has_base = false;
+    s->stats.gaps++;
+    uploader_unpin(s);
+    log_warn("a compaction removed what was not in the backup yet: a new image follows, points "
+             "before it are missing",
+             LOG_I64("revision", s->rev), LOG_I64("compacted", mvcc_history_rev(s->mvcc)));
+}
+
+static void head_advance(struct backup_uploader *s)
+{
+    const struct backup_segment_writer *m = &s->segment;
+    ensure(m->name.from == s->rev && m->name.to >= s->rev);
+    s->rev = m->name.to;
+    s->point_s = m->name.time_s;
+    s->digest = m->digest;
+    s->head = (struct backup_link){.hash = s->segment_seal.hash, .raft_index = m->header.index};
+    backup_segment_name(&s->timeline, &m->name, s->head.name);
+    uploader_known_advance(s, s->timeline_id, s->rev);
+}
+
+/* If the upload revealed that the clock was wrong, the next object repeats the marks. */
+static void marks_advance(struct backup_uploader *s)
+{
+    int64_t error_ms = uploader_clock_offset_ms(s) - s->log_offset_ms;
+    if (error_ms > -2 * UPLOADER_MARK_SLACK_MS && error_ms < 2 * UPLOADER_MARK_SLACK_MS) {
+        s->marks_sent_ms = s->log_marks_ms;
+    }
+}
+
+static void on_segment_put(struct objstore_call *c)
+{
+    struct backup_uploader *s = c->arg;
+    struct backup_segment_writer *m = &s->segment;
+    size_t bytes = m->object->len;
+    rcbuf_unref(m->object);
+    m->object = NULL;
+    /* The one that is there may be another's: it has the same records, not our users. */
+    bool already_exists = c->err == ERR_EXISTS;
+    c->err = already_exists ? 0 : c->err;
+    if (uploader_call_finish(s)) {
+        bool is_partial = s->is_segment_partial || m->name.to < m->newest;
+        head_advance(s);
+        s->log_ms = is_partial ? 0 : s->job_start_ms; /* 0: the next one at once */
+        s->point_ms = s->has_base ? s->job_start_ms : s->point_ms;
+        s->log_bytes += bytes;
+        s->log_segments++;
+        s->stats.bytes += bytes;
+        s->stats.objects++;
+        if (!already_exists) {
+            /* A partial object's users are newer than its records, so the next one repeats them. */
+            if (!is_partial) {
+                memcpy(s->sent_state_hash, m->state_hash, sizeof(s->sent_state_hash));
+            }
+            marks_advance(s);
+            s->stats.quorum_hashes += m->header.quorum_hash.revision != 0 ? 1 : 0;
+            /* A proof that arrived during the upload goes with the next object. */
+            if (m->header.quorum_hash.revision == s->quorum_hash.revision) {
+                s->quorum_hash = (struct backup_quorum_hash){0};
+            }
+        }
+        s->wants_pin = true;
+    }
+    uploader_step(s);
+}
+
+static void segment_run(struct env_job *job)
+{
+    struct backup_uploader *s = container_of(job, struct backup_uploader, job);
+    s->job_err = backup_segment_write(&s->segment);
+    s->job_err =
+        s->job_err != 0 ? s->job_err : cms_encrypt(s->options.recipients, &s->segment.object);
+    if (s->job_err == 0) {
+        char name[BACKUP_NAME_BYTES];
+        backup_segment_name(&s->timeline, &s->segment.name, name);
+        s->segment_seal =
+            (struct backup_seal){.timeline_id = s->timeline_id,
+                                 .previous = s->head,
+                                 .recipients_id = cms_recipients_id(s->options.recipients),
+                                 .raft_index = s->segment.header.index,
+                                 .digest = s->segment.digest};
+        backup_seal_attach(&s->options.repo->trust, name, &s->segment_seal, &s->segment.object);
+    }
+}
+
+static void segment_done(struct env_job *job)
+{
+    struct backup_uploader *s = container_of(job, struct backup_uploader, job);
+    struct backup_segment_writer *m = &s->segment;
+    backend_view_unpin(m->view);
+    m->view = NULL;
+    s->is_busy = false;
+    if (s->job_err == 0) {
+        char name[BACKUP_NAME_BYTES];
+        backup_segment_name(&s->timeline, &m->name, name);
+        uploader_put(s, name, m->object, on_segment_put);
+        return;
+    }
+    if (s->job_err == ERR_TOO_LARGE) {
+        gap_record(s);
+    } else {
+        uploader_read_failed(s, UPLOADER_CALL_LOG);
+    }
+    uploader_step(s);
+}
+
+/* The first object of a chain also covers some revisions of the base backup in its digest, so that
+ * the next uploader has something to compare even if nothing is written. */
+static void digest_prepare(const struct backup_uploader *s, struct backup_segment_writer *m)
+{
+    int64_t from = s->rev > UPLOADER_DIGEST_REVISIONS ? s->rev - UPLOADER_DIGEST_REVISIONS : 0;
+    int64_t history = mvcc_history_rev(s->mvcc);
+    bool is_first = s->head.name[0] == '\0';
+    m->digest =
+        is_first ? (struct backup_digest){.from = history > from ? history : from} : s->digest;
+    m->digest_to = is_first ? m->digest.from : s->rev;
+}
+
+static void times_prepare(struct backup_uploader *s, struct backup_segment_writer *m)
+{
+    int64_t newest = m->newest;
+    s->log_offset_ms = uploader_clock_offset_ms(s);
+    s->log_marks_ms =
+        backup_marks_fill(&s->marks, s->marks_sent_ms, s->log_offset_ms, &m->newest, &m->header);
+    s->is_segment_partial = m->newest < newest;
+    m->now_s = s->is_segment_partial ? m->header.marks[m->header.mark_count - 1].time_s
+                                     : uploader_repo_time_s(s);
+    /* Two objects without records would have the same name within one second. */
+    if (m->newest == s->rev && m->now_s <= s->point_s &&
+        m->now_s >= s->point_s - BACKUP_TIME_PRECISION_S) {
+        m->now_s = s->point_s + 1;
+    }
+}
+
+/* False: there is nothing to send. */
+static bool segment_start(struct backup_uploader *s)
+{
+    struct backup_segment_writer *m = &s->segment;
+    int64_t newest;
+    struct backend_view *view = uploader_pin_view(s, &newest);
+    bool is_idle = newest == s->rev;
+    if (mvcc_history_rev(s->mvcc) > s->rev) { /* R1, behind the pinning */
+        backend_view_unpin(view);
+        gap_record(s);
+        return false;
+    }
+    /* Idle: not while something waits for the file, and once at the end: users may have changed. */
+    bool has_final_segment =
+        s->is_stopping && s->job_start_ms + UPLOADER_STOP_TIMEOUT_MS >= s->stop_ms;
+    if (newest < s->rev || (is_idle && (has_final_segment || mvcc_rev(s->mvcc) > s->rev))) {
+        backend_view_unpin(view);
+        return false;
+    }
+    s->job_start_ms = uploader_now_ms(s);
+    s->is_flush_requested = false;
+    *m = (struct backup_segment_writer){.view = view, .newest = newest};
+    m->header.cluster_id = s->options.cluster_id;
+    m->header.member_id = s->options.member_id;
+    m->header.from = s->rev;
+    m->header.quorum_hash = s->quorum_hash;
+    m->header.interval_s = (s->options.interval_ms + 999) / 1000;
+    times_prepare(s, m);
+    digest_prepare(s, m);
+    memcpy(m->state_hash, s->sent_state_hash, sizeof(m->state_hash));
+    uploader_submit_job(s, segment_run, segment_done);
+    return true;
+}
+
+static bool segment_is_due(const struct backup_uploader *s)
+{
+    if (!s->has_log) {
+        return false;
+    }
+    uint64_t age = uploader_now_ms(s) - s->log_ms;
+    bool is_idle = mvcc_rev(s->mvcc) <= s->rev;
+    /* Other readers hold compactions too; uploading in a loop would not release those. */
+    bool blocks_compaction = s->has_pin && mvcc_compact_state(s->mvcc) == MVCC_COMPACT_BLOCKED &&
+                             s->rev < mvcc_compact_target(s->mvcc);
+    return blocks_compaction || s->is_stopping ||
+           (s->is_flush_requested && age >= UPLOADER_TICK_MS) ||
+           age >= s->options.interval_ms * (is_idle ? UPLOADER_IDLE_INTERVALS : 1);
+}
+
+/* ---- turns ---- */
+
+static void stop_now(struct backup_uploader *s)
+{
+    state_reset(s);
+    if (s->old_copy != NULL || s->is_read_in_flight) {
+        return; /* once more behind it */
+    }
+    s->options.env->exec->ops->timer_stop(s->options.env->exec, &s->mark_timer);
+    s->options.env->exec->ops->timer_stop(s->options.env->exec, &s->tick);
+    s->is_stopped = true;
+    s->on_stopped(s->stopped_arg);
+}
+
+/* It is our turn as long as turn and store stay the same. */
+static void role_update(struct backup_uploader *s)
+{
+    const struct backup_source *source = &s->options.source;
+    uint64_t term = s->is_leaving ? s->term : source->term(source->arg);
+    struct mvcc_store *mvcc = source->store(source->arg);
+    if (term != s->term && term != 0) {
+        memset(s->failures, 0, sizeof(s->failures));
+        s->base_retry_ms = 0;
+        s->failed_piece = 0;
+        s->elected_ms = uploader_now_ms(s);
+    }
+    bool restarts = s->must_restart || (s->wants_restart && !s->base.is_open && !s->is_leaving);
+    if (term != s->term || mvcc != s->mvcc || restarts) {
+        state_reset(s);
+        s->failing_ms = term != s->term ? 0 : s->failing_ms;
+        s->retry_ms = term != s->term ? 0 : s->retry_ms;
+        s->backoff_ms = term != s->term ? 0 : s->backoff_ms;
+        s->term = term;
+        s->mvcc = mvcc;
+        s->state = term == 0 ? UPLOADER_STANDBY : UPLOADER_LIST_TIMELINES;
+        s->point_ms = uploader_now_ms(s);
+    }
+    if (s->state == UPLOADER_STANDBY && s->known.ids[0] == 0 &&
+        uploader_now_ms(s) >= s->passive_ms) {
+        s->state = UPLOADER_LIST_TIMELINES;
+    }
+}
+
+static void active_step(struct backup_uploader *s)
+{
+    if (s->wants_pin) {
+        s->wants_pin = false;
+        pin_move(s);
+    }
+    bool has_abandoned = s->abandoned.piece > 0 && !s->is_stopping;
+    if (!(has_abandoned && s->is_full) && segment_is_due(s) && segment_start(s)) {
+        return;
+    }
+    if (has_abandoned) {
+        uploader_delete_abandoned(s);
+    } else if (!s->is_stopping && (s->base.is_open || uploader_base_is_due(s))) {
+        uploader_base_step(s);
+    }
+}
+
+void uploader_step(struct backup_uploader *s)
+{
+    if (s->is_busy || s->is_stopped) {
+        return;
+    }
+    role_update(s);
+    if (s->known.is_dirty && !s->is_stopping) {
+        uploader_known_save(s);
+    } else if (s->state != UPLOADER_STANDBY && uploader_now_ms(s) >= s->retry_ms) {
+        if (s->state == UPLOADER_ACTIVE) {
+            active_step(s);
+        } else if (!s->is_stopping) {
+            uploader_search_run(s);
+        }
+    }
+    if (s->is_stopping && !s->is_busy) {
+        stop_now(s);
+    }
+}
+
+/* A share that hangs must not hold up the end; nor may its answer come behind it. */
+static void calls_cancel(struct backup_uploader *s)
+{
+    if (s->is_busy && !s->is_in_job) {
+        objstore_cancel(s->options.repo->store, &s->call);
+        uploader_search_reset(s);
+        s->is_busy = false;
+        s->retry_ms = UINT64_MAX;
+    }
+}
+
+static uint64_t tick_delay(const struct backup_uploader *s)
+{
+    uint64_t now = uploader_now_ms(s);
+    uint64_t next = now + UPLOADER_TICK_MS;
+    uint64_t segment_due_ms =
+        s->state == UPLOADER_ACTIVE && s->has_log ? s->log_ms + s->options.interval_ms : next;
+    uint64_t piece_due_ms = s->base.is_open ? s->base.next_ms : next;
+    next = segment_due_ms > now && segment_due_ms < next ? segment_due_ms : next;
+    next = piece_due_ms > now && piece_due_ms < next ? piece_due_ms : next;
+    return next - now;
+}
+
+void uploader_schedule_tick(struct backup_uploader *s)
+{
+    s->options.env->exec->ops->timer_start(s->options.env->exec, &s->tick, tick_delay(s));
+}
+
+static void on_tick(struct env_timer *t)
+{
+    struct backup_uploader *s = container_of(t, struct backup_uploader, tick);
+    uint64_t now = uploader_now_ms(s);
+    if (s->has_pin && now - s->pin_ms > UPLOADER_PIN_MS) {
+        uploader_unpin(s);
+    }
+    if (s->is_stopping && now >= s->stop_ms) {
+        calls_cancel(s);
+    }
+    uploader_step(s);
+    if (!s->is_stopped) {
+        uploader_schedule_tick(s);
+    }
+}
+
+/* ---- life ---- */
+
+struct backup_uploader *backup_uploader_create(const struct backup_uploader_options *o)
+{
+    struct backup_uploader *s = mem_zalloc(sizeof(*s));
+    s->options = *o;
+    s->tick.fire = on_tick;
+    s->mark_timer.fire = uploader_on_mark_timer;
+    s->copy_path = env_path_join(o->snap_dir, UPLOADER_COPY_NAME);
+    uploader_known_load(s);
+    return s;
+}
+
+void backup_uploader_start(struct backup_uploader *s)
+{
+    s->options.env->exec->ops->timer_start(s->options.env->exec, &s->tick, UPLOADER_TICK_MS);
+    s->passive_ms = uploader_now_ms(s) + UPLOADER_PASSIVE_MS;
+    uploader_marks_schedule(s);
+}
+
+void backup_uploader_prepare_stop(struct backup_uploader *s)
+{
+    s->is_leaving = true;
+}
+
+void backup_uploader_stop(struct backup_uploader *s, void (*on_stopped)(void *arg), void *arg)
+{
+    s->on_stopped = on_stopped;
+    s->stopped_arg = arg;
+    s->is_leaving = true;
+    s->is_stopping = true;
+    s->stop_ms = uploader_now_ms(s) + UPLOADER_STOP_TIMEOUT_MS;
+    s->options.env->exec->ops->timer_start(s->options.env->exec, &s->tick, 0);
+}
+
+void backup_uploader_destroy(struct backup_uploader *s)
+{
+    if (s == NULL) {
+        return;
+    }
+    ensure(!s->is_busy && !s->has_pin && !s->base.is_open && s->old_copy == NULL);
+    objstore_call_deinit(&s->call);
+    uploader_search_reset(s);
+    backup_marks_deinit(&s->marks);
+    buf_deinit(&s->known.fingerprints);
+    mem_free(s->copy_path);
+    mem_free(s);
+}
+
+void backup_uploader_stats(const struct backup_uploader *s, struct backup_uploader_stats *out)
+{
+    *out = s->stats;
+    out->is_uploading = s->state != UPLOADER_STANDBY && s->term != 0;
+    out->timeline_note =
+        uploader_now_ms(s) - s->timeline_note_ms < UPLOADER_NOTE_MS ? s->timeline_note : "";
+    out->now_s = uploader_repo_time_s(s);
+    out->has_vanished = s->vanished_id != 0;
+    out->lacks_key = s->lacks_key;
+    out->known_id = s->known.ids[0];
+    out->known_revision = s->known.revision;
+    out->timeline = s->timeline.number;
+    out->has_point = uploader_has_point(s);
+    out->revision = s->rev;
+    out->failing_ms = s->failing_ms == 0 ? 0 : uploader_now_ms(s) - s->failing_ms;
+    out->point_s = s->point_s > 0 ? s->point_s : s->base_s; /* no log object behind it yet */
+    out->base_s = s->base_s;
+    out->log_error = s->failures[UPLOADER_CALL_LOG].why;
+    out->log_error =
+        out->log_error[0] != '\0' ? out->log_error : s->failures[UPLOADER_CALL_OTHER].why;
+    out->base_error = s->failures[UPLOADER_CALL_BASE].why;
+    out->uploading_ms = out->is_uploading ? uploader_now_ms(s) - s->elected_ms : 0;
+    out->lag_ms = out->is_uploading ? uploader_now_ms(s) - s->point_ms : 0;
+    if (s->base.is_open && !s->has_base) {
+        out->pieces_total = s->base.writer.name.piece_count;
+        out->pieces = s->base.writer.name.piece - (s->base.piece != NULL ? 1 : 0);
+    }
+}

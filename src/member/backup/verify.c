@@ -1,0 +1,333 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backup/verify: see the header.
+ */
+#include "backup/verify.h"
+
+#include <inttypes.h>
+
+#include "backup/chain.h"
+#include "backup/change_log.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "mvcc/hash.h"
+#include "wire/kv.h"
+
+struct verifier {
+    struct backup_fetch *f;
+    struct backup_timeline timeline;
+    const char *path;
+    struct backup_verify_result *out;
+    struct buf *why;
+    uint64_t timeline_id;
+    uint64_t base_index;
+    bool is_base_encrypted;
+    bool is_opaque; /* an object is encrypted, and there is no decryption key */
+};
+
+/* What is there is not what was written. */
+static bool is_corruption(int err)
+{
+    return err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_MALFORMED ||
+           err == ERR_TRUNCATED || err == ERR_NOT_FOUND || err == ERR_RPC_FUTURE_REV;
+}
+
+/* Leaves the plaintext in f->call.bytes, unless *out_is_opaque. */
+static int object_read(struct verifier *c, const char *name, struct backup_seal *seal,
+                       bool *out_is_opaque)
+{
+    int err = backup_fetch_object(c->f, name, &c->timeline_id, seal, c->why);
+    *out_is_opaque = err == 0 && seal->is_encrypted && c->f->key == NULL;
+    return err != 0 || *out_is_opaque ? err : backup_fetch_decrypt(c->f, name, c->why);
+}
+
+static void progress(struct verifier *c, size_t done, size_t count)
+{
+    if (c->f->on_progress != NULL) {
+        c->f->on_progress(c->f->arg, done, count);
+    }
+}
+
+/* ---- the log ---- */
+
+static int on_record(void *arg, struct backend_rev rev, struct slice value)
+{
+    struct wire_kv kv;
+    (void)arg;
+    (void)rev;
+    return wire_kv_decode(value, &kv);
+}
+
+static int segment_parse(struct verifier *c, const char *name, struct backup_header *header)
+{
+    const struct backup_segment_reader reader = {.on_record = on_record};
+    struct slice content;
+    int err = backup_header_read(rcbuf_slice(c->f->call.bytes), header, &content);
+    err = err != 0 ? err : backup_segment_read(header, content, &reader);
+    if (err != 0) {
+        buf_printf(c->why, "%s/%s: %s", c->f->store->url, name, err_text(err));
+    }
+    return err;
+}
+
+static int segment_read(struct verifier *c, const struct backup_plan *p,
+                        const struct backup_segment *segment, struct backup_chain *chain,
+                        struct backup_header *header)
+{
+    char name[BACKUP_NAME_BYTES];
+    struct backup_seal seal;
+    bool is_opaque;
+    header->quorum_hash = (struct backup_quorum_hash){0};
+    backup_segment_name(&c->timeline, segment, name);
+    int err = object_read(c, name, &seal, &is_opaque);
+    if (err == 0 && c->is_base_encrypted && !seal.is_encrypted && !c->f->allows_plaintext) {
+        buf_printf(c->why, "%s/%s: it is plaintext, but this backup is encrypted", c->f->store->url,
+                   name);
+        err = ERR_CORRUPT;
+    }
+    c->is_opaque = c->is_opaque || (is_opaque && !backup_segment_precedes(segment, &p->base));
+    err = err != 0 || is_opaque ? err : segment_parse(c, name, header);
+    const struct backup_chain_entry entry = backup_chain_entry_of(segment, err == 0 ? &seal : NULL);
+    backup_chain_add(chain, &entry);
+    if ((is_corruption(err) || err == ERR_ACCESS) && backup_segment_precedes(segment, &p->base)) {
+        buf_clear(c->why); /* no recovery point from this base backup on needs it */
+        header->quorum_hash = (struct backup_quorum_hash){0};
+        return 0;
+    }
+    if (is_corruption(err)) {
+        buf_printf(c->why, "; the nearest recovery point is revision %" PRId64, chain->revision);
+    }
+    return err;
+}
+
+/* Reads the whole change log of the plan and keeps the last proof that its base backup can show. */
+static int log_read(struct verifier *c, const struct backup_plan *p)
+{
+    struct backup_header *header = mem_alloc(sizeof(*header));
+    struct backup_chain chain;
+    struct backup_chain_point point;
+    int err = 0;
+    backup_chain_init(&chain, &p->base, c->base_index);
+    for (size_t i = 0; err == 0 && i < p->part_count; i++) {
+        err = segment_read(c, p, &p->parts[i].name, &chain, header);
+        if (err == 0 && header->quorum_hash.revision >= p->base.revision &&
+            header->quorum_hash.revision <= p->revision) {
+            c->out->quorum_hash = header->quorum_hash;
+        }
+        if (err == 0) {
+            progress(c, i + 1, p->part_count);
+        }
+    }
+    if (err == 0 && (err = backup_chain_verify(&chain, p, &point, c->why)) != 0) {
+        buf_printf(c->why, "; the nearest recovery point is revision %" PRId64, point.revision);
+    }
+    backup_chain_deinit(&chain);
+    mem_free(header);
+    return err;
+}
+
+/* Verifies pieces `first` to `last` of the plan's base backup. */
+static int pieces_read(struct verifier *c, const struct backup_plan *p, uint32_t first,
+                       uint32_t last)
+{
+    struct backup_base base = p->base;
+    int err = 0;
+    for (base.piece = first; err == 0 && base.piece <= last; base.piece++) {
+        char name[BACKUP_NAME_BYTES];
+        struct backup_seal seal = {0};
+        bool is_opaque;
+        backup_base_name(&c->timeline, &base, name);
+        err = object_read(c, name, &seal, &is_opaque);
+        c->is_opaque = c->is_opaque || is_opaque;
+        c->base_index = seal.raft_index;
+        c->is_base_encrypted = seal.is_encrypted;
+        progress(c, base.piece, base.piece_count);
+    }
+    return err;
+}
+
+/* ---- the file ---- */
+
+static void on_problem(void *arg, const char *text)
+{
+    struct buf *why = arg;
+    if (why->len == 0) {
+        buf_printf(why, "the database that was built is damaged: %s", text);
+    }
+}
+
+static int file_compare(struct verifier *c, struct bolt_tx *tx)
+{
+    const struct backup_quorum_hash *p = &c->out->quorum_hash;
+    struct mvcc_hash_value actual = {0};
+    int64_t newest;
+    int err = bolt_check(tx, on_problem, c->why);
+    if (err != 0 || c->why->len > 0) {
+        return err != 0 ? err : ERR_CORRUPT;
+    }
+    err = mvcc_hash_file(tx, p->revision, p->compact_revision, &actual, &newest);
+    if (err == 0 && actual.compact_rev != p->compact_revision) {
+        return ERR_RPC_COMPACTED; /* the image has lost what the members had then */
+    }
+    if (err == 0 && actual.hash != p->hash) {
+        buf_printf(c->why,
+                   "revision %" PRId64 " out of the backup has the hash %" PRIu32
+                   ", and a majority of the members had %" PRIu32,
+                   p->revision, actual.hash, p->hash);
+        err = ERR_CORRUPT;
+    }
+    return err;
+}
+
+static int file_check(struct verifier *c)
+{
+    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct bolt_tx *tx;
+    int err = bolt_open_readonly(c->f->disk, c->path, text, &tx);
+    if (err != 0) {
+        buf_printf(c->why, "cannot open the database that was built: %s",
+                   text[0] != '\0' ? text : err_text(err));
+        return err;
+    }
+    err = file_compare(c, tx);
+    bolt_close_readonly(tx);
+    if (err != 0 && c->why->len == 0) {
+        buf_printf(c->why, "cannot read the database that was built: %s", err_text(err));
+    }
+    return err;
+}
+
+static int restore_and_compare(struct verifier *c, const struct backup_base *before)
+{
+    const struct backup_target t = {
+        .kind = BACKUP_TO_REVISION, .at = c->out->quorum_hash.revision, .before_base = *before};
+    struct backup_point point;
+    c->f->is_verifying = c->f->has_history = true;
+    c->f->history_from = c->out->quorum_hash.compact_revision;
+    int err = backup_fetch_point(c->f, c->timeline, t, c->path, &point, c->why);
+    c->f->is_verifying = c->f->has_history = false;
+    if (err == 0) {
+        err = file_check(c);
+        (void)env_remove_large(c->f->disk, c->path);
+    }
+    return err;
+}
+
+/* ---- all of it ---- */
+
+/* Pieces are written one after the other, so either a member is at it or some are gone. */
+static void incomplete_describe(const struct backup_list *l, struct buf *why)
+{
+    const struct backup_base *last = l->base_count == 0 ? NULL : &l->bases[l->base_count - 1].name;
+    if (last != NULL && last->piece < last->piece_count) {
+        buf_printf(why,
+                   "the newest image, of revision %" PRId64 ", has %" PRIu32 " of %" PRIu32
+                   " pieces: a member is writing it, or somebody removed the others; then members "
+                   "that back up begin another one within ten minutes",
+                   last->revision, last->piece, last->piece_count);
+    }
+}
+
+/* ERR_END: there is nothing to verify yet.  ERR_CORRUPT: the change log has a gap. */
+static int plan_find(struct verifier *c, const struct backup_target *t, struct backup_plan *p)
+{
+    struct backup_list l;
+    struct buf incomplete = BUF_INIT;
+    int err = backup_fetch_list(c->f, c->timeline, *t, &l, c->why);
+    if (err != 0) {
+        return err;
+    }
+    bool is_first = t->before_base.revision == 0;
+    if (is_first) {
+        incomplete_describe(&l, &incomplete);
+    }
+    err = backup_plan_make(&l, *t, p, c->why);
+    if (err != 0 && is_first && backup_list_base(&l, *t) != NULL) {
+        err = ERR_CORRUPT;
+    } else if (err != 0) {
+        buf_clear(c->why);
+        buf_append_cstr(c->why, incomplete.len > 0
+                                    ? buf_cstr(&incomplete)
+                                    : "there is nothing to compare with yet: members write "
+                                      "a proof behind each new image");
+        err = ERR_END;
+    } else if (is_first) {
+        c->out->revision = p->revision;
+        if (incomplete.len > 0) {
+            log_warn(buf_cstr(&incomplete));
+        }
+    }
+    buf_deinit(&incomplete);
+    backup_list_deinit(&l);
+    return err;
+}
+
+/* ERR_AGAIN: there is no proof behind this image, or one from before its last compaction. */
+static int base_verify(struct verifier *c, struct backup_target *t)
+{
+    struct backup_plan p;
+    int err = plan_find(c, t, &p);
+    if (err != 0) {
+        return err;
+    }
+    err = pieces_read(c, &p, 1, 1);
+    err = err != 0 ? err : log_read(c, &p);
+    if (err == 0 && (c->is_opaque || c->out->quorum_hash.revision == 0)) {
+        err = pieces_read(c, &p, 2, p.base.piece_count);
+    }
+    if (err == 0 && !c->is_opaque) {
+        err =
+            c->out->quorum_hash.revision == 0 ? ERR_AGAIN : restore_and_compare(c, &t->before_base);
+    }
+    /* The newest base backup passed.  An older one only serves to find a proof. */
+    if (t->before_base.revision != 0 && c->out->quorum_hash.revision == 0 &&
+        (is_corruption(err) || err == ERR_ACCESS)) {
+        buf_clear(c->why);
+        buf_append_cstr(c->why, "the newest base backup has no hash to compare with yet");
+        err = ERR_END;
+    }
+    if (err == ERR_AGAIN || err == ERR_RPC_COMPACTED) {
+        c->out->quorum_hash = (struct backup_quorum_hash){0};
+        t->before_base = p.base;
+        err = ERR_AGAIN;
+    }
+    backup_plan_deinit(&p);
+    return err;
+}
+
+int backup_verify(struct backup_fetch *f, struct backup_timeline timeline, const char *path,
+                  struct backup_verify_result *out, struct buf *why)
+{
+    struct backup_target t = {.kind = BACKUP_LATEST};
+    struct verifier c = {.f = f, .timeline = timeline, .path = path, .out = out, .why = why};
+    *out = (struct backup_verify_result){0};
+    int err = backup_fetch_timeline_id(f, timeline, &c.timeline_id, why);
+    if (err != 0) {
+        return err;
+    }
+    while ((err = base_verify(&c, &t)) == ERR_AGAIN) {
+        buf_clear(why);
+    }
+    if (err == ERR_END) {
+        return ERR_NOT_FOUND;
+    }
+    out->outcome = err != 0 ? BACKUP_DIFFERS : c.is_opaque ? BACKUP_INTACT : BACKUP_EQUAL;
+    return is_corruption(err) ? 0 : err;
+}
+
+int backup_verify_publish(struct backup_fetch *f, struct backup_timeline timeline,
+                          const struct backup_verify_result *v, int64_t now_s, struct buf *why)
+{
+    char name[BACKUP_NAME_BYTES];
+    const struct backup_verify_record r = {
+        .revision = v->quorum_hash.revision != 0 ? v->quorum_hash.revision : v->revision,
+        .time_s = f->call.server_time_ms > 0 ? f->call.server_time_ms / 1000 : now_s,
+        .outcome = v->outcome};
+    backup_verify_record_name(&timeline, &r, name);
+    struct buf json = BUF_INIT;
+    buf_append_cstr(&json, "{\"format\":1");
+    backup_seal_json(&f->trust, name, &json);
+    int err = backup_fetch_put(f, name, buf_slice(&json), why);
+    buf_deinit(&json);
+    return err;
+}

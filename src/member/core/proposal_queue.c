@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * core/proposal_queue: proposals that raft does not have yet, and whose turn it is.
+ *
+ * Problem     A client that writes more than the disk takes has hundreds of megabytes under way, and
+ *             whoever comes next would wait behind all of it.
+ * Design      Raft gets no more than it works on (propose.c), the rest waits here.  There is one line
+ *             for all, in order of arrival.  What is large while much is under way goes to a line of
+ *             its client's own, and all that this client asks for behind it does, too.  Each second
+ *             batch comes from these, of one after the other.
+ * Invariants  U1 requests of one client leave in the order in which they came. U2 a client's line has
+ *             somebody in it.
+ * See         test/unit/core/proposal_queue_test.c
+ */
+#include "core/internal.h"
+
+struct core_client_queue {
+    struct list_node node; /* lines */
+    uint64_t client;
+    uint64_t after_sequence; /* who stands in the line for all up to this number goes first */
+    struct list waiting;
+};
+
+void core_queue_init(struct core *c)
+{
+    list_init(&c->queue.shared);
+    list_init(&c->queue.client_queues);
+    map_init(&c->queue.by_client);
+}
+
+static struct core_client_queue *queue_of_node(struct list_node *n)
+{
+    return LIST_ENTRY(n, struct core_client_queue, node);
+}
+
+/* Of a member whose power was cut, too. */
+void core_queue_deinit(struct core *c)
+{
+    LIST_FOREACH (&c->queue.client_queues, n) {
+        mem_free(queue_of_node(n));
+    }
+    map_deinit(&c->queue.by_client);
+}
+
+/* ---- in and out ---- */
+
+static struct core_client_queue *client_queue_create(struct core_queue *q, uint64_t client)
+{
+    struct core_client_queue *l = mem_zalloc(sizeof(*l));
+    l->client = client;
+    l->after_sequence = q->sequence;
+    list_init(&l->waiting);
+    list_push_back(&q->client_queues, &l->node);
+    const void *other = map_put(&q->by_client, client, l);
+    ensure(other == NULL);
+    return l;
+}
+
+/* NULL: the line for all. */
+static struct core_client_queue *client_queue_for(struct core *c, const struct core_request *r)
+{
+    struct core_queue *q = &c->queue;
+    if (r->client == 0 ||
+        (list_is_empty(&q->client_queues) && r->entry.data.len < LIMIT_LARGE_REQUEST_BYTES)) {
+        return NULL;
+    }
+    struct core_client_queue *l = map_get(&q->by_client, r->client);
+    bool needs_own_queue = r->entry.data.len >= LIMIT_LARGE_REQUEST_BYTES &&
+                           core_inflight_bytes(c) > CORE_PROPOSED_BYTES_MAX;
+    return l == NULL && needs_own_queue ? client_queue_create(q, r->client) : l;
+}
+
+void core_queue_push(struct core *c, struct core_request *r)
+{
+    ensure(!list_node_is_linked(&r->node));
+    ensure(r->client_queue == NULL);
+    r->stage = CORE_STAGE_QUEUED;
+    r->client_queue = client_queue_for(c, r);
+    r->wait = r->client_queue == NULL ? ++c->queue.sequence : 0;
+    list_push_back(r->client_queue != NULL ? &r->client_queue->waiting : &c->queue.shared,
+                   &r->node);
+}
+
+void core_queue_remove(struct core *c, struct core_request *r)
+{
+    struct core_client_queue *l = r->client_queue;
+    ensure(r->stage == CORE_STAGE_QUEUED);
+    list_remove(&r->node);
+    r->client_queue = NULL;
+    if (l != NULL && list_is_empty(&l->waiting)) {
+        const void *removed = map_remove(&c->queue.by_client, l->client);
+        ensure(removed == l);
+        list_remove(&l->node);
+        mem_free(l);
+    }
+}
+
+/* ---- whose turn it is ---- */
+
+bool core_queue_is_empty(const struct core *c)
+{
+    return list_is_empty(&c->queue.shared) && list_is_empty(&c->queue.client_queues);
+}
+
+/* Of one client after the other; NULL: all have to wait for who came before them. */
+static struct core_client_queue *next_client_queue(struct core_queue *q)
+{
+    const struct list_node *first = list_first(&q->shared);
+    uint64_t sequence =
+        first == NULL ? UINT64_MAX : LIST_ENTRY(first, struct core_request, node)->wait;
+    LIST_FOREACH (&q->client_queues, n) {
+        if (queue_of_node(n)->after_sequence < sequence) {
+            list_remove(n);
+            list_push_back(&q->client_queues, n);
+            return queue_of_node(n);
+        }
+    }
+    return NULL;
+}
+
+const struct list *core_queue_select(struct core *c)
+{
+    struct core_queue *q = &c->queue;
+    ensure(!core_queue_is_empty(c));
+    bool use_client_queue = q->prefers_client_queue || list_is_empty(&q->shared);
+    const struct core_client_queue *l = use_client_queue ? next_client_queue(q) : NULL;
+    q->prefers_client_queue = l == NULL;
+    ensure(l != NULL || !list_is_empty(&q->shared));
+    return l != NULL ? &l->waiting : &q->shared;
+}
+
+/* ---- all of them ---- */
+
+const struct list *core_queue_next(const struct core *c, const struct list *l)
+{
+    const struct core_queue *q = &c->queue;
+    if (l == NULL) {
+        return &q->shared;
+    }
+    struct list_node *n = l == &q->shared
+                              ? q->client_queues.head.next
+                              : LIST_ENTRY(l, struct core_client_queue, waiting)->node.next;
+    return n == &q->client_queues.head ? NULL : &queue_of_node(n)->waiting;
+}
+
+struct core_request *core_queue_first(const struct core *c)
+{
+    for (const struct list *l = NULL; (l = core_queue_next(c, l)) != NULL;) {
+        if (!list_is_empty(l)) {
+            return LIST_ENTRY(list_first(l), struct core_request, node);
+        }
+    }
+    return NULL;
+}
+
+void core_queue_check(const struct core *c)
+{
+    size_t count = 0;
+    LIST_FOREACH (&c->queue.client_queues, n) {
+        const struct core_client_queue *l = queue_of_node(n);
+        ensure(!list_is_empty(&l->waiting)); /* U2 */
+        ensure(map_get(&c->queue.by_client, l->client) == l);
+        count++;
+    }
+    ensure(count == c->queue.by_client.len);
+}

@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "driver/db_replace.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/thread_role.h"
+#include "snap/snap.h"
+
+#define MARKER_PATH "member/cairn/repair-wanted"
+
+enum { DIR_MODE = 0700, FILE_MODE = 0600, MARKER_BYTES_MAX = 4096 };
+
+/* ---- what a database says of itself ---- */
+
+struct db_info {
+    raft_index index;
+    enum compat_version level;
+};
+
+static int read_db_info(struct env_disk *disk, const char *path, struct db_info *out)
+{
+    const struct semver none = {0};
+    struct bolt_tx *tx;
+    struct schema_boot schema;
+    int err = bolt_open_readonly(disk, path, NULL, &tx);
+    if (err != 0) {
+        return err;
+    }
+    err = schema_boot_load(tx, &schema);
+    if (err == 0) {
+        out->index = schema.consistent_index;
+        if (compat_detect(schema.has_storage_version ? schema.storage_version : none,
+                          schema.cluster_version, none, &out->level) != 0) {
+            out->level = COMPAT_LATEST;
+        }
+    }
+    schema_boot_deinit(&schema);
+    bolt_close_readonly(tx);
+    return err;
+}
+
+/* ---- the log ---- */
+
+static int read_wal(struct db_replace *l, const struct driver_config *dc,
+                    struct raft_snapshot_meta *snap, char *text)
+{
+    char *dir = wal_dir_of(dc->data_dir, dc->wal_dir);
+    struct wal_error_text detail = {""};
+    const struct wal_options o = {.disk = l->disk,
+                                  .dir = dir,
+                                  .segment_bytes = dc->wal_segment_bytes,
+                                  .encoding = compat_rules(COMPAT_LATEST)->encoding,
+                                  .no_sync = dc->no_sync,
+                                  .detail = &detail};
+    int err = wal_newest_snapshot(&o, snap);
+    if (err == 0) {
+        err =
+            wal_recover(&o, (struct raft_entry_id){snap->term, snap->index}, &l->wal, &l->contents);
+    }
+    err = err == 0 && !l->contents.has_metadata ? ERR_CORRUPT : err;
+    if (err != 0) {
+        (void)snprintf(text, DRIVER_TEXT_BYTES, "the WAL cannot be read either: %s: %s",
+                       err_text(err), detail.text);
+    }
+    mem_free(dir);
+    return err;
+}
+
+/* Or has had: each member came with an entry, the first one too. */
+static bool has_other_members(const struct db_replace *l, const struct raft_conf_state *conf)
+{
+    size_t count = conf->voters.count + conf->learners.count;
+    for (size_t i = 0; i < l->contents.count; i++) {
+        count += l->contents.entries[i].type != RAFT_ENTRY_NORMAL;
+    }
+    return count != 1;
+}
+
+/* R3, as far as the damaged file still tells. */
+static int check_db_not_ahead(struct db_replace *l, char *text)
+{
+    struct db_info corrupt = {.index = 0};
+    raft_index last = l->min_index + l->contents.count;
+    char *path = env_path_join(l->snap_dir, "db");
+    l->is_blank = read_db_info(l->disk, path, &corrupt) == 0 && corrupt.index == 0;
+    l->is_wal_confirmed = corrupt.index > 0;
+    bool is_ahead = corrupt.index > last;
+    mem_free(path);
+    if (is_ahead) {
+        (void)snprintf(text, DRIVER_TEXT_BYTES,
+                       "the WAL has lost its end, too: it has entries up to %" PRIu64
+                       ", the database up to %" PRIu64,
+                       last, corrupt.index);
+    }
+    return is_ahead ? ERR_CORRUPT : 0;
+}
+
+int db_replace_open(const struct driver_config *config, struct db_replace *out, char *text)
+{
+    struct db_replace l = {.disk = config->env->disk, .data_dir = config->data_dir};
+    struct raft_snapshot_meta snap = {0};
+    unsigned before = thread_role_set(THREAD_ALL); /* nobody else has the directory */
+    l.snap_dir = env_path_join(config->data_dir, "member/snap");
+    wal_contents_init(&l.contents);
+    int err = read_wal(&l, config, &snap, text);
+    l.min_index = snap.index;
+    l.min_term = snap.term;
+    l.ids = l.contents.metadata;
+    if (err == 0 && !has_other_members(&l, &snap.conf)) {
+        (void)snprintf(text, DRIVER_TEXT_BYTES, "this is the only member");
+        err = ERR_NOT_FOUND;
+    }
+    err = err != 0 ? err : check_db_not_ahead(&l, text);
+    (void)thread_role_set(before);
+    if (err != 0) {
+        db_replace_close(&l);
+        return err;
+    }
+    *out = l;
+    return 0;
+}
+
+void db_replace_close(struct db_replace *l)
+{
+    unsigned before = thread_role_set(THREAD_ALL);
+    if (l->wal != NULL) {
+        (void)wal_close(l->wal); /* what counts is synced already */
+    }
+    (void)thread_role_set(before);
+    wal_contents_deinit(&l->contents);
+    mem_free(l->snap_dir);
+}
+
+/* ---- the other's database ---- */
+
+int db_replace_check(const struct db_replace *l, const struct raft_message *m)
+{
+    const struct raft_snapshot_meta *meta = &m->snapshot->meta;
+    const struct wal_contents *c = &l->contents;
+    if (meta->term == 0 || meta->term > m->term || m->from == 0 || meta->conf.voters.count == 0) {
+        return ERR_MALFORMED;
+    }
+    if (meta->index < l->min_index) {
+        return ERR_GAP;
+    }
+    raft_index offset = meta->index - l->min_index;
+    if (offset > c->count || (offset > 0 && meta->index > c->hard_state.commit)) {
+        return 0;
+    }
+    raft_term ours = offset == 0 ? l->min_term : c->entries[offset - 1].term;
+    return ours == meta->term ? 0 : ERR_MISMATCH;
+}
+
+/* The sender's term first: a leader of before it must not hear that we have what he has not.  And no vote is left in
+ * it (R4); one for the sender harms nobody. */
+static int record_in_wal(struct db_replace *l, const struct raft_message *m, struct slice v2_json,
+                         enum raftpb_encoding emission)
+{
+    const struct raft_hard_state *old = &l->contents.hard_state;
+    const struct raft_hard_state hard = {.term = m->term, .vote = m->from, .commit = old->commit};
+    wal_set_encoding(l->wal, emission);
+    int err = snap_save(l->disk, l->snap_dir, v2_json, &m->snapshot->meta, emission);
+    if (err == 0 && (m->term > old->term || (m->term == old->term && old->vote == 0))) {
+        err = wal_append(l->wal, NULL, 0, &hard);
+    }
+    return err != 0 ? err : wal_append_snapshot(l->wal, &m->snapshot->meta);
+}
+
+static int keep_old_file(const struct db_replace *l)
+{
+    char *from = env_path_join(l->snap_dir, "db"),
+         *to = env_path_join(l->data_dir, DB_REPLACE_OLD_FILE);
+    char *dir = env_path_dir(to);
+    int err = env_mkdir_all(l->disk, dir, DIR_MODE);
+    if (err == 0 && env_exists(l->disk, from) && !(l->is_blank && env_exists(l->disk, to))) {
+        err = l->disk->ops->rename(l->disk, from, to);
+    }
+    err = err != 0 ? err : l->disk->ops->sync_dir(l->disk, dir);
+    mem_free(dir);
+    mem_free(to);
+    mem_free(from);
+    return err;
+}
+
+int db_replace_install(struct db_replace *l, const struct raft_message *m, struct slice v2_json)
+{
+    const struct raft_snapshot_meta *meta = &m->snapshot->meta;
+    assert_thread(THREAD_WAL);
+    ensure(meta->index >= l->min_index);
+    struct db_info received;
+    char *path = snap_db_path(l->snap_dir, meta->index);
+    int err = read_db_info(l->disk, path, &received);
+    mem_free(path);
+    if (err == 0) {
+        err = record_in_wal(l, m, v2_json, compat_rules(received.level)->encoding);
+    }
+    err = err != 0 ? err : keep_old_file(l);
+    err = err != 0 ? err : resync_marker_set(l->disk, l->data_dir, RESYNC_MARKER_NONE);
+    err = err != 0 ? err : snap_db_install(l->disk, l->snap_dir, meta->index);
+    return err != 0 ? err : snap_release_dbs(l->disk, l->snap_dir, meta->index);
+}
+
+/* ---- the note ---- */
+
+#define CORRUPT_TEXT                                                                               \
+    "The database has lost pages. The next start asks the other members for theirs.\n"
+#define DIVERGED_TEXT                                                                              \
+    "The database differs from the majority. It is not served until it is replaced.\n"
+
+int resync_marker_set(struct env_disk *disk, const char *data_dir, enum resync_marker marker)
+{
+    const struct slice contents =
+        slice_cstr(marker == RESYNC_MARKER_DIVERGED ? DIVERGED_TEXT : CORRUPT_TEXT);
+    char *path = env_path_join(data_dir, MARKER_PATH), *dir = env_path_dir(path);
+    int err;
+    if (marker != RESYNC_MARKER_NONE) {
+        err = env_mkdir_all(disk, dir, DIR_MODE);
+        err = err != 0 ? err : env_write_file(disk, path, contents, FILE_MODE);
+        if (err == ERR_NO_SPACE && marker == RESYNC_MARKER_DIVERGED) {
+            /* An empty file needs no data block, and resync_marker_get reads it as DIVERGED. */
+            err = env_write_file(disk, path, slice_cstr(""), FILE_MODE);
+        }
+    } else {
+        err = disk->ops->unlink(disk, path);
+        err = err == ERR_NOT_FOUND ? 0 : err;
+    }
+    mem_free(dir);
+    mem_free(path);
+    return err;
+}
+
+static bool has_file(struct env_disk *disk, const char *data_dir, const char *name)
+{
+    char *path = env_path_join(data_dir, name);
+    bool exists = env_exists(disk, path);
+    mem_free(path);
+    return exists;
+}
+
+enum resync_marker resync_marker_get(struct env_disk *disk, const char *data_dir)
+{
+    if (!has_file(disk, data_dir, MARKER_PATH)) {
+        return RESYNC_MARKER_NONE;
+    }
+    struct buf text = BUF_INIT;
+    char *path = env_path_join(data_dir, MARKER_PATH);
+    bool is_corrupt = env_read_file(disk, path, MARKER_BYTES_MAX, &text) == 0 &&
+                      slice_equal_cstr(buf_slice(&text), CORRUPT_TEXT);
+    mem_free(path);
+    buf_deinit(&text);
+    return is_corrupt ? RESYNC_MARKER_CORRUPT
+                      : RESYNC_MARKER_DIVERGED; /* an unreadable note may be either */
+}
+
+bool db_replace_has_old_file(struct env_disk *disk, const char *data_dir)
+{
+    return has_file(disk, data_dir, DB_REPLACE_OLD_FILE);
+}

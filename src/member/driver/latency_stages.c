@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * driver/latency_stages: where the time of writes went.
+ *
+ * Problem     A slow write may have waited for the main loop, the disk, the other members or its
+ *             neighbours; a look at the clock at each step of each request would cost more than
+ *             it tells.
+ * Design      Entries become durable by jobs of the log lane, and are applied and answered by
+ *             turns. So there is a mark for each job, and a turn's requests of one job count
+ *             alike, with the waiting of the first one.
+ * Invariants  T1 marks rise in index; what a new leader writes over takes its marks along. T2 there
+ *             is none for what was applied before this turn.
+ */
+#include "base/thread_role.h"
+#include "driver/internal.h"
+
+enum {
+    SAMPLES_MAX = 1024
+}; /* jobs ahead of what is applied; above, the last one stands for more */
+
+/* One job: entries up to last, behind those of the mark before. */
+struct wal_sample {
+    raft_index last;
+    uint64_t begun_ns; /* the first of them waited for the lane */
+    uint64_t durable_ns;
+};
+
+/* Requests of one mark that one turn answers. */
+struct reply_group {
+    const struct wal_sample *sample; /* NULL: none */
+    uint64_t submitted_ns;           /* of the first */
+    uint64_t count;
+};
+
+struct driver_stages {
+    driver_stage_fn hook;
+    void *arg;
+    struct wal_sample samples[SAMPLES_MAX]; /* a ring */
+    size_t first;
+    size_t count;
+    uint64_t waiting_ns;     /* since when entries wait for the lane; 0: none do */
+    uint64_t apply_begin_ns; /* of the last turn that applied something: its begin */
+    uint64_t apply_end_ns;   /* ... and its end */
+    struct reply_group group;
+    uint64_t replied; /* in this turn */
+};
+
+static struct wal_sample *sample_at(struct driver_stages *s, size_t i)
+{
+    ensure(i < s->count);
+    return &s->samples[(s->first + i) % SAMPLES_MAX];
+}
+
+void driver_stages_hook(struct driver *d, driver_stage_fn hook, void *arg)
+{
+    assert_thread(THREAD_MAIN);
+    ensure(d->stages == NULL);
+    d->stages = mem_zalloc(sizeof(*d->stages));
+    d->stages->hook = hook;
+    d->stages->arg = arg;
+}
+
+void driver_stages_end(struct driver *d)
+{
+    mem_free(d->stages);
+    d->stages = NULL;
+}
+
+void driver_stages_waiting(struct driver *d)
+{
+    struct driver_stages *s = d->stages;
+    if (s != NULL && s->waiting_ns == 0 && !list_is_empty(&d->appends)) {
+        s->waiting_ns = driver_now_ns(d);
+    }
+}
+
+static void sample_push(struct driver_stages *s, raft_index first, raft_index last)
+{
+    ensure(first > 0 && first <= last);
+    while (s->count > 0 && sample_at(s, s->count - 1)->last >= first) { /* T1 */
+        s->count--;
+    }
+    if (s->count == SAMPLES_MAX) {
+        sample_at(s, s->count - 1)->last = last;
+        return;
+    }
+    s->count++;
+    *sample_at(s, s->count - 1) = (struct wal_sample){.last = last, .begun_ns = s->waiting_ns};
+}
+
+void driver_stages_writing(struct driver *d, const struct list *appends)
+{
+    struct driver_stages *s = d->stages;
+    raft_index first = 0, last = 0;
+    if (s == NULL) {
+        return;
+    }
+    LIST_FOREACH (appends, n) {
+        const struct replica_append *a = LIST_ENTRY(n, struct replica_append, node);
+        if (a->entry_count > 0) {
+            raft_index from = a->entries[0].index;
+            first = first == 0 || from < first ? from : first;
+            last = a->entries[a->entry_count - 1].index;
+        }
+    }
+    if (last > 0) {
+        sample_push(s, first, last);
+    }
+    s->waiting_ns = 0;
+}
+
+void driver_stages_durable(struct driver *d)
+{
+    struct driver_stages *s = d->stages;
+    uint64_t now = s == NULL || s->count == 0 ? 0 : driver_now_ns(d);
+    for (size_t i = now == 0 ? 0 : s->count; i-- > 0 && sample_at(s, i)->durable_ns == 0;) {
+        sample_at(s, i)->durable_ns = now;
+    }
+}
+
+void driver_stages_applied(struct driver *d, uint64_t begin_ns, uint64_t end_ns)
+{
+    ensure(begin_ns <= end_ns);
+    if (d->stages != NULL) {
+        d->stages->apply_begin_ns = begin_ns;
+        d->stages->apply_end_ns = end_ns;
+    }
+}
+
+static void observe(const struct driver_stages *s, enum driver_stage stage, uint64_t from,
+                    uint64_t to, uint64_t count)
+{
+    s->hook(s->arg, stage, to > from ? to - from : 0, count);
+}
+
+static void group_end(struct driver_stages *s)
+{
+    const struct reply_group *r = &s->group;
+    if (r->sample == NULL) {
+        return;
+    }
+    ensure(r->count > 0);
+    uint64_t wal_begin_ns =
+        r->sample->begun_ns > r->submitted_ns ? r->sample->begun_ns : r->submitted_ns;
+    observe(s, DRIVER_STAGE_QUEUE, r->submitted_ns, wal_begin_ns, r->count);
+    observe(s, DRIVER_STAGE_WAL, wal_begin_ns, r->sample->durable_ns, r->count);
+    observe(s, DRIVER_STAGE_PEERS, r->sample->durable_ns, s->apply_begin_ns, r->count);
+    observe(s, DRIVER_STAGE_APPLY, s->apply_begin_ns, s->apply_end_ns, r->count);
+    s->replied += r->count;
+    s->group = (struct reply_group){.sample = NULL};
+}
+
+/* What is applied is answered in its order: the first mark that reaches it is its own. */
+void driver_stages_reply(struct driver *d, const struct core_request *r)
+{
+    struct driver_stages *s = d->stages;
+    if (s == NULL || r->log_index == 0) {
+        return;
+    }
+    while (s->count > 0 && sample_at(s, 0)->last < r->log_index) {
+        group_end(s);
+        s->first = (s->first + 1) % SAMPLES_MAX;
+        s->count--;
+    }
+    if (s->count == 0) { /* written before anybody wanted to know */
+        return;
+    }
+    if (s->group.sample == NULL) {
+        s->group = (struct reply_group){.sample = sample_at(s, 0), .submitted_ns = r->submitted_ns};
+    }
+    s->group.count++;
+}
+
+void driver_stages_replied(struct driver *d)
+{
+    struct driver_stages *s = d->stages;
+    if (s == NULL) {
+        return;
+    }
+    group_end(s);
+    if (s->replied > 0) {
+        observe(s, DRIVER_STAGE_RESPONSE, s->apply_end_ns, driver_now_ns(d), s->replied);
+        s->replied = 0;
+    }
+    raft_index applied = core_applied_index(d->core);
+    while (s->count > 0 && sample_at(s, 0)->last <= applied) { /* T2 */
+        s->first = (s->first + 1) % SAMPLES_MAX;
+        s->count--;
+    }
+}

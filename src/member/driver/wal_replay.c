@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * driver/wal_replay: see the header.
+ */
+#include "driver/wal_replay.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/limits.h"
+
+enum { POLL_MS = 10, HEARTBEAT_MS = 100, ELECTION_MS = 1000, SEGMENT_BYTES = 1 << 20 };
+
+struct replay {
+    const struct wal_replay_config *conf;
+    struct driver *driver;
+    struct env_timer timer;
+    raft_index boot_commit; /* at the start */
+    raft_index last;
+    struct wal_replay_point committed;
+    struct wal_replay_point all;
+    bool is_alone;              /* nobody else votes */
+    bool has_applied_committed; /* everything is applied that was committed at the start */
+    raft_index last_applied;    /* applied, when it was looked at last */
+    uint32_t idle_ms; /* it has been so for; time in which the loop stands still does not count */
+    int err;
+    char *text;
+};
+
+static void on_ready(void *arg)
+{
+    (void)arg; /* nobody waits to be served */
+}
+
+static void on_fatal(void *arg, int err, const char *text)
+{
+    struct replay *r = arg;
+    r->err = err;
+    (void)snprintf(r->text, DRIVER_TEXT_BYTES, "%s", text);
+}
+
+static void on_stopped(void *arg)
+{
+    struct replay *r = arg;
+    r->conf->wait.stop(r->conf->wait.arg);
+}
+
+/* Somebody else who votes, and may have led; 0: there is nobody. */
+static uint64_t other_voter(struct core *c)
+{
+    const struct raft_conf_state *conf = core_conf(c);
+    for (uint32_t i = 0; i < conf->voters.count; i++) {
+        if (conf->voters.ids[i] != core_member_id(c)) {
+            return conf->voters.ids[i];
+        }
+    }
+    return 0;
+}
+
+static void commit_all(struct replay *r, uint64_t leader)
+{
+    struct core *c = driver_core(r->driver);
+    const struct raft_message m = {
+        .type = RAFT_MSG_HEARTBEAT,
+        .to = core_member_id(c),
+        .from = leader,
+        .term = core_term(c) + 1, /* nobody has led in it, and nobody will */
+        .commit = r->last,
+    };
+    (void)driver_message(r->driver, &m); /* refused: the member has failed, which on_fatal tells */
+}
+
+static bool is_stalled(struct replay *r, raft_index applied)
+{
+    r->idle_ms = applied == r->last_applied ? r->idle_ms + POLL_MS : 0;
+    r->last_applied = applied;
+    return r->idle_ms >= WAL_REPLAY_STALL_MS;
+}
+
+/* True: it is over. */
+static bool poll_progress(struct replay *r)
+{
+    struct core *c = driver_core(r->driver);
+    struct core_status st;
+    core_status(c, &st);
+    if (r->err != 0) {
+        return true;
+    }
+    if (is_stalled(r, st.applied)) {
+        r->err = ERR_TIMED_OUT;
+        (void)snprintf(r->text, DRIVER_TEXT_BYTES, "the log does not go on behind entry %" PRIu64,
+                       st.applied);
+        return true;
+    }
+    uint64_t other = other_voter(c);
+    if (!r->has_applied_committed && st.applied >= r->boot_commit) {
+        r->has_applied_committed = true;
+        r->is_alone = other == 0;
+        /* Further than was said to be committed only if it was alone then: its own vote did. */
+        r->committed = (struct wal_replay_point){st.applied, st.rev};
+    }
+    if (st.applied >= r->last) {
+        r->all = (struct wal_replay_point){r->last, st.rev};
+        return true;
+    }
+    if (r->has_applied_committed && st.raft.hard.commit < r->last && other != 0) {
+        commit_all(r, other);
+    }
+    return false;
+}
+
+static void on_timer(struct env_timer *t)
+{
+    struct replay *r = container_of(t, struct replay, timer);
+    struct env_exec *x = r->conf->env->exec;
+    if (poll_progress(r)) {
+        driver_stop(r->driver);
+        return;
+    }
+    if (r->conf->on_progress != NULL) {
+        r->conf->on_progress(r->conf->arg, r->last_applied, r->last);
+    }
+    x->ops->timer_start(x, &r->timer, POLL_MS);
+}
+
+/* Nothing of it outlives the run but the database: no syncs, no quota, no raft snapshots. */
+static struct driver_config config_of(struct replay *r)
+{
+    return (struct driver_config){
+        .env = r->conf->env,
+        .name = r->conf->name,
+        .data_dir = r->conf->data_dir,
+        .wal_dir = "",
+        .advertise_client_urls = "http://localhost:2379",
+        .heartbeat_ms = HEARTBEAT_MS,
+        .election_ms = ELECTION_MS,
+        .request_bytes_max = LIMIT_REQUEST_BYTES_DEFAULT,
+        .txn_ops_max = LIMIT_TXN_OPS_DEFAULT,
+        .max_learners = LIMIT_LEARNERS_DEFAULT,
+        .ignore_unknown_members = true, /* the cluster may have allowed more learners */
+        .discards_v2_data = true,       /* it runs on a copy, and a v3 snapshot never has v2 data */
+        .quota_bytes = -1,
+        .snapshot_count = UINT64_MAX,
+        .wal_segment_bytes = SEGMENT_BYTES,
+        .no_sync = true,
+        .pre_vote = true,
+        .on_ready = on_ready,
+        .on_fatal = on_fatal,
+        .on_stopped = on_stopped,
+        .arg = r,
+    };
+}
+
+int wal_replay_run(const struct wal_replay_config *conf, struct wal_replay_result *out, char *text)
+{
+    struct replay r = {.conf = conf, .timer.fire = on_timer, .text = text};
+    const struct driver_config dc = config_of(&r);
+    struct core_status st;
+    int err = driver_open(&dc, &r.driver, text);
+    if (err != 0) {
+        return err;
+    }
+    core_status(driver_core(r.driver), &st);
+    r.boot_commit = st.raft.hard.commit;
+    r.last = st.raft.last_index;
+    driver_start(r.driver);
+    conf->env->exec->ops->timer_start(conf->env->exec, &r.timer, 0);
+    conf->wait.run(conf->wait.arg);
+    driver_close(r.driver);
+    if (r.err == 0) {
+        ensure(r.has_applied_committed);
+        out->all = r.all;
+        out->committed = r.is_alone ? r.all : r.committed;
+    }
+    return r.err;
+}

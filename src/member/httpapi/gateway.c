@@ -1,0 +1,545 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "httpapi/gateway.h"
+
+#include "base/trim.h"
+#include "httpapi/grpc_mapping.h"
+#include "httpapi/json_out.h"
+#include "httpapi/json_scan.h"
+#include "httpapi/path.h"
+
+enum { UNCHUNKED_BYTES_MAX = 2048 /* above it an answer is chunked, as Go's */ };
+
+struct httpapi_gateway {
+    struct httpapi_gateway_options o;
+    struct grpc_local *local;
+};
+
+struct gateway_call {
+    struct httpapi_gateway *gateway;
+    struct net_http_req *req;
+    const struct json_route *route;
+    enum json_dialect dialect;
+    struct grpc_local_call *local; /* NULL: not begun */
+    uint64_t deadline_ms;
+    struct buf in; /* of the body, from in_offset on not yet used */
+    size_t in_offset;
+    struct json_scan scan;
+    struct json_out json;
+    struct buf out;     /* JSON not yet handed to the request */
+    size_t values_sent; /* sent */
+    bool is_body_complete;
+    bool is_input_closed;  /* what comes is not looked at */
+    bool is_paused;        /* the body is */
+    bool has_sent_headers; /* status and headers are out */
+};
+
+static const struct grpc_local_ops call_ops;
+
+static bool is_stream(const struct gateway_call *c)
+{
+    return c->route->kind != GRPC_KIND_UNARY;
+}
+
+/* ---- life ---- */
+
+struct httpapi_gateway *httpapi_gateway_create(const struct httpapi_gateway_options *o)
+{
+    struct httpapi_gateway *gateway = mem_zalloc(sizeof(*gateway));
+    gateway->o = *o;
+    gateway->local = grpc_local_create(o->grpc);
+    return gateway;
+}
+
+void httpapi_gateway_destroy(struct httpapi_gateway *gateway)
+{
+    grpc_local_destroy(gateway->local);
+    mem_free(gateway);
+}
+
+static struct gateway_call *call_create(struct httpapi_gateway *gateway, struct net_http_req *req,
+                                        const struct json_route *route)
+{
+    struct gateway_call *c = mem_zalloc(sizeof(*c));
+    c->gateway = gateway;
+    c->req = req;
+    c->route = route;
+    c->dialect = gateway->o.dialect(gateway->o.arg);
+    json_scan_init(&c->scan);
+    json_out_init(&c->json, is_stream(c) || c->dialect == JSON_DIALECT_V1);
+    net_http_set_user(req, c);
+    return c;
+}
+
+static void input_free(struct gateway_call *c)
+{
+    buf_deinit(&c->in);
+    c->in_offset = 0;
+}
+
+/* The request was answered, or has gone. */
+static void call_free(struct gateway_call *c)
+{
+    if (c->local != NULL) {
+        grpc_local_cancel(c->local);
+    }
+    input_free(c);
+    buf_deinit(&c->out);
+    json_scan_deinit(&c->scan);
+    json_out_deinit(&c->json);
+    mem_free(c);
+}
+
+static void call_fail(struct gateway_call *c, enum grpc_code code, struct slice text)
+{
+    struct net_http_req *req = c->req;
+    enum json_dialect dialect = c->dialect;
+    struct buf copy = BUF_INIT;
+    buf_append_slice(&copy, text);
+    call_free(c);
+    gateway_respond_error(req, dialect, code, buf_slice(&copy));
+    buf_deinit(&copy);
+}
+
+/* ---- answers ---- */
+
+static void send_headers(struct gateway_call *c, int status, bool is_result)
+{
+    static const struct net_http_header headers[] = {
+        {"Content-Type", SLICE_LIT("application/json")},
+        {"Grpc-Metadata-Content-Type", SLICE_LIT("application/grpc")},
+    };
+    c->has_sent_headers = true;
+    net_http_begin(c->req, status, headers, is_result ? ARRAY_LEN(headers) : 1);
+}
+
+/* False: the client has to take something first. */
+static bool flush(struct gateway_call *c)
+{
+    if (!c->has_sent_headers) {
+        send_headers(c, 200, true);
+    }
+    if (c->out.len > 0) {
+        net_http_write(c->req, buf_slice(&c->out));
+        buf_clear_and_trim(&c->out);
+    }
+    return net_http_can_write(c->req);
+}
+
+static void message_end(struct gateway_call *c)
+{
+    if (is_stream(c) && json_out_is_done(&c->json)) {
+        buf_append_cstr(&c->out, "}\n");
+    }
+}
+
+static void on_message(void *arg, uint64_t len)
+{
+    struct gateway_call *c = arg;
+    if (is_stream(c)) {
+        buf_append_cstr(&c->out, "{\"result\":");
+    }
+    json_out_begin(&c->json, json_message_at(c->route->response), len, &c->out);
+    message_end(c);
+    if (is_stream(c) && len == 0) {
+        (void)flush(c);
+    }
+}
+
+static void call_abort(struct gateway_call *c)
+{
+    struct net_http_req *req = c->req;
+    bool has_sent_headers = c->has_sent_headers;
+    if (!has_sent_headers) {
+        call_fail(c, GRPC_INTERNAL, SLICE_LIT("failed to marshal the answer"));
+        return;
+    }
+    call_free(c);
+    net_http_abort(req);
+}
+
+static bool on_bytes(void *arg, struct slice bytes)
+{
+    struct gateway_call *c = arg;
+    if (json_out_feed(&c->json, bytes) != 0) {
+        call_abort(c);
+        return true;
+    }
+    message_end(c);
+    if (!is_stream(c) && !c->has_sent_headers && c->out.len <= UNCHUNKED_BYTES_MAX) {
+        return true;
+    }
+    return flush(c);
+}
+
+static void respond_unchunked(struct gateway_call *c)
+{
+    static const struct net_http_header headers[] = {
+        {"Content-Type", SLICE_LIT("application/json")},
+        {"Grpc-Metadata-Content-Type", SLICE_LIT("application/grpc")},
+    };
+    struct net_http_req *req = c->req;
+    struct buf body = c->out;
+    c->out = BUF_INIT;
+    call_free(c);
+    net_http_respond(req, 200, headers, ARRAY_LEN(headers), buf_slice(&body));
+    buf_deinit(&body);
+}
+
+static void finish(struct gateway_call *c)
+{
+    struct net_http_req *req = c->req;
+    call_free(c);
+    net_http_finish(req);
+}
+
+/* A stream that ends well without a message: a body of nothing. */
+static void send_empty_headers(struct gateway_call *c)
+{
+    static const struct net_http_header type = {"Content-Type", SLICE_LIT("application/json")};
+    c->has_sent_headers = true;
+    net_http_begin(c->req, 200, &type, c->dialect == JSON_DIALECT_V1 ? 1 : 0);
+}
+
+static void stream_end(struct gateway_call *c, enum grpc_code code, struct slice text)
+{
+    if (!c->has_sent_headers && code == GRPC_OK) {
+        send_empty_headers(c);
+    } else if (!c->has_sent_headers) {
+        send_headers(c, gateway_http_status(c->dialect, code), false);
+    }
+    if (code != GRPC_OK) {
+        gateway_append_stream_error(&c->out, c->dialect, code, text);
+        (void)flush(c);
+    }
+    finish(c);
+}
+
+static void on_end(void *arg, enum grpc_code code, struct slice text)
+{
+    struct gateway_call *c = arg;
+    c->local = NULL;
+    if (!json_out_is_done(&c->json)) {
+        call_abort(c);
+    } else if (is_stream(c)) {
+        stream_end(c, code, text);
+    } else if (code != GRPC_OK && !c->has_sent_headers) {
+        call_fail(c, code, text);
+    } else if (!c->has_sent_headers) {
+        respond_unchunked(c);
+    } else {
+        (void)flush(c);
+        finish(c);
+    }
+}
+
+/* ---- the call ---- */
+
+/* Charges the client for the input that the call keeps. False: the client is over its share. */
+static bool charge(struct gateway_call *c)
+{
+    size_t local = c->local != NULL ? grpc_local_input_bytes(c->local) : 0;
+    return net_http_charge_memory(c->req, c->in.len + c->scan.stack.cap + local);
+}
+
+static void fail_exhausted(struct gateway_call *c, struct slice text)
+{
+    if (c->has_sent_headers) {
+        call_abort(c);
+    } else {
+        call_fail(c, GRPC_RESOURCE_EXHAUSTED, text);
+    }
+}
+
+/* False: it was answered. */
+static bool charge_or_fail(struct gateway_call *c)
+{
+    bool is_within_quota = charge(c);
+    if (!is_within_quota) {
+        fail_exhausted(c, SLICE_LIT("grpc: too many bytes of unfinished requests"));
+    }
+    return is_within_quota;
+}
+
+/* False: it was answered. */
+static bool call_open(struct gateway_call *c)
+{
+    struct grpc_error e;
+    struct buf error = BUF_INIT;
+    struct grpc_local_options o = {
+        .path = slice_cstr(c->route->method),
+        .peer = net_http_peer(c->req),
+        .quota = net_http_quota(c->req),
+        .deadline_ms = c->deadline_ms,
+        .ops = &call_ops,
+        .arg = c,
+    };
+    c->local = grpc_local_open(c->gateway->local, &o, &e);
+    if (c->local == NULL) {
+        call_fail(c, e.code, slice_cstr(e.text));
+        return false;
+    }
+    int err = gateway_copy_metadata(c->req, c->local, &error);
+    if (err != 0) {
+        call_fail(c, GRPC_INVALID_ARGUMENT, buf_slice(&error));
+    }
+    buf_deinit(&error);
+    if (err != 0 || !charge_or_fail(c)) {
+        return false;
+    }
+    grpc_local_start(c->local);
+    return true;
+}
+
+/* ---- bodies ---- */
+
+static struct slice input(const struct gateway_call *c)
+{
+    return c->in.len > 0 ? slice_skip(buf_slice(&c->in), c->in_offset) : SLICE_NULL;
+}
+
+/* False: it was answered, because it is too much. */
+static bool input_append(struct gateway_call *c, struct slice bytes)
+{
+    struct httpapi_gateway *gateway = c->gateway;
+    size_t max = HTTPAPI_BODY_FACTOR * gateway->o.message_bytes_max;
+    size_t len = c->in.len - c->in_offset + bytes.len;
+    if (len > max) {
+        struct buf text = BUF_INIT;
+        buf_printf(&text, "grpc: received message larger than max (%zu vs. %zu)", len, max);
+        fail_exhausted(c, buf_slice(&text));
+        buf_deinit(&text);
+        return false;
+    }
+    buf_append_slice(&c->in, bytes);
+    return charge_or_fail(c);
+}
+
+/* Frees the values that were handed on. The copy is shorter than what it frees. */
+static void input_compact(struct gateway_call *c)
+{
+    if (c->in_offset > c->in.len / 2) {
+        struct buf rest = BUF_INIT;
+        buf_append_slice(&rest, input(c));
+        input_free(c);
+        c->in = rest;
+    }
+    (void)charge(c);
+}
+
+/* The one value of the body as a message. */
+static int unary_message(struct gateway_call *c, struct buf *msg, struct buf *error)
+{
+    struct slice in = input(c);
+    switch (json_scan_next(&c->scan, in, true)) {
+    case JSON_SCAN_EMPTY: return 0;
+    case JSON_SCAN_VALUE: break;
+    case JSON_SCAN_MORE:
+    case JSON_SCAN_ERROR: buf_append_cstr(error, c->scan.error); return ERR_MALFORMED;
+    }
+    struct slice value = slice_make(in.data + c->scan.start, c->scan.offset - c->scan.start);
+    return json_to_proto(c->dialect, json_message_at(c->route->request), value, msg, error);
+}
+
+static void unary_start(struct gateway_call *c)
+{
+    struct buf msg = BUF_INIT, error = BUF_INIT;
+    int err = unary_message(c, &msg, &error);
+    if (err != 0) {
+        call_fail(c, GRPC_INVALID_ARGUMENT, buf_slice(&error));
+    } else if (call_open(c)) {
+        input_free(c);
+        grpc_local_send(c->local, buf_slice(&msg));
+        (void)charge(c);
+        grpc_local_half_close(c->local);
+    }
+    buf_deinit(&msg);
+    buf_deinit(&error);
+}
+
+static void input_close(struct gateway_call *c)
+{
+    c->is_input_closed = true;
+    input_free(c);
+    (void)charge(c);
+    grpc_local_half_close(c->local);
+}
+
+/* What is not a message ends the input; in 3.5 the call, when it is the first. */
+static void input_invalid(struct gateway_call *c, struct slice error)
+{
+    if (c->dialect == JSON_DIALECT_V1 && c->values_sent == 0) {
+        call_fail(c, GRPC_UNKNOWN, error);
+    } else {
+        input_close(c);
+    }
+}
+
+/* False: the input is over, or the call. */
+static bool input_forward_value(struct gateway_call *c)
+{
+    struct slice in = input(c);
+    struct buf msg = BUF_INIT, error = BUF_INIT;
+    struct slice value = slice_make(in.data + c->scan.start, c->scan.offset - c->scan.start);
+    int err = json_to_proto(c->dialect, json_message_at(c->route->request), value, &msg, &error);
+    if (err == 0) {
+        c->in_offset += c->scan.offset;
+        c->values_sent++;
+        json_scan_reset(&c->scan);
+        grpc_local_send(c->local, buf_slice(&msg));
+    } else {
+        input_invalid(c, buf_slice(&error));
+    }
+    buf_deinit(&msg);
+    buf_deinit(&error);
+    return err == 0;
+}
+
+static void input_pause(struct gateway_call *c, bool is_paused)
+{
+    if (c->is_paused != is_paused && !c->is_body_complete) {
+        c->is_paused = is_paused;
+        if (is_paused) {
+            net_http_body_pause(c->req);
+        } else {
+            net_http_body_resume(c->req);
+        }
+    }
+}
+
+/* Hands on the values that are there. */
+static void input_process(struct gateway_call *c)
+{
+    while (!c->is_input_closed) {
+        if (!grpc_local_can_send(c->local)) {
+            input_compact(c);
+            input_pause(c, true);
+            return;
+        }
+        switch (json_scan_next(&c->scan, input(c), c->is_body_complete)) {
+        case JSON_SCAN_MORE: input_compact(c); return;
+        case JSON_SCAN_EMPTY: input_close(c); return;
+        case JSON_SCAN_ERROR: input_invalid(c, slice_cstr(c->scan.error)); return;
+        case JSON_SCAN_VALUE: break;
+        }
+        if (!input_forward_value(c)) {
+            return;
+        }
+    }
+}
+
+static void on_sendable(void *arg)
+{
+    struct gateway_call *c = arg;
+    input_process(c);
+    if (!c->is_input_closed && grpc_local_can_send(c->local)) {
+        input_pause(c, false);
+    }
+}
+
+static const struct grpc_local_ops call_ops = {
+    .on_message = on_message,
+    .on_bytes = on_bytes,
+    .on_end = on_end,
+    .on_sendable = on_sendable,
+};
+
+/* ---- the handler ---- */
+
+static const struct json_route *route_of(struct net_http_req *req)
+{
+    static const char beta[] = "/v3beta/";
+    struct buf path = BUF_INIT, stable = BUF_INIT;
+    path_decode(net_http_path(req), &path);
+    struct slice p = buf_slice(&path);
+    if (slice_has_prefix(p, slice_cstr(beta))) {
+        buf_append_cstr(&stable, "/v3/");
+        buf_append_slice(&stable, slice_skip(p, sizeof(beta) - 1));
+        p = buf_slice(&stable);
+    }
+    const struct json_route *route = json_route_find(p);
+    buf_deinit(&path);
+    buf_deinit(&stable);
+    return route;
+}
+
+/* Grpc-Timeout; false: it was answered. */
+static bool set_deadline(struct gateway_call *c)
+{
+    struct buf error = BUF_INIT;
+    uint64_t ns = 0;
+    int err = gateway_parse_timeout(c->req, &ns, &error);
+    bool ok = err == 0 && (ns == 0 || (ns >= 1000000 && ns != UINT64_MAX));
+    if (err != 0) {
+        call_fail(c, GRPC_INVALID_ARGUMENT, buf_slice(&error));
+    } else if (!ok) {
+        call_fail(c, GRPC_DEADLINE_EXCEEDED, slice_cstr(err_text(ERR_RPC_CONTEXT_DEADLINE)));
+    } else if (ns > 0) {
+        c->deadline_ms = env_mono_ms(c->gateway->o.env) + ns / 1000000;
+    }
+    buf_deinit(&error);
+    return ok;
+}
+
+static void on_http_request(void *arg, struct net_http_req *req)
+{
+    struct httpapi_gateway *gateway = arg;
+    const struct json_route *route = route_of(req);
+    if (route == NULL || !slice_equal_cstr(net_http_method(req), "POST")) {
+        gateway_respond_routing_error(req, gateway->o.dialect(gateway->o.arg),
+                                      route == NULL ? 404 : 405);
+        return;
+    }
+    struct gateway_call *c = call_create(gateway, req, route);
+    if (set_deadline(c) && route->kind == GRPC_KIND_BIDI) {
+        (void)call_open(c);
+    }
+}
+
+static void on_http_body(void *arg, struct net_http_req *req, struct slice bytes)
+{
+    (void)arg;
+    struct gateway_call *c = net_http_user(req);
+    if (!c->is_input_closed && input_append(c, bytes) && c->local != NULL) {
+        input_process(c);
+    }
+}
+
+static void on_http_end(void *arg, struct net_http_req *req)
+{
+    (void)arg;
+    struct gateway_call *c = net_http_user(req);
+    c->is_body_complete = true;
+    if (c->local == NULL) {
+        unary_start(c);
+    } else {
+        input_process(c);
+    }
+}
+
+static void on_http_gone(void *arg, struct net_http_req *req)
+{
+    (void)arg;
+    call_free(net_http_user(req));
+}
+
+static void on_http_writable(void *arg, struct net_http_req *req)
+{
+    (void)arg;
+    struct gateway_call *c = net_http_user(req);
+    if (c->local != NULL) {
+        grpc_local_resume(c->local);
+    }
+}
+
+struct net_http_handler httpapi_gateway_handler(struct httpapi_gateway *gateway, const char *prefix)
+{
+    return (struct net_http_handler){
+        .prefix = prefix,
+        .on_request = on_http_request,
+        .on_body = on_http_body,
+        .on_end = on_http_end,
+        .on_disconnect = on_http_gone,
+        .on_writable = on_http_writable,
+        .arg = gateway,
+    };
+}

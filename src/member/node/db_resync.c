@@ -1,0 +1,316 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * node/db_resync: see the header.
+ */
+#include "node/db_resync.h"
+
+#include <stdio.h>
+
+#include "node/internal.h"
+#include "base/bytes.h"
+#include "base/limits.h"
+#include "base/log.h"
+#include "driver/db_replace.h"
+#include "wire/kv.h"
+
+#define WITHOUT_QUORUM                                                                             \
+    "; the others need a quorum, for nothing here shows that the WAL is whole "                    \
+    "(who knows that it is: --repair-without-quorum)"
+
+enum {
+    POLL_MS = 100,
+    REQUEST_TIMEOUT_MS = 3000,
+    RETRY_MS = 500,           /* behind a refusal */
+    TRANSFER_START_MS = 3000, /* from a promise to its first bytes; later ones are welcome, too */
+    WAIT_ELECTIONS = 5,       /* this member may have led */
+    LOG_INTERVAL_MS = 10000,
+    REASON_BYTES = 160,
+    STOP_GRACE_MS = 500,
+};
+
+struct resync {
+    const struct node_config *config;
+    struct env *env;
+    struct db_replace replace;
+    struct peer_transport *transport;
+    struct net_server *net;
+    struct env_timer timer;
+    struct net_request_handle *request; /* NULL: none is open */
+    uint64_t peer_id;                   /* the member, last */
+    uint64_t next_request_ms;           /* the next one, not before */
+    uint64_t wait_ms;
+    uint64_t deadline_ms;
+    uint64_t next_log_ms;
+    unsigned transfers; /* that were promised */
+    /* What has come. */
+    bool has_database;
+    struct raft_message message;
+    struct raft_snapshot snapshot;
+    struct buf v2_json;
+    struct env_job job;
+    /* The end. */
+    int err;
+    char text[DRIVER_TEXT_BYTES]; /* what stands against it so far */
+    node_resync_fn on_ended;
+    void *arg;
+};
+
+/* ---- the end ---- */
+
+static void resync_free(struct resync *r)
+{
+    net_server_destroy(r->net);
+    peer_transport_destroy(r->transport);
+    db_replace_close(&r->replace);
+    buf_deinit(&r->v2_json);
+    mem_free(r);
+}
+
+static void install_run(struct env_job *job)
+{
+    struct resync *r = container_of(job, struct resync, job);
+    if (!r->has_database) {
+        r->err = ERR_TIMED_OUT;
+        return;
+    }
+    r->err = db_replace_install(&r->replace, &r->message, buf_slice(&r->v2_json));
+    (void)snprintf(r->text, sizeof(r->text), "one has come, but cannot be put in place: %s",
+                   err_text(r->err));
+}
+
+static void install_done(struct env_job *job)
+{
+    struct resync *r = container_of(job, struct resync, job);
+    const struct resync copy = *r;
+    resync_free(r); /* first: who hears of it wants the log */
+    copy.on_ended(copy.arg, copy.err, copy.err != 0 ? copy.text : "");
+}
+
+static void on_idle(void *arg)
+{
+    struct resync *r = arg;
+    r->job.run = install_run;
+    r->job.done = install_done;
+    r->env->exec->ops->submit(r->env->exec, ENV_THREAD_WAL, &r->job);
+}
+
+static void on_port_closed(void *arg)
+{
+    struct resync *r = arg;
+    peer_transport_when_idle(r->transport, on_idle, r);
+}
+
+static void port_close(struct resync *r)
+{
+    if (r->request != NULL) {
+        net_request_cancel(r->request);
+    }
+    peer_transport_stop(r->transport);
+    net_server_stop(r->net, STOP_GRACE_MS, on_port_closed, r);
+}
+
+/* ---- what comes ---- */
+
+static int on_snapshot(void *arg, const struct peer_snapshot_in *in)
+{
+    struct resync *r = arg;
+    int err = r->has_database ? ERR_EXISTS : db_replace_check(&r->replace, in->message);
+    if (err != 0) {
+        return err;
+    }
+    r->has_database = true;
+    r->snapshot.meta = in->message->snapshot->meta;
+    r->message = (struct raft_message){
+        .from = in->message->from, .term = in->message->term, .snapshot = &r->snapshot};
+    buf_append_slice(&r->v2_json, in->v2_json);
+    return 0;
+}
+
+static int on_message(void *arg, const struct raft_message *m)
+{
+    (void)arg, (void)m;
+    return 0; /* as if it were lost on the way */
+}
+
+static bool is_removed(void *arg, uint64_t id)
+{
+    (void)arg, (void)id;
+    return false;
+}
+
+/* Reports are for raft, and there is none. */
+static void ignore(void *arg)
+{
+    (void)arg;
+}
+
+static void ignore_member(void *arg, uint64_t id)
+{
+    (void)arg, (void)id;
+}
+
+static void ignore_state(void *arg, uint64_t id, bool state)
+{
+    (void)arg, (void)id, (void)state;
+}
+
+static const struct peer_events events = {
+    .on_message = on_message,
+    .on_snapshot = on_snapshot,
+    .is_removed = is_removed,
+    .on_unreachable = ignore_member,
+    .on_snapshot_status = ignore_state,
+    .on_active = ignore_state,
+    .on_removed = ignore,
+};
+
+/* ---- asking ---- */
+
+static bool needs_quorum(const struct resync *r)
+{
+    return !r->replace.is_wal_confirmed && !r->config->repairs_without_quorum;
+}
+
+static void record_rejection(struct resync *r, const struct net_response *a)
+{
+    const struct strv *urls = peer_urls(r->transport, r->peer_id);
+    struct buf reason = BUF_INIT;
+    if (a->err != 0) {
+        buf_append_cstr(&reason, err_text(a->err));
+    } else if (a->status == 404) {
+        buf_append_cstr(&reason, "it is an etcd or an older Cairn");
+    } else {
+        buf_append(&reason, a->body.data, a->body.len < REASON_BYTES ? a->body.len : REASON_BYTES);
+    }
+    const char *reason_text = buf_cstr(&reason);
+    (void)snprintf(r->text, sizeof(r->text), "%s gives none: %.*s%s", urls->items[0],
+                   (int)strcspn(reason_text, "\n"), reason_text,
+                   a->status == 403  ? " (or with --backup-plain-peers)"
+                   : needs_quorum(r) ? WITHOUT_QUORUM
+                                     : "");
+    buf_deinit(&reason);
+}
+
+static void on_response(void *arg, const struct net_response *a)
+{
+    struct resync *r = arg;
+    bool is_accepted = a->err == 0 && a->status == 200;
+    r->request = NULL;
+    r->next_request_ms = env_mono_ms(r->env) + (is_accepted ? TRANSFER_START_MS : RETRY_MS);
+    if (is_accepted) {
+        r->transfers++;
+        (void)snprintf(r->text, sizeof(r->text),
+                       "none has come whole; the logs here and there say why");
+    } else {
+        record_rejection(r, a);
+    }
+}
+
+/* Of those who have called, the one behind who was asked last; 0: nobody has. */
+static uint64_t next_member(const struct resync *r)
+{
+    struct peer_status all[LIMIT_PEER_REMOTES];
+    size_t count = peer_statuses(r->transport, all, ARRAY_LEN(all));
+    ensure(count <= ARRAY_LEN(all));
+    for (size_t i = 0; i < count; i++) {
+        if (all[i].id > r->peer_id) {
+            return all[i].id;
+        }
+    }
+    return count > 0 ? all[0].id : 0;
+}
+
+static void request_next(struct resync *r)
+{
+    r->peer_id = next_member(r);
+    if (r->peer_id == 0 || peer_urls(r->transport, r->peer_id)->count == 0) {
+        return;
+    }
+    struct buf body = BUF_INIT;
+    wire_append_u64(&body, 1, r->replace.ids.node_id);
+    wire_append_u64(&body, 2, r->replace.min_index);
+    wire_append_u64(&body, 3, needs_quorum(r));
+    const struct net_request q = {
+        .env = r->env,
+        .tls = r->config->peer_dial_tls,
+        .urls = peer_urls(r->transport, r->peer_id),
+        .method = "POST",
+        .path = "/cairn/database",
+        .body = buf_slice(&body),
+        .cluster_id = r->replace.ids.cluster_id,
+        .url_timeout_ms = REQUEST_TIMEOUT_MS,
+        .accepts_any_status = true,
+        .on_response = on_response,
+        .arg = r,
+    };
+    r->request = net_request_start(&q);
+    buf_deinit(&body);
+}
+
+static void on_timer(struct env_timer *t)
+{
+    struct resync *r = container_of(t, struct resync, timer);
+    uint64_t now = env_mono_ms(r->env), bytes;
+    if (!r->has_database && peer_is_receiving(r->transport, &bytes)) {
+        r->deadline_ms = now + r->wait_ms;
+        if (now >= r->next_log_ms) {
+            r->next_log_ms = now + LOG_INTERVAL_MS;
+            log_info("another member's database is coming", LOG_U64("bytes-so-far", bytes));
+        }
+    } else if (r->has_database || now >= r->deadline_ms) {
+        port_close(r);
+        return;
+    } else if (r->request == NULL && now >= r->next_request_ms &&
+               r->transfers < DB_RESYNC_TRANSFERS_MAX) {
+        request_next(r);
+    }
+    r->env->exec->ops->timer_start(r->env->exec, &r->timer, POLL_MS);
+}
+
+/* ---- the beginning ---- */
+
+static int port_open(struct resync *r, char *text)
+{
+    static const struct strv none = {NULL, 0};
+    const struct node_config *c = r->config;
+    struct peer_config pc = node_peer_config(c);
+    pc.local_id = r->replace.ids.node_id;
+    pc.cluster_id = r->replace.ids.cluster_id;
+    pc.compat = compat_fixed(COMPAT_LATEST);
+    pc.urls = &none;
+    pc.snap_dir = r->replace.snap_dir;
+    pc.is_resyncing = true;
+    pc.events = &events;
+    pc.arg = r;
+    r->transport = peer_transport_create(&pc);
+    r->net = node_peer_server_create(c);
+    return node_listen_peers(c, r->net, r->transport, text);
+}
+
+int node_resync_start(const struct node_config *config, node_resync_fn on_ended, void *arg,
+                      char text[DRIVER_TEXT_BYTES])
+{
+    struct driver_config dc = config->driver;
+    struct resync *r = mem_zalloc(sizeof(*r));
+    dc.env = config->env;
+    int err = db_replace_open(&dc, &r->replace, text);
+    if (err != 0) {
+        mem_free(r);
+        return err;
+    }
+    r->config = config;
+    r->env = config->env;
+    r->on_ended = on_ended;
+    r->arg = arg;
+    err = port_open(r, text);
+    if (err != 0) {
+        resync_free(r);
+        return err;
+    }
+    (void)snprintf(r->text, sizeof(r->text), "no other member has called");
+    r->wait_ms = u64_max(DB_RESYNC_WAIT_MS, WAIT_ELECTIONS * (uint64_t)dc.election_ms);
+    r->deadline_ms = env_mono_ms(r->env) + r->wait_ms;
+    r->timer.fire = on_timer;
+    r->env->exec->ops->timer_start(r->env->exec, &r->timer, POLL_MS);
+    return 0;
+}

@@ -1,0 +1,363 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * node/uploader_election: see the header.
+ */
+#include "node/uploader_election.h"
+
+#include "base/log.h"
+
+enum {
+    POLL_INTERVAL_MS = 2000,
+    URL_TIMEOUT_MS = 1500,
+    FORWARD_INTERVAL_MS = 100, /* minimum time between polls that clients cause */
+    MISSES_MAX = 2,
+    FAILING_MIN_MS = 5000, /* shorter ones are not worth a change */
+    HOLDOFF_FIRST_MS = 10000,
+    HOLDOFF_MAX_MS = 60000,
+};
+
+static struct core *core_of(const struct node_election *e)
+{
+    return driver_core(e->driver);
+}
+
+static uint64_t now_ms(const struct node_election *e)
+{
+    return env_mono_ms(driver_env(e->driver));
+}
+
+/* ---- what we say ---- */
+
+static bool is_later(const struct backup_member_state *a, const struct backup_member_state *b)
+{
+    return a->timeline != b->timeline ? a->timeline > b->timeline : a->revision > b->revision;
+}
+
+static bool is_healthy(const struct node_election *e)
+{
+    struct core *core = core_of(e);
+    struct core_status st;
+    core_status(core, &st);
+    return st.leader != 0 && !e->is_lagging && !e->is_resigning && !core_is_learner(core) &&
+           !core_is_diverged(core) && !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT);
+}
+
+void node_election_state(const struct node_election *e, struct backup_member_state *out)
+{
+    struct core *core = core_of(e);
+    struct backup_uploader_stats st;
+    int64_t history = mvcc_history_rev(core_store(core)); /* -1: all of it */
+    backup_uploader_stats(e->uploader, &st);
+    bool is_broken = st.is_uploading && st.failing_ms >= FAILING_MIN_MS;
+    *out = (struct backup_member_state){
+        .member_id = core_member_id(core),
+        .repo_id = e->probe->repo_id,
+        .is_eligible = is_healthy(e),
+        .is_failing = e->probe->is_failing || is_broken || now_ms(e) < e->holdoff_until_ms,
+        .is_uploading = st.is_uploading,
+        .is_leader = core_is_leader(core),
+        .timeline = e->newest.timeline,
+        .revision = e->newest.revision,
+        .history_rev = history < 0 ? 0 : history,
+        .point_s = e->newest.point_s,
+        .lag_ms = st.lag_ms,
+        .has_point = st.is_uploading && st.has_point,
+        .pieces = st.pieces,
+        .pieces_total = st.pieces_total,
+        .auth_key_id = e->auth_key_id,
+        .recipients_id = e->recipients_id,
+        .timeline_id = st.known_id,
+        .timeline_revision = st.known_revision,
+    };
+    if (st.is_uploading && st.has_point) {
+        out->timeline = st.timeline;
+        out->revision = st.revision;
+        out->point_s = st.point_s;
+        out->verification = e->presence_check->newest;
+    }
+}
+
+/* ---- whose turn ---- */
+
+/* Words of one store; ours is the first. */
+static size_t collect_states(const struct node_election *e,
+                             struct backup_member_state states[RAFT_MEMBERS_MAX + 1])
+{
+    size_t n = 1;
+    node_election_state(e, &states[0]);
+    for (size_t i = 0; i < e->peer_count; i++) {
+        const struct election_peer *p = &e->peers[i];
+        if (p->has_state && !p->has_other_repo) {
+            states[n] = p->state;
+            states[n++].lag_ms += now_ms(e) - p->response_ms;
+        }
+    }
+    return n;
+}
+
+static uint64_t add_saturating(uint64_t a, uint64_t b)
+{
+    return a > UINT64_MAX - b ? UINT64_MAX : a + b;
+}
+
+size_t node_election_reports(const struct node_election *e, struct backup_report *out)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < e->peer_count; i++) {
+        const struct election_peer *p = &e->peers[i];
+        const struct member *m = membership_find(core_members(core_of(e)), p->id);
+        struct backup_report *r = &out[n];
+        if (m == NULL) {
+            continue; /* removed since the last poll */
+        }
+        if (p->has_state && backup_report_decode(buf_slice(&p->report), r) == 0) {
+            r->state.lag_ms = add_saturating(r->state.lag_ms, now_ms(e) - p->response_ms);
+            r->access_age_ms = add_saturating(r->access_age_ms, now_ms(e) - p->response_ms);
+        } else {
+            *r = (struct backup_report){.state.member_id = p->id};
+            backup_report_add(r, p->missing_reason, SLICE_NULL);
+        }
+        r->name = slice_cstr(m->name);
+        n++;
+    }
+    return n;
+}
+
+static bool is_elected(const struct node_election *e)
+{
+    struct backup_member_state states[RAFT_MEMBERS_MAX + 1];
+    for (size_t i = 0; i < e->peer_count; i++) {
+        if (!e->peers[i].was_polled && e->token == 0) {
+            return false; /* it may be shipping */
+        }
+        if (e->peers[i].is_forbidden) {
+            return core_is_leader(core_of(e));
+        }
+    }
+    bool has_probed = e->probe->repo_id != 0 || e->probe->is_failing;
+    size_t n = collect_states(e, states);
+    return has_probed && backup_elect_uploader(states, n) == 0;
+}
+
+/* Our own tries.  What they tell counts for a while when another one has gone on. */
+static void update_holdoff(struct node_election *e)
+{
+    struct backup_uploader_stats st;
+    backup_uploader_stats(e->uploader, &st);
+    if (!st.is_uploading) {
+        return;
+    }
+    if (st.failing_ms >= FAILING_MIN_MS) {
+        if (now_ms(e) >= e->holdoff_until_ms) {
+            e->holdoff_ms = e->holdoff_ms == 0 ? HOLDOFF_FIRST_MS : 2 * e->holdoff_ms;
+            e->holdoff_ms = e->holdoff_ms < HOLDOFF_MAX_MS ? e->holdoff_ms : HOLDOFF_MAX_MS;
+            e->holdoff_until_ms = now_ms(e) + e->holdoff_ms;
+            backup_probe_trigger(e->probe);
+        }
+    } else if (st.failing_ms == 0 && st.has_point) {
+        e->holdoff_ms = 0;
+        e->holdoff_until_ms = 0;
+    }
+}
+
+static void decide(struct node_election *e)
+{
+    update_holdoff(e); /* before the turn goes for it, and with it what our tries have told */
+    bool was_uploader = e->token != 0;
+    bool is_uploader = is_elected(e);
+    if (is_uploader != was_uploader) {
+        e->token = is_uploader ? ++e->last_token : 0;
+        log_debug("the turn to ship the backup", LOG_BOOL("is-ours", is_uploader));
+    }
+}
+
+/* ---- what the others say ---- */
+
+static void compare_repository(struct node_election *e, struct election_peer *p)
+{
+    bool has_other_repo =
+        p->state.repo_id != 0 && e->probe->repo_id != 0 && p->state.repo_id != e->probe->repo_id;
+    if (has_other_repo && !p->has_other_repo) {
+        log_error("another member's backup goes to another place than ours: a folder must be one "
+                  "share, mounted on every member; until then each of them writes a whole one",
+                  LOG_STR("store", e->probe->store->url), LOG_HEX("remote-peer-id", p->id));
+    }
+    p->has_other_repo = has_other_repo;
+}
+
+static enum backup_problem_id missing_reason_of(const struct net_response *a)
+{
+    if (a->err != 0 || (a->status != 403 && a->status != 404)) {
+        return BACKUP_PROBLEM_NO_RESPONSE;
+    }
+    return a->status == 403 ? BACKUP_PROBLEM_STATUS_DENIED
+           : slice_has_prefix(a->body, SLICE_LIT(ELECTION_NOT_CONFIGURED))
+               ? BACKUP_PROBLEM_NOT_CONFIGURED
+               : BACKUP_PROBLEM_NOT_SUPPORTED;
+}
+
+static void on_response(void *arg, const struct net_response *a)
+{
+    struct election_peer *p = arg;
+    struct node_election *e = p->owner;
+    struct backup_report report;
+    p->request = NULL;
+    p->misses = a->err == 0 ? 0 : p->misses + 1;
+    p->was_polled = p->was_polled || p->misses == 0 || p->misses >= MISSES_MAX;
+    p->is_forbidden = a->err == 0 ? a->status == 403 : p->is_forbidden && p->misses < MISSES_MAX;
+    if (a->err == 0 && a->status == 200 && backup_report_decode(a->body, &report) == 0 &&
+        report.state.member_id == p->id) {
+        p->has_state = true;
+        p->state = report.state;
+        buf_clear(&p->report);
+        buf_append_slice(&p->report, a->body);
+        p->response_ms = now_ms(e);
+        compare_repository(e, p);
+        if (!p->has_other_repo) {
+            backup_uploader_learn_timeline(e->uploader, p->state.timeline_id,
+                                           p->state.timeline_revision, p->state.has_point);
+        }
+        e->newest = !p->has_other_repo && is_later(&p->state, &e->newest) ? p->state : e->newest;
+    } else if (a->err == 0 || p->misses >= MISSES_MAX) {
+        p->has_state = false;
+        p->missing_reason = missing_reason_of(a);
+    }
+    decide(e);
+}
+
+static void poll_peer(struct node_election *e, struct election_peer *p, const struct member *m)
+{
+    const struct net_request q = {
+        .env = driver_env(e->driver),
+        .pool = e->pool,
+        .tls = e->tls,
+        .urls = &m->peer_urls,
+        .method = "GET",
+        .path = "/cairn/backup",
+        .body = slice_make(&p->requests, 1), /* any body asks for a full report */
+        .cluster_id = core_cluster_id(core_of(e)),
+        .url_timeout_ms = URL_TIMEOUT_MS,
+        .accepts_any_status = true,
+        .on_response = on_response,
+        .arg = p,
+    };
+    if (p->request == NULL) {
+        p->request = net_request_start(&q);
+        p->polled_ms = now_ms(e);
+        p->requests = 0;
+    }
+}
+
+void node_election_forward(struct node_election *e, uint64_t requests)
+{
+    for (size_t i = 0; i < e->peer_count; i++) {
+        struct election_peer *p = &e->peers[i];
+        const struct member *m = membership_find(core_members(core_of(e)), p->id);
+        p->requests |= (uint8_t)requests;
+        /* Extra polls must not use up MISSES_MAX faster than the timer does. */
+        if (m != NULL && p->misses == 0 && now_ms(e) - p->polled_ms >= FORWARD_INTERVAL_MS) {
+            poll_peer(e, p, m);
+        }
+    }
+}
+
+static void cancel_polls(struct node_election *e)
+{
+    for (size_t i = 0; i < e->peer_count; i++) {
+        if (e->peers[i].request != NULL) {
+            net_request_cancel(e->peers[i].request);
+            e->peers[i].request = NULL;
+        }
+    }
+}
+
+/* Takes over the report of a known peer. */
+static struct election_peer peer_known(struct node_election *e, struct election_peer *old,
+                                       size_t count, uint64_t id)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (old[i].id == id) {
+            struct election_peer known = old[i];
+            old[i].report = (struct buf)BUF_INIT;
+            return known;
+        }
+    }
+    return (struct election_peer){
+        .owner = e, .id = id, .missing_reason = BACKUP_PROBLEM_NO_RESPONSE};
+}
+
+/* The others are those of the list; what they have said stays. */
+static void peers_set(struct node_election *e, const struct membership *ms, uint64_t own)
+{
+    struct election_peer old[RAFT_MEMBERS_MAX];
+    size_t old_count = e->peer_count;
+    cancel_polls(e);
+    memcpy(old, e->peers, old_count * sizeof(old[0]));
+    e->peer_count = 0;
+    for (size_t i = 0; i < ms->count && e->peer_count < RAFT_MEMBERS_MAX; i++) {
+        if (ms->members[i].id != own) {
+            e->peers[e->peer_count++] = peer_known(e, old, old_count, ms->members[i].id);
+        }
+    }
+    for (size_t i = 0; i < old_count; i++) {
+        buf_deinit(&old[i].report);
+    }
+}
+
+static void poll_peers(struct node_election *e)
+{
+    const struct membership *ms = core_members(core_of(e));
+    uint64_t own = core_member_id(core_of(e));
+    size_t n = 0;
+    bool is_same = true;
+    for (size_t i = 0; i < ms->count; i++) {
+        if (ms->members[i].id != own) {
+            is_same = is_same && n < e->peer_count && e->peers[n].id == ms->members[i].id;
+            n++;
+        }
+    }
+    if (!is_same || n != e->peer_count) {
+        peers_set(e, ms, own);
+    }
+    for (size_t i = 0; i < e->peer_count; i++) {
+        poll_peer(e, &e->peers[i], membership_find(ms, e->peers[i].id));
+    }
+}
+
+/* ---- life ---- */
+
+static void on_timer(struct env_timer *timer)
+{
+    struct node_election *e = container_of(timer, struct node_election, timer);
+    struct env_exec *exec = driver_env(e->driver)->exec;
+    struct core_status st;
+    core_status(core_of(e), &st);
+    e->is_lagging = st.applied < e->committed; /* what was committed two seconds ago */
+    e->committed = st.committed;
+    poll_peers(e);
+    decide(e);
+    exec->ops->timer_start(exec, timer, POLL_INTERVAL_MS);
+}
+
+void node_election_start(struct node_election *e)
+{
+    struct env_exec *exec = driver_env(e->driver)->exec;
+    e->timer.fire = on_timer;
+    exec->ops->timer_start(exec, &e->timer, 0);
+}
+
+void node_election_resign(struct node_election *e)
+{
+    e->is_resigning = true;
+}
+
+void node_election_stop(struct node_election *e)
+{
+    struct env_exec *exec = driver_env(e->driver)->exec;
+    exec->ops->timer_stop(exec, &e->timer);
+    cancel_polls(e);
+    for (size_t i = 0; i < e->peer_count; i++) {
+        buf_deinit(&e->peers[i].report);
+    }
+    e->peer_count = 0;
+}

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * restore/offline_member: see the header.
+ */
+#include "restore/offline_member.h"
+
+#include <inttypes.h>
+
+#include "bolt/bolt.h"
+#include "snap/snap.h"
+#include "wal/wal.h"
+
+struct dir_reader {
+    const struct offline_member_dirs *dirs;
+    struct offline_member *out;
+    struct buf *reason;
+    char *snap_dir;
+    char *db_path;
+    char *wal_dir;
+    struct raft_snapshot_meta snap; /* newest; index 0: none */
+};
+
+char *offline_member_wal_dir(const struct offline_member_dirs *dirs)
+{
+    return wal_dir_of(dirs->data_dir, dirs->wal_dir);
+}
+
+/* ---- is it one? ---- */
+
+static int check_data_dir(struct dir_reader *r)
+{
+    struct env_disk *disk = r->dirs->disk;
+    const char *dir = r->dirs->data_dir;
+    struct env_stat st;
+    if (disk->ops->stat(disk, dir, &st) != 0) {
+        buf_printf(r->reason, "cannot read %s: %s", dir, disk->ops->last_error_text(disk));
+        return ERR_NOT_FOUND;
+    }
+    int err = disk->ops->stat(disk, r->db_path, &st);
+    if (err == ERR_ACCESS) {
+        buf_printf(r->reason, "cannot read %s: %s", r->db_path, disk->ops->last_error_text(disk));
+        return err;
+    }
+    if (err != 0) {
+        char *inner = env_path_join(dir, "snap/db");
+        buf_printf(r->reason, "%s is no data directory of a member: there is no %s%s", dir,
+                   r->db_path, env_exists(disk, inner) ? "; give the directory above it" : "");
+        mem_free(inner);
+        return ERR_INVALID;
+    }
+    if (snap_is_placeholder(disk, r->db_path)) {
+        buf_printf(r->reason, "a `snapshot restore` into %s has not come to its end", dir);
+        return ERR_INVALID;
+    }
+    return 0;
+}
+
+/* ---- the database ---- */
+
+static int db_open_readonly(struct dir_reader *r, const char *path, struct bolt_tx **out)
+{
+    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct env_disk *disk = r->dirs->disk;
+    int err = bolt_open_readonly(disk, path, text, out);
+    if (err == ERR_LOCKED) {
+        buf_printf(r->reason, "a member runs on %s: stop it first", r->dirs->data_dir);
+    } else if (err != 0) {
+        buf_printf(r->reason, "cannot read the database %s: %s", path,
+                   text[0] != '\0' ? text : err_text(err));
+    }
+    return err;
+}
+
+static int db_read(struct dir_reader *r, struct bolt_tx *tx, const char *path)
+{
+    struct offline_member *s = r->out;
+    struct schema_boot boot;
+    int err = schema_boot_load(tx, &boot);
+    membership_deinit(&s->members);
+    membership_init(&s->members);
+    err = err != 0 ? err : membership_load(&s->members, &boot);
+    err = err != 0 ? err : schema_last_revision(tx, &s->revision);
+    if (err == 0) {
+        s->index = boot.consistent_index;
+        /* Compaction may have taken the newest records away. */
+        s->revision =
+            s->revision > boot.scheduled_compact_rev ? s->revision : boot.scheduled_compact_rev;
+    } else {
+        buf_printf(r->reason, "cannot read the database %s: %s", path, err_text(err));
+    }
+    schema_boot_deinit(&boot);
+    return err;
+}
+
+/* The leader's database was received, and the end came before it was put in place. */
+static int read_received_snapshot(struct dir_reader *r)
+{
+    char *path = snap_db_path(r->snap_dir, r->snap.index);
+    struct bolt_tx *tx;
+    int err = db_open_readonly(r, path, &tx);
+    if (err == 0) {
+        err = db_read(r, tx, path);
+        bolt_close_readonly(tx);
+    }
+    mem_free(path);
+    return err;
+}
+
+/* ---- the log ---- */
+
+static int report_wal_error(struct dir_reader *r, int err, const char *text)
+{
+    buf_printf(r->reason, "cannot read the log in %s: %s", r->wal_dir,
+               text[0] != '\0' ? text : err_text(err));
+    return err;
+}
+
+static int snapshot_find(struct dir_reader *r)
+{
+    struct wal_error_text detail = {""};
+    const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .detail = &detail};
+    if (!wal_exists(o.disk, o.dir)) {
+        buf_printf(
+            r->reason,
+            "there is no log in %s: name its directory by --wal-dir; if it is lost, what the "
+            "database holds by itself can be had by `snapshot restore --skip-hash-check %s`",
+            r->wal_dir, r->db_path);
+        return ERR_NOT_FOUND;
+    }
+    int err = wal_newest_snapshot(&o, &r->snap);
+    return err == 0 ? 0 : report_wal_error(r, err, detail.text);
+}
+
+static void summarize_wal(struct offline_member *s, const struct wal_contents *c,
+                          const struct raft_snapshot_meta *snap)
+{
+    s->ids = c->metadata;
+    s->last = (struct raft_entry_id){snap->term, snap->index};
+    for (size_t i = 0; i < c->count; i++) {
+        s->log_bytes += c->entries[i].data.len;
+    }
+    if (c->count > 0) {
+        s->last =
+            (struct raft_entry_id){c->entries[c->count - 1].term, c->entries[c->count - 1].index};
+    }
+    s->committed = c->hard_state.commit > snap->index ? c->hard_state.commit : snap->index;
+    s->committed = s->committed > s->index ? s->committed : s->index; /* applied, so committed */
+}
+
+static int read_wal(struct dir_reader *r)
+{
+    struct wal_error_text detail = {""};
+    const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .detail = &detail};
+    struct wal_contents c;
+    struct wal *w;
+    int err = wal_open(&o, (struct raft_entry_id){r->snap.term, r->snap.index}, false, &w);
+    if (err != 0) {
+        return report_wal_error(r, err, detail.text);
+    }
+    wal_contents_init(&c);
+    err = wal_read_all(w, &c);
+    err = err == ERR_NOT_FOUND && c.has_metadata ? 0 : err; /* without a record of the snapshot */
+    if (err != 0) {
+        err = report_wal_error(r, err, wal_error(w));
+    } else if (!c.has_metadata) {
+        err = report_wal_error(r, ERR_CORRUPT, "it does not say whose it is");
+    } else {
+        (void)wal_contents_drop_stale(&c, r->snap.term);
+        summarize_wal(r->out, &c, &r->snap);
+    }
+    wal_contents_deinit(&c);
+    (void)wal_close(w); /* only read */
+    return err;
+}
+
+static int on_segment(void *arg, const char *name)
+{
+    struct dir_reader *r = arg;
+    struct env_disk *disk = r->dirs->disk;
+    struct env_stat st;
+    char *path = env_path_join(r->wal_dir, name);
+    if (disk->ops->stat(disk, path, &st) == 0 && st.mtime_ms > r->out->last_write_ms) {
+        r->out->last_write_ms = st.mtime_ms;
+    }
+    mem_free(path);
+    return 0;
+}
+
+/* ---- all of it ---- */
+
+static int read_all(struct dir_reader *r)
+{
+    struct offline_member *s = r->out;
+    struct env_disk *disk = r->dirs->disk;
+    int err = check_data_dir(r);
+    err = err != 0 ? err : db_open_readonly(r, r->db_path, &s->lock);
+    err = err != 0 ? err : db_read(r, s->lock, r->db_path);
+    err = err != 0 ? err : snapshot_find(r);
+    if (err == 0 && r->snap.index > s->index) {
+        err = read_received_snapshot(r);
+    }
+    err = err != 0 ? err : read_wal(r);
+    if (err == 0) {
+        (void)disk->ops->list(disk, r->wal_dir, on_segment, r); /* else it is not known */
+    }
+    if (err == 0 && s->last.index < s->index) {
+        buf_printf(r->reason,
+                   "the database holds entry %" PRIu64 ", but the log in %s ends at %" PRIu64
+                   ": files of the log are missing",
+                   s->index, r->wal_dir, s->last.index);
+        err = ERR_CORRUPT;
+    }
+    return err;
+}
+
+int offline_member_open(const struct offline_member_dirs *dirs, struct offline_member *out,
+                        struct buf *reason)
+{
+    struct dir_reader r = {.dirs = dirs, .out = out, .reason = reason};
+    *out = (struct offline_member){.lock = NULL};
+    membership_init(&out->members);
+    r.snap_dir = env_path_join(dirs->data_dir, "member/snap");
+    r.db_path = env_path_join(r.snap_dir, "db");
+    r.wal_dir = offline_member_wal_dir(dirs);
+    int err = read_all(&r);
+    mem_free(r.snap_dir);
+    mem_free(r.db_path);
+    mem_free(r.wal_dir);
+    return err;
+}
+
+void offline_member_close(struct offline_member *s)
+{
+    if (s->lock != NULL) {
+        bolt_close_readonly(s->lock);
+    }
+    membership_deinit(&s->members);
+    *s = (struct offline_member){.lock = NULL};
+}
+
+const char *offline_member_name(const struct offline_member *s)
+{
+    const struct member *self = membership_find(&s->members, s->ids.node_id);
+    return self != NULL ? self->name : "";
+}

@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * restore/staging: see the header.
+ */
+#include "restore/staging.h"
+
+#include "base/strv.h"
+#include "snap/snap.h"
+#include "wal/wal.h"
+
+enum { DIR_MODE = 0700, FILE_MODE = 0600 };
+
+struct paths {
+    char *top;        /* D/member.new */
+    char *plan;       /* D/member.new/plan */
+    char *point;      /* D/member.new/point.db */
+    char *staged;     /* D/member.new/made */
+    char *new_member; /* D/member.new/made/member */
+    char *new_db;     /* .../snap/db */
+    char *new_wal;    /* .../wal */
+    char *member;     /* D/member */
+};
+
+static char *join3(const char *a, const char *b, const char *c)
+{
+    char *ab = env_path_join(a, b);
+    char *abc = env_path_join(ab, c);
+    mem_free(ab);
+    return abc;
+}
+
+static void paths_init(struct paths *p, const struct restore_staging *b)
+{
+    p->top = env_path_join(b->data_dir, RESTORE_STAGING_DIR);
+    p->plan = env_path_join(p->top, "plan");
+    p->point = env_path_join(p->top, "point.db");
+    p->staged = env_path_join(p->top, "made");
+    p->new_member = env_path_join(p->staged, "member");
+    p->new_db = join3(p->new_member, "snap", "db");
+    p->new_wal = env_path_join(p->new_member, "wal");
+    p->member = env_path_join(b->data_dir, "member");
+}
+
+static void paths_deinit(struct paths *p)
+{
+    char *all[] = {p->top,        p->plan,   p->point,   p->staged,
+                   p->new_member, p->new_db, p->new_wal, p->member};
+    for (size_t i = 0; i < ARRAY_LEN(all); i++) {
+        mem_free(all[i]);
+    }
+}
+
+static int fail(const struct restore_staging *b, struct buf *reason, int err, const char *what,
+                const char *path)
+{
+    buf_printf(reason, "cannot %s %s: %s", what, path,
+               b->disk_error != NULL ? b->disk_error() : err_text(err));
+    return err;
+}
+
+/* ---- what is there ---- */
+
+bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
+{
+    struct paths p;
+    paths_init(&p, b);
+    bool is_ready = env_exists(b->disk, p.new_db) && !snap_is_placeholder(b->disk, p.new_db) &&
+                    env_read_file(b->disk, p.plan, RESTORE_PLAN_BYTES_MAX, plan) == 0;
+    paths_deinit(&p);
+    return is_ready;
+}
+
+/* Somebody may have called a folder of his own like this. */
+static int check_entry_name(void *arg, const char *name)
+{
+    static const char *const known[] = {"plan", "point.db", "made"};
+    struct buf *reason = arg;
+    for (size_t i = 0; i < ARRAY_LEN(known); i++) {
+        if (strncmp(name, known[i], strlen(known[i])) == 0) { /* also plan.tmp */
+            return 0;
+        }
+    }
+    buf_printf(reason, "%s is in %s, where a restore keeps its files: move it away", name,
+               RESTORE_STAGING_DIR);
+    return ERR_EXISTS;
+}
+
+int restore_staging_clear(const struct restore_staging *b, struct buf *reason)
+{
+    struct paths p;
+    struct env_disk *disk = b->disk;
+    paths_init(&p, b);
+    int err = 0;
+    if (env_exists(disk, p.top)) {
+        err = disk->ops->list(disk, p.top, check_entry_name, reason);
+        if (err == 0) {
+            /* The plan first, for good: without it the rest means nothing. */
+            err = env_remove_all(disk, p.plan);
+            err = err == 0 ? disk->ops->sync_dir(disk, p.top) : err;
+            err = err == 0 ? env_remove_all(disk, p.top) : err;
+            err = err == 0 ? 0 : fail(b, reason, err, "remove", p.top);
+        }
+    }
+    paths_deinit(&p);
+    return err;
+}
+
+/* ---- making ---- */
+
+/* Empty directories may stand there; a mount point cannot be replaced. */
+static int remove_empty_member_dir(const struct restore_staging *b, const char *member,
+                                   struct buf *reason)
+{
+    struct env_disk *disk = b->disk;
+    static const char *const below[] = {"snap", "wal"};
+    for (size_t i = 0; i < ARRAY_LEN(below); i++) {
+        char *path = env_path_join(member, below[i]);
+        (void)disk->ops->rmdir(disk, path);
+        mem_free(path);
+    }
+    int err = disk->ops->rmdir(disk, member);
+    if (err == 0 || err == ERR_NOT_FOUND) {
+        return 0;
+    }
+    err = fail(b, reason, err, "put a restored member in place of", member);
+    buf_append_cstr(reason, "; if a volume is mounted there: cairnutl backup restore, by hand");
+    return err;
+}
+
+int restore_staging_begin(const struct restore_staging *b, char **out_file, struct buf *reason)
+{
+    struct paths p;
+    int err = restore_staging_clear(b, reason);
+    if (err != 0) {
+        return err;
+    }
+    paths_init(&p, b);
+    err = remove_empty_member_dir(b, p.member, reason); /* before gigabytes are read */
+    if (err == 0) {
+        err = env_mkdir_all(b->disk, p.top, DIR_MODE);
+        err = err == 0 ? 0 : fail(b, reason, err, "make", p.top);
+    }
+    *out_file = err == 0 ? mem_strdup(p.point) : NULL;
+    paths_deinit(&p);
+    return err;
+}
+
+int restore_staging_build(const struct restore_staging *b, const struct restore_conf *conf,
+                          struct buf *reason)
+{
+    struct restore_conf c = *conf;
+    char *staged_dir = restore_staging_data_dir(b);
+    c.disk = b->disk;
+    c.disk_error = b->disk_error;
+    c.data_dir = staged_dir;
+    c.wal_dir = "";
+    int err = restore_snapshot(&c, reason);
+    if (err == 0) {
+        (void)b->disk->ops->unlink(b->disk, c.file);
+    }
+    mem_free(staged_dir);
+    return err;
+}
+
+char *restore_staging_data_dir(const struct restore_staging *b)
+{
+    return join3(b->data_dir, RESTORE_STAGING_DIR, "made");
+}
+
+int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,
+                               struct buf *reason)
+{
+    struct paths p;
+    paths_init(&p, b);
+    int err = env_write_file(b->disk, p.plan, plan, FILE_MODE);
+    err = err == 0 ? 0 : fail(b, reason, err, "write", p.plan);
+    paths_deinit(&p);
+    return err;
+}
+
+/* ---- taking its place ---- */
+
+static int file_copy(struct env_disk *disk, const char *from, const char *to)
+{
+    struct env_file *in;
+    struct env_file *out;
+    int err = disk->ops->open(disk, from, ENV_OPEN_READ, 0, &in);
+    if (err != 0) {
+        return err;
+    }
+    err = disk->ops->open(disk, to,
+                          ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND,
+                          FILE_MODE, &out);
+    if (err == 0) {
+        err = env_file_copy(in, out, NULL, NULL);
+        err = err == 0 ? out->ops->sync(out) : err;
+        out->ops->close(out);
+    }
+    in->ops->close(in);
+    return err;
+}
+
+static int wal_copy(const struct restore_staging *b, const char *name, const struct paths *p)
+{
+    struct buf tmp_name = BUF_INIT;
+    buf_printf(&tmp_name, "%s.tmp", name);
+    char *from = env_path_join(p->new_wal, name);
+    char *to = env_path_join(b->wal_dir, name);
+    char *tmp = env_path_join(b->wal_dir, buf_cstr(&tmp_name));
+    int err = file_copy(b->disk, from, tmp);
+    err = err == 0 ? b->disk->ops->rename(b->disk, tmp, to) : err;
+    err = err == 0 ? b->disk->ops->sync_dir(b->disk, b->wal_dir) : err;
+    mem_free(from);
+    mem_free(to);
+    mem_free(tmp);
+    buf_deinit(&tmp_name);
+    return err;
+}
+
+/* The log has a disk of its own: it is there for good before it goes here, where nobody may find an
+ * old one later. */
+static int wal_move(const struct restore_staging *b, const struct paths *p, struct buf *reason)
+{
+    struct strv names = {0};
+    if (b->wal_dir[0] == '\0' || !env_exists(b->disk, p->new_wal)) {
+        return 0;
+    }
+    int err = env_mkdir_all(b->disk, b->wal_dir, DIR_MODE);
+    err = err == 0 ? env_list_names(b->disk, p->new_wal, &names) : err;
+    for (size_t i = 0; err == 0 && i < names.count; i++) {
+        err = wal_copy(b, names.items[i], p);
+    }
+    strv_deinit(&names);
+    err = err == 0 ? env_sync_parent(b->disk, b->wal_dir) : err;
+    err = err == 0 ? env_remove_all(b->disk, p->new_wal) : err;
+    err = err == 0 ? b->disk->ops->sync_dir(b->disk, p->new_member) : err;
+    return err == 0 ? 0 : fail(b, reason, err, "write the log to", b->wal_dir);
+}
+
+int restore_staging_install(const struct restore_staging *b, struct buf *reason)
+{
+    struct paths p;
+    struct env_disk *disk = b->disk;
+    paths_init(&p, b);
+    int err = wal_move(b, &p, reason);
+    err = err != 0 ? err : remove_empty_member_dir(b, p.member, reason);
+    if (err == 0) {
+        err = disk->ops->rename(disk, p.new_member, p.member);
+        err = err == 0 ? disk->ops->sync_dir(disk, p.staged) : err;
+        err = err == 0 ? env_sync_parent(disk, p.member) : err;
+        err = err == 0 ? 0 : fail(b, reason, err, "put the restored member in its place", p.member);
+    }
+    paths_deinit(&p);
+    return err == 0 ? restore_staging_clear(b, reason) : err;
+}

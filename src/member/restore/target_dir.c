@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * restore/target_dir: see target_dir.h.
+ */
+#include "restore/target_dir.h"
+
+#include "base/gocompat.h"
+#include "snap/snap.h"
+#include "wal/wal.h"
+
+enum { DIR_MODE = 0700 };
+
+int restore_target_dir_fail(const struct restore_target_dir *p, struct buf *reason, int err,
+                            const char *op, const char *path)
+{
+    buf_printf(reason, "%s %s: %s", op, path,
+               p->disk_error != NULL ? p->disk_error() : err_text(err));
+    return err;
+}
+
+void restore_target_dir_init(struct restore_target_dir *p, const struct restore_conf *conf)
+{
+    struct buf name = BUF_INIT;
+    buf_printf(&name, "%s.etcd", conf->name);
+    const char *data_dir = conf->data_dir[0] != '\0' ? conf->data_dir : buf_cstr(&name);
+    char *member = env_path_join(data_dir, "member");
+    *p = (struct restore_target_dir){
+        .disk = conf->disk,
+        .disk_error = conf->disk_error,
+        .data_dir = mem_strdup(data_dir),
+        .wal_dir = wal_dir_of(data_dir, conf->wal_dir),
+        .snap_dir = env_path_join(member, "snap"),
+    };
+    p->db_path = env_path_join(p->snap_dir, "db");
+    p->tmp_db_path = env_path_join(p->snap_dir, "db.tmp.restored"); /* start-up removes db.tmp.* */
+    mem_free(member);
+    buf_deinit(&name);
+}
+
+void restore_target_dir_deinit(struct restore_target_dir *p)
+{
+    mem_free(p->data_dir);
+    mem_free(p->wal_dir);
+    mem_free(p->snap_dir);
+    mem_free(p->db_path);
+    mem_free(p->tmp_db_path);
+}
+
+/* ---- is it free? ---- */
+
+/* What may be there already, as directories: somebody's mount points. */
+static const char *const allowed_subdirs[][2] = {{"member", NULL}, {"snap", "wal"}, {NULL, NULL}};
+enum { LEVEL_DATA = 0, LEVEL_LAST = 2 };
+
+struct empty_check {
+    struct env_disk *disk;
+    const char *dir;
+    unsigned level;
+};
+
+static int check_empty(struct env_disk *disk, const char *dir, unsigned level);
+
+static int check_name(void *arg, const char *name)
+{
+    const struct empty_check *v = arg;
+    if (strcmp(name, "lost+found") == 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < ARRAY_LEN(allowed_subdirs[0]); i++) {
+        const char *subdir = allowed_subdirs[v->level][i];
+        if (subdir != NULL && strcmp(name, subdir) == 0) {
+            char *path = env_path_join(v->dir, name);
+            int err = check_empty(v->disk, path, v->level + 1);
+            mem_free(path);
+            return err;
+        }
+    }
+    return ERR_NOT_EMPTY;
+}
+
+static int check_empty(struct env_disk *disk, const char *dir, unsigned level)
+{
+    struct empty_check v = {disk, dir, level};
+    return env_exists(disk, dir) ? disk->ops->list(disk, dir, check_name, &v) : 0;
+}
+
+/* ---- directories that come and go at once ---- */
+
+/* The length of the topmost part of path that is missing. */
+static size_t missing_len(struct env_disk *disk, const char *path)
+{
+    size_t len = strlen(path);
+    for (;;) {
+        char *part = mem_strndup(path, len);
+        char *parent = env_path_dir(part);
+        size_t up = strlen(parent);
+        bool is_top = up >= len || env_exists(disk, parent);
+        mem_free(parent);
+        mem_free(part);
+        if (is_top) {
+            return len;
+        }
+        len = up;
+    }
+}
+
+/* Empty directories from path up to the one that ends at top_len; others stay. */
+static void remove_empty_dirs(struct env_disk *disk, const char *path, size_t top_len)
+{
+    for (size_t len = strlen(path); len >= top_len && len > 0;) {
+        char *part = mem_strndup(path, len);
+        char *parent = env_path_dir(part);
+        (void)disk->ops->rmdir(disk, part);
+        size_t up = strlen(parent);
+        mem_free(parent);
+        mem_free(part);
+        len = up < len ? up : 0;
+    }
+}
+
+/* db_path while it is not in its place: the part that was missing has another name. */
+struct tmp_tree {
+    char *top;
+    char *tmp;     /* top under its other name */
+    char *db_path; /* db_path under it */
+};
+
+static void tmp_tree_init(struct tmp_tree *a, const struct restore_target_dir *p)
+{
+    struct buf text = BUF_INIT;
+    a->top = mem_strndup(p->db_path, p->created_len);
+    buf_printf(&text, "%s.restoring", a->top);
+    a->tmp = mem_strdup(buf_cstr(&text));
+    buf_append_cstr(&text, p->db_path + p->created_len);
+    a->db_path = mem_strdup(buf_cstr(&text));
+    buf_deinit(&text);
+}
+
+static void tmp_tree_deinit(struct tmp_tree *a)
+{
+    mem_free(a->top);
+    mem_free(a->tmp);
+    mem_free(a->db_path);
+}
+
+/* What stands under the other name, if it is ours: the reservation, be it half written, and empty
+ * directories.  A database is larger. */
+static void tmp_tree_remove(struct env_disk *disk, const struct tmp_tree *a)
+{
+    struct env_stat st;
+    if (disk->ops->stat(disk, a->db_path, &st) == 0 && !st.is_dir &&
+        st.size <= SNAP_PLACEHOLDER_BYTES_MAX) {
+        (void)disk->ops->unlink(disk, a->db_path);
+    }
+    remove_empty_dirs(disk, a->db_path, strlen(a->tmp));
+}
+
+/* A restore that was killed before its directory appeared. */
+static void leftovers_remove(struct restore_target_dir *p)
+{
+    struct tmp_tree a;
+    p->created_len = missing_len(p->disk, p->db_path);
+    tmp_tree_init(&a, p);
+    tmp_tree_remove(p->disk, &a);
+    tmp_tree_deinit(&a);
+    p->created_len = 0;
+}
+
+int restore_target_dir_check(struct restore_target_dir *p, struct buf *reason)
+{
+    leftovers_remove(p);
+    if (check_empty(p->disk, p->data_dir, LEVEL_DATA) != 0) {
+        buf_append_cstr(reason, "data-dir ");
+        gocompat_quote(reason, slice_cstr(p->data_dir));
+        buf_append_cstr(reason, " not empty or could not be read");
+        if (snap_is_placeholder(p->disk, p->db_path)) {
+            buf_append_cstr(reason, ": a restore into it has not come to its end; if none is "
+                                    "running any more, remove what is in it and in the wal-dir, "
+                                    "and restore again");
+        }
+        return ERR_NOT_EMPTY;
+    }
+    if (check_empty(p->disk, p->wal_dir, LEVEL_LAST) != 0) {
+        buf_append_cstr(reason, "wal-dir ");
+        gocompat_quote(reason, slice_cstr(p->wal_dir));
+        buf_append_cstr(reason, " exists");
+        return ERR_EXISTS;
+    }
+    return 0;
+}
+
+static int tmp_tree_create(struct env_disk *disk, const struct tmp_tree *a)
+{
+    int err = 0;
+    if (strcmp(a->tmp, a->db_path) != 0) {
+        char *dir = env_path_dir(a->db_path);
+        err = disk->ops->mkdir(disk, a->tmp, DIR_MODE); /* must be new: else it is somebody's */
+        err = err == 0 ? env_mkdir_all(disk, dir, DIR_MODE) : err;
+        mem_free(dir);
+    }
+    err = err == 0 ? snap_create_placeholder(disk, a->db_path) : err;
+    return err == 0 ? env_sync_parent(disk, a->db_path) : err;
+}
+
+int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *reason)
+{
+    struct tmp_tree a;
+    struct env_disk *disk = p->disk;
+    p->created_len = missing_len(disk, p->db_path);
+    tmp_tree_init(&a, p);
+    int err = tmp_tree_create(disk, &a);
+    err = err == 0 ? disk->ops->rename(disk, a.tmp, a.top) : err;
+    if (err != 0) {
+        err = restore_target_dir_fail(p, reason, err, "create", a.db_path);
+        tmp_tree_remove(disk, &a);
+        p->created_len = 0;
+    } else if ((err = env_sync_parent(disk, a.top)) != 0) {
+        err = restore_target_dir_fail(p, reason, err, "fsync", a.top); /* cleared by the caller */
+    }
+    tmp_tree_deinit(&a);
+    return err;
+}
+
+/* ---- the rest ---- */
+
+void restore_target_dir_wal_begin(struct restore_target_dir *p)
+{
+    p->wal_created_len = env_exists(p->disk, p->wal_dir) ? 0 : missing_len(p->disk, p->wal_dir);
+}
+
+void restore_target_dir_wal_created(struct restore_target_dir *p)
+{
+    p->has_wal = true;
+}
+
+int restore_target_dir_finish(struct restore_target_dir *p, struct buf *reason)
+{
+    int err = p->disk->ops->rename(p->disk, p->tmp_db_path, p->db_path);
+    if (err != 0) {
+        return restore_target_dir_fail(p, reason, err, "rename", p->tmp_db_path);
+    }
+    p->created_len = 0; /* whole from here on: nothing is taken back */
+    p->wal_created_len = 0;
+    p->has_wal = false;
+    err = env_sync_parent(p->disk, p->db_path);
+    return err == 0 ? 0 : restore_target_dir_fail(p, reason, err, "fsync", p->snap_dir);
+}
+
+static void unlink_and_free(struct env_disk *disk, char *path)
+{
+    (void)disk->ops->unlink(disk, path);
+    mem_free(path);
+}
+
+void restore_target_dir_rollback(struct restore_target_dir *p, raft_term term, raft_index index)
+{
+    struct env_disk *disk = p->disk;
+    if (p->has_wal) {
+        unlink_and_free(disk, wal_first_path(p->wal_dir));
+    }
+    if (p->wal_created_len > 0) {
+        remove_empty_dirs(disk, p->wal_dir, p->wal_created_len);
+    }
+    if (p->created_len == 0) {
+        return;
+    }
+    struct buf name = BUF_INIT;
+    struct tmp_tree a;
+    snap_name(&name, term, index);
+    unlink_and_free(disk, env_path_join(p->snap_dir, buf_cstr(&name)));
+    (void)disk->ops->unlink(disk, p->tmp_db_path);
+    buf_deinit(&name);
+    tmp_tree_init(&a, p);
+    if (disk->ops->rename(disk, a.top, a.tmp) == 0) {
+        tmp_tree_remove(disk, &a);
+    }
+    tmp_tree_deinit(&a);
+}

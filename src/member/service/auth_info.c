@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * service/auth_info: who makes a call, and whether he may (client-api 2.6.3, 2.6.4).
+ *
+ * Proposals are checked in authorize.c, and again when they are applied. The core checks reads at
+ * their read index. Requests that this member answers itself are checked here, against applied state.
+ */
+#include "base/utf8.h"
+#include "http/client_quota.h"
+#include "service/internal.h"
+
+struct slice service_token(const struct grpc_call *call)
+{
+    struct slice token = grpc_call_metadata(call, "token");
+    return token.data != NULL ? token : grpc_call_metadata(call, "authorization");
+}
+
+void service_caller_of(struct grpc_call *call, struct auth_credentials *out)
+{
+    const struct service *s = grpc_call_service(call);
+    struct env_clock *clock = driver_env(s->driver)->clock;
+    *out = (struct auth_credentials){.token = service_token(call)};
+    if (out->token.data != NULL) {
+        out->wall_ms = clock->ops->wall_ns(clock) / 1000000;
+    }
+    if (!s->o.client_cert_auth) {
+        return;
+    }
+    /* A certificate of the gateway's is not its user's. */
+    const char *name = grpc_call_peer_common_name(call);
+    if (name != NULL && grpc_call_metadata(call, "grpcgateway-accept").data == NULL) {
+        /* One without a name is somebody's all the same, whom nobody gave a right. */
+        out->common_name = slice_cstr(name);
+        if (!utf8_valid(out->common_name.data, out->common_name.len)) {
+            out->common_name = SLICE_LIT("");
+        }
+    }
+}
+
+/* Whoever proves to be a user has his own part of what clients share (http/client_quota.h). */
+int service_identify(struct grpc_call *call, struct auth_info *out)
+{
+    struct service *s = grpc_call_service(call);
+    struct auth_credentials caller;
+    service_caller_of(call, &caller);
+    uint64_t now_ms = caller.token.data != NULL ? env_mono_ms(driver_env(s->driver)) : 0;
+    int err = auth_identify(core_auth(s->core), &caller, now_ms, out);
+    if (err == 0) {
+        client_quota_set_identity(grpc_call_quota(call), out->user, true);
+    }
+    return err;
+}
+
+/* Reads are identified by the core: here only the first of a connection. */
+static void identify_once(struct grpc_call *call)
+{
+    const struct service *s = grpc_call_service(call);
+    const struct client_quota *share = grpc_call_quota(call);
+    struct auth_info identity;
+    if (share != NULL && !share->is_user && auth_is_enabled(core_auth(s->core))) {
+        int err = service_identify(call, &identity);
+        ensure(err == 0 || !share->is_user); /* the core refuses it */
+    }
+}
+
+struct slice service_user(struct grpc_call *call)
+{
+    const struct service *s = grpc_call_service(call);
+    struct auth_info identity;
+    bool is_known = auth_is_enabled(core_auth(s->core)) && service_identify(call, &identity) == 0;
+    return is_known ? identity.user : SLICE_NULL;
+}
+
+int service_check_access(struct grpc_call *call, enum service_access access)
+{
+    struct service *s = grpc_call_service(call);
+    struct auth_info identity;
+    if (!auth_is_enabled(core_auth(s->core))) {
+        return 0;
+    }
+    int err = service_identify(call, &identity);
+    if (err != 0) {
+        return err;
+    }
+    return access == SERVICE_ROOT ? auth_check_root(core_auth(s->core), &identity)
+                                  : auth_check_authenticated(core_auth(s->core), &identity);
+}
+
+bool service_authorize(struct grpc_call *call, enum service_access access)
+{
+    int err = service_check_access(call, access);
+    if (err != 0) {
+        service_reject(call, err);
+    }
+    return err == 0;
+}
+
+/* The texts inside etcd. */
+static const char *internal_error_text(int err)
+{
+    switch (err) {
+    case ERR_RPC_USER_EMPTY: return "auth: user name is empty";
+    case ERR_RPC_USER_NOT_FOUND: return "auth: user not found";
+    case ERR_RPC_INVALID_AUTH_TOKEN: return "auth: invalid auth token";
+    default: return "auth: permission denied";
+    }
+}
+
+bool service_authorize_root_raw(struct grpc_call *call)
+{
+    const struct service *s = grpc_call_service(call);
+    int err = service_check_access(call, SERVICE_ROOT);
+    if (err != 0 && core_compat_version(s->core) == COMPAT_3_5) {
+        grpc_call_fail_code(call, GRPC_UNKNOWN, internal_error_text(err));
+    } else if (err != 0) {
+        service_reject(call, err);
+    }
+    return err == 0;
+}
+
+/* ---- calls that go to the core ---- */
+
+/* A copy in the request's own bytes, which have room for it; a call may go before its request. */
+static struct slice copy_into(struct buf *b, struct slice s)
+{
+    if (s.data == NULL) {
+        return SLICE_NULL;
+    }
+    size_t at = b->len;
+    buf_append_slice(b, s);
+    return slice_make(b->data + at, s.len);
+}
+
+void service_call_read(struct service_call *sc)
+{
+    struct auth_credentials credentials;
+    identify_once(sc->call);
+    service_caller_of(sc->call, &credentials);
+    sc->caller = credentials;
+    if (credentials.token.data != NULL || credentials.common_name.data != NULL) {
+        buf_clear(&sc->credentials);
+        buf_reserve(&sc->credentials, credentials.token.len + credentials.common_name.len + 1);
+        sc->caller.token = copy_into(&sc->credentials, credentials.token);
+        sc->caller.common_name = copy_into(&sc->credentials, credentials.common_name);
+    }
+    sc->read.caller = &sc->caller;
+    service_call_submit(sc);
+}
+
+bool service_auth_enabled(const struct service *s)
+{
+    return auth_is_enabled(core_auth(s->core));
+}

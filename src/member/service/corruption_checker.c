@@ -1,0 +1,350 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * service/corruption_checker: carries out the corruption checks of membership/corrupt_check: own hashes through the
+ * core, the others' over their peer ports, alarms through the log (peer-protocol 6.9).
+ *
+ *     timer -> begin -> [LOCAL | PEERS | READ]* -> done -> alarms -> timer
+ *
+ * Invariants  One check at a time; one that is due meanwhile follows.
+ * Limits      CORRUPT_PEERS_MAX questions at once, each for at most T.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/log.h"
+#include "service/internal.h"
+
+enum checker_timer { CHECKER_PERIODIC, CHECKER_COMPACT, CHECKER_TIMERS };
+
+struct peer_request {
+    struct corruption_checker *checker;
+    uint64_t id;
+    void *handle; /* NULL: answered, or not asked */
+};
+
+struct alarm_request {
+    struct core_proposal proposal;
+    struct buf body;
+};
+
+struct corruption_checker {
+    struct service *service;
+    struct corrupt_check check;
+    union {
+        struct core_request req;
+        struct core_hash hash; /* LOCAL */
+        struct core_read read; /* READ */
+    };
+    struct peer_request requests[CORRUPT_PEERS_MAX];
+    struct env_timer timers[CHECKER_TIMERS];
+    int64_t checked_rev; /* compaction hashes are equal up to here */
+    bool is_due[CHECKER_TIMERS];
+    bool is_busy;
+    bool is_in_core;
+    bool is_stopped;
+    void (*on_initial)(void *arg, int err, const char *text);
+    void *initial_arg;
+};
+
+static void step(struct corruption_checker *c);
+static void begin_due(struct corruption_checker *c);
+
+static struct env_exec *exec_of(const struct corruption_checker *c)
+{
+    return driver_env(c->service->driver)->exec;
+}
+
+static uint64_t period_ms(const struct corruption_checker *c, enum checker_timer which)
+{
+    return which == CHECKER_PERIODIC ? c->service->o.corrupt_check_ms
+                                     : c->service->o.compact_hash_check_ms;
+}
+
+/* ---- alarms ---- */
+
+static void on_alarm(struct core_request *r)
+{
+    struct alarm_request *a = container_of(r, struct alarm_request, proposal.req);
+    if (r->err != 0) {
+        log_warn("failed to raise an alarm for damaged data", LOG_ERR(r->err));
+    }
+    buf_deinit(&a->body);
+    mem_free(a);
+}
+
+/* AlarmRequest{1: ACTIVATE, 2: member, 3: CORRUPT} */
+static void raise_alarm(struct service *s, uint64_t member_id)
+{
+    struct alarm_request *a = mem_zalloc(sizeof(*a));
+    wire_append_u64(&a->body, 1, 1);
+    wire_append_u64(&a->body, 2, member_id);
+    wire_append_u64(&a->body, 3, SCHEMA_ALARM_CORRUPT);
+    core_request_init(&a->proposal.req, CORE_PROPOSE);
+    a->proposal.which = WIRE_INTERNAL_ALARM;
+    a->proposal.body = buf_slice(&a->body);
+    a->proposal.req.on_reply = on_alarm;
+    driver_submit(s->driver, &a->proposal.req);
+}
+
+/* ---- what the check wants ---- */
+
+static struct member_hash member_hash_of(const struct mvcc_hash_value *v, int64_t rev)
+{
+    return (struct member_hash){.rev = rev,
+                                .hash = v->hash,
+                                .compact_rev = v->compact_rev,
+                                .hash_rev = v->rev,
+                                .depends_on_compaction = v->depends_on_compaction};
+}
+
+static void on_core_reply(struct core_request *r)
+{
+    struct corruption_checker *c = container_of(r, struct corruption_checker, req);
+    c->is_in_core = false;
+    if (c->is_stopped) {
+        return;
+    }
+    if (r->kind == CORE_HASH_KV) {
+        const struct member_hash h = member_hash_of(&c->hash.hash, r->header_rev);
+        corrupt_on_local(&c->check, r->err, &h);
+    } else {
+        corrupt_on_read(&c->check, r->err);
+    }
+    step(c);
+}
+
+static void submit_to_core(struct corruption_checker *c, enum core_kind kind)
+{
+    core_request_init(&c->req, kind);
+    c->req.on_reply = on_core_reply;
+    c->is_in_core = true;
+    driver_submit(c->service->driver, &c->req);
+}
+
+static void on_peer_reply(void *user, const struct service_peer_response *r)
+{
+    struct peer_request *slot = user;
+    struct corruption_checker *c = slot->checker;
+    struct member_hash h = {0};
+    slot->handle = NULL;
+    int err = r->err != 0 ? r->err : member_hash_response_parse(r->status, r->body, &h);
+    if (err != 0 && err != ERR_AGAIN) { /* that one has told why, and it is no failure */
+        log_warn("failed hash kv request",
+                 LOG_HEX("local-member-id", core_member_id(c->service->core)),
+                 LOG_HEX("remote-peer-id", slot->id), LOG_ERR(err));
+    }
+    corrupt_on_peer(&c->check, slot->id, err, &h);
+    step(c);
+}
+
+/* False: it cannot be asked. */
+static bool request_peer_hash(struct corruption_checker *c, struct peer_request *slot,
+                              struct slice body)
+{
+    const struct service_peers *peers = c->service->o.peers;
+    const struct member *to = membership_find(core_members(c->service->core), slot->id);
+    if (peers == NULL || to == NULL) {
+        return false;
+    }
+    const struct service_peer_request q = {
+        .urls = &to->peer_urls,
+        .method = "GET",
+        .path = "/members/hashkv",
+        .body = body,
+        .timeout_ms = c->service->o.request_timeout_ms,
+        .accepts_any_status = true,
+    };
+    slot->handle = peers->send(peers->arg, &q, on_peer_reply, slot);
+    return slot->handle != NULL;
+}
+
+static void request_peer_hashes(struct corruption_checker *c, int64_t rev)
+{
+    struct buf body = BUF_INIT;
+    bool is_sent[CORRUPT_PEERS_MAX];
+    member_hash_request_json(&body, rev);
+    size_t count = c->check.peer_count;
+    for (size_t i = 0; i < count; i++) {
+        c->requests[i] = (struct peer_request){.checker = c, .id = c->check.peers[i].id};
+        is_sent[i] = request_peer_hash(c, &c->requests[i], buf_slice(&body));
+    }
+    buf_deinit(&body);
+    bool is_none_sent = true;
+    for (size_t i = 0; i < count; i++) {
+        is_none_sent = is_none_sent && !is_sent[i];
+        if (!is_sent[i]) {
+            corrupt_on_peer(&c->check, c->requests[i].id, ERR_NOT_FOUND, NULL);
+        }
+    }
+    if (is_none_sent) {
+        step(c);
+    }
+}
+
+static void check_end(struct corruption_checker *c)
+{
+    const struct corrupt_verdict *v = &c->check.verdict;
+    c->is_busy = false;
+    if (c->check.kind == CORRUPT_COMPACT) {
+        c->checked_rev = v->checked_rev;
+    }
+    for (size_t i = 0; i < v->alarm_count; i++) {
+        raise_alarm(c->service, v->alarms[i]);
+    }
+    if (c->check.kind == CORRUPT_INITIAL) {
+        char text[128] = "";
+        if (v->err != 0) {
+            (void)snprintf(text, sizeof(text), "%" PRIx64 " %s%s%s", c->check.local_id,
+                           v->err == ERR_CORRUPT ? "found data inconsistency with peers"
+                                                 : "failed to fetch hash (",
+                           v->err == ERR_CORRUPT ? "" : err_text(v->err),
+                           v->err == ERR_CORRUPT ? "" : ")");
+        }
+        c->on_initial(c->initial_arg, v->err, text);
+    } else if (v->err != 0) {
+        log_warn("failed to check hash KV", LOG_ERR(v->err));
+    }
+    begin_due(c);
+}
+
+/* On to what is wanted next.  An answer of several that are still out changes nothing. */
+static void step(struct corruption_checker *c)
+{
+    int64_t rev = 0;
+    if (c->is_in_core) {
+        return;
+    }
+    for (size_t i = 0; i < c->check.peer_count; i++) {
+        if (c->requests[i].handle != NULL) {
+            return;
+        }
+    }
+    switch (corrupt_step(&c->check, &rev)) {
+    case CORRUPT_NEED_LOCAL: submit_to_core(c, CORE_HASH_KV); break;
+    case CORRUPT_NEED_READ: submit_to_core(c, CORE_BARRIER); break;
+    case CORRUPT_NEED_PEERS: request_peer_hashes(c, rev); break;
+    case CORRUPT_DONE: check_end(c); break;
+    }
+}
+
+/* ---- begin ---- */
+
+static void check_begin(struct corruption_checker *c, enum corrupt_kind kind)
+{
+    struct service *s = c->service;
+    c->is_busy = true;
+    memset(c->requests, 0, sizeof(c->requests));
+    corrupt_begin(&c->check, kind, core_member_id(s->core), core_members(s->core));
+    if (kind == CORRUPT_COMPACT) {
+        struct mvcc_hash_value cached[MVCC_HASHES_MAX];
+        struct member_hash hashes[MVCC_HASHES_MAX];
+        size_t count = mvcc_hash_list_cached(core_store(s->core), cached);
+        for (size_t i = 0; i < count; i++) {
+            hashes[i] = member_hash_of(&cached[i], 0);
+        }
+        log_info("starting compact hash check", LOG_HEX("local-member-id", core_member_id(s->core)),
+                 LOG_NS("timeout", s->o.request_timeout_ms * 1000000));
+        corrupt_set_hashes(&c->check, hashes, count, c->checked_rev);
+    }
+    step(c);
+}
+
+static bool is_leader(const struct service *s)
+{
+    struct core_status st;
+    core_status(s->core, &st);
+    return st.leader == core_member_id(s->core);
+}
+
+static void arm(struct corruption_checker *c, enum checker_timer which)
+{
+    if (period_ms(c, which) > 0) {
+        exec_of(c)->ops->timer_start(exec_of(c), &c->timers[which], period_ms(c, which));
+    }
+}
+
+/* A member that does not lead leaves it to the one that does. */
+static void begin_due(struct corruption_checker *c)
+{
+    static const enum corrupt_kind kinds[CHECKER_TIMERS] = {CORRUPT_PERIODIC, CORRUPT_COMPACT};
+    for (int i = 0; i < CHECKER_TIMERS && !c->is_busy && !c->is_stopped; i++) {
+        bool is_due = c->is_due[i];
+        c->is_due[i] = false;
+        if (is_due && is_leader(c->service)) {
+            check_begin(c, kinds[i]);
+        }
+    }
+}
+
+static void on_due(struct corruption_checker *c, enum checker_timer which)
+{
+    arm(c, which);
+    c->is_due[which] = true;
+    begin_due(c);
+}
+
+static void on_periodic(struct env_timer *t)
+{
+    on_due(container_of(t, struct corruption_checker, timers[CHECKER_PERIODIC]), CHECKER_PERIODIC);
+}
+
+static void on_compact(struct env_timer *t)
+{
+    on_due(container_of(t, struct corruption_checker, timers[CHECKER_COMPACT]), CHECKER_COMPACT);
+}
+
+/* ---- life ---- */
+
+void corruption_checker_create(struct service *s)
+{
+    struct corruption_checker *c = mem_zalloc(sizeof(*c));
+    c->service = s;
+    c->timers[CHECKER_PERIODIC].fire = on_periodic;
+    c->timers[CHECKER_COMPACT].fire = on_compact;
+    s->checker = c;
+}
+
+void corruption_checker_destroy(struct service *s)
+{
+    mem_free(s->checker);
+    s->checker = NULL;
+}
+
+void corruption_checker_start(struct service *s)
+{
+    struct corruption_checker *c = s->checker;
+    if (s->o.corrupt_check_ms > 0) {
+        log_info("enabled corruption checking", LOG_HEX("local-member-id", core_member_id(s->core)),
+                 LOG_NS("interval", s->o.corrupt_check_ms * 1000000));
+    }
+    arm(c, CHECKER_PERIODIC);
+    arm(c, CHECKER_COMPACT);
+}
+
+void corruption_checker_stop(struct service *s)
+{
+    struct corruption_checker *c = s->checker;
+    c->is_stopped = true;
+    for (int i = 0; i < CHECKER_TIMERS; i++) {
+        exec_of(c)->ops->timer_stop(exec_of(c), &c->timers[i]);
+    }
+    for (size_t i = 0; i < CORRUPT_PEERS_MAX; i++) {
+        if (c->requests[i].handle != NULL) {
+            s->o.peers->cancel(s->o.peers->arg, c->requests[i].handle);
+            c->requests[i].handle = NULL;
+        }
+    }
+}
+
+void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),
+                           void *arg)
+{
+    struct corruption_checker *c = s->checker;
+    ensure(!c->is_busy);
+    c->on_initial = on_done;
+    c->initial_arg = arg;
+    log_info("starting initial corruption check",
+             LOG_HEX("local-member-id", core_member_id(s->core)),
+             LOG_NS("timeout", s->o.request_timeout_ms * 1000000));
+    check_begin(c, CORRUPT_INITIAL);
+}

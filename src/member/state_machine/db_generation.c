@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state_machine/db_generation.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "base/thread_role.h"
+#include "base/log.h"
+#include "env/env.h"
+
+PRINTF_LIKE(3, 4) static int format_error(char *error_text, int err, const char *fmt, ...)
+{
+    ensure(err != 0);
+    va_list ap;
+    va_start(ap, fmt);
+    (void)vsnprintf(error_text, DB_GENERATION_ERROR_BYTES, fmt, ap);
+    va_end(ap);
+    return err;
+}
+
+void db_generation_init(struct db_generation *e, const struct db_generation_options *options)
+{
+    *e = (struct db_generation){.options = options};
+    list_node_init(&e->node);
+    membership_init(&e->members);
+}
+
+static void on_batch(void *arg, struct backend_batch *batch, uint64_t index, uint64_t term)
+{
+    assert_thread(THREAD_MAIN);
+    const struct db_generation_options *o = arg;
+    if (index > 0) {
+        schema_batch_put_index(batch, index, term);
+    }
+    if (o->on_batch != NULL) {
+        o->on_batch(o->arg, batch);
+    }
+}
+
+static void records_drop(struct db_generation *e)
+{
+    mvcc_loader_destroy(e->records);
+    e->records = NULL;
+}
+
+static char *index_dir_of(const char *dir)
+{
+    char *member = env_path_dir(dir);
+    char *path = env_path_join(member, "cairn");
+    mem_free(member);
+    return path;
+}
+
+static int open_backend(struct db_generation *e, char *error_text)
+{
+    ensure(e->backend == NULL);
+    ensure(e->records == NULL);
+    const struct db_generation_options *opts = e->options;
+    char *path = env_path_join(opts->dir, "db");
+    char error[BOLT_ERROR_TEXT_BYTES] = "";
+    e->index_dir = index_dir_of(opts->dir);
+    e->records = mvcc_loader_create(opts->disk, e->index_dir);
+    const struct bolt_item_visitor items = {.bucket = SCHEMA_BUCKET_NAMES[SCHEMA_KEY],
+                                            .wants_items = mvcc_loader_needs_records,
+                                            .on_item = mvcc_loader_add_record,
+                                            .arg = e->records};
+    struct backend_options o = {
+        .disk = opts->disk,
+        .path = path,
+        .bucket_names = SCHEMA_BUCKET_NAMES,
+        .bucket_count = SCHEMA_BUCKET_COUNT,
+        .compaction_end_key = SCHEMA_META_FINISHED_COMPACT,
+        .page_cache_bytes = opts->page_cache_bytes,
+        .batch_interval_ms = opts->batch_interval_ms,
+        .batch_ops = opts->batch_ops,
+        .defrag_window_ms = opts->defrag_window_ms,
+        .defrag_spare_bytes = opts->defrag_spare_bytes,
+        .rate_limiter = opts->rate_limiter,
+        .no_sync = opts->no_sync,
+        .on_batch = on_batch,
+        .on_batch_arg = (void *)(uintptr_t)opts,
+        .items = &items,
+        .force_freelist_scan = opts->force_freelist_scan,
+        .error_text = error,
+        .error_text_size = sizeof(error),
+    };
+    int err = backend_open(&o, &e->backend);
+    if (err == ERR_LOCKED) {
+        err =
+            format_error(error_text, err,
+                         "the data directory %s is in use: another process holds %s; stop it first",
+                         opts->data_dir, path);
+    } else if (err != 0) {
+        err = format_error(
+            error_text, err,
+            "cannot open the database %s: %s: %s; keep the file, and " DB_GENERATION_RECOVERY_HINT,
+            path, err_text(err), error);
+    }
+    if (err == 0 && backend_has_record_mismatch(e->backend)) {
+        err = format_error(
+            error_text, ERR_CORRUPT,
+            "cannot open the database %s: its records do not match the checksum of its last "
+            "commit; keep the file, and " DB_GENERATION_RECOVERY_HINT,
+            path);
+    }
+    mem_free(path);
+    return err;
+}
+
+/* what, and where, if the file knows more of it. */
+static int report_corrupt_bucket(const struct db_generation *e, char *error_text, int err,
+                                 const char *what)
+{
+    char error[BOLT_ERROR_TEXT_BYTES] = "";
+    backend_error_text(e->backend, error, sizeof(error));
+    return format_error(error_text, err,
+                        "the database %s/db has a damaged bucket %s: %s%s%s; keep the file, "
+                        "and " DB_GENERATION_RECOVERY_HINT,
+                        e->options->dir, what, err_text(err), error[0] != 0 ? ": " : "", error);
+}
+
+static int load_schema(struct db_generation *e, char *error_text)
+{
+    ensure(!e->has_schema);
+    struct backend_view *v = backend_view_pin(e->backend);
+    int err = schema_boot_load(backend_view_tx(v), &e->schema);
+    e->has_schema = true;
+    backend_view_unpin(v);
+    if (err != 0) {
+        return report_corrupt_bucket(e, error_text, err, e->schema.failed_bucket);
+    }
+    err = membership_load(&e->members, &e->schema);
+    return err == 0
+               ? 0
+               : report_corrupt_bucket(e, error_text, err, SCHEMA_BUCKET_NAMES[SCHEMA_MEMBERS]);
+}
+
+int db_generation_open(struct db_generation *e, char *error_text)
+{
+    unsigned old_role =
+        thread_role_set(THREAD_ALL); /* nobody else has it yet: this thread is its loop */
+    int err = open_backend(e, error_text);
+    err = err == 0 ? load_schema(e, error_text) : err;
+    (void)thread_role_set(old_role);
+    return err;
+}
+
+static int load_leases(struct db_generation *e)
+{
+    ensure(e->has_schema);
+    struct buf row = BUF_INIT;
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < e->schema.lease_count; i++) {
+        uint8_t key[SCHEMA_LEASE_KEY_BYTES];
+        store_be64(key, (uint64_t)e->schema.leases[i].id);
+        buf_clear(&row);
+        schema_lease_encode(&row, &e->schema.leases[i]);
+        err = lessor_load(e->lessor, slice_make(key, sizeof(key)), buf_slice(&row));
+    }
+    buf_deinit(&row);
+    return err;
+}
+
+static int load_auth(struct db_generation *e, char *error_text)
+{
+    ensure(e->auth == NULL);
+    const char *bucket = "";
+    struct backend_view *v = backend_view_pin(e->backend);
+    e->auth = auth_store_create(e->backend, e->options->tokens);
+    int err = auth_store_load(e->auth, backend_view_tx(v), &bucket);
+    backend_view_unpin(v);
+    return err == 0 ? 0 : report_corrupt_bucket(e, error_text, err, bucket);
+}
+
+/* What the start was made from goes on to belong to the database, until another takes its place. */
+static void adopt_index_file(struct db_generation *e)
+{
+    int err;
+    struct bolt_index_ref index = mvcc_loader_index_used(e->records, &err, &e->written_after_index);
+    if (err != 0 && err != ERR_NOT_FOUND) { /* a copied database names one that stayed behind */
+        log_warn("the index file of the database cannot be used, all records were read",
+                 LOG_STR("dir", e->index_dir), LOG_ERR(err));
+    }
+    if (index.rev > 0) {
+        backend_index_set(e->backend, &index);
+        log_info("started from the index file", LOG_U64("keys", mvcc_key_count(e->store)),
+                 LOG_U64("later-records", e->written_after_index.records),
+                 LOG_U64("bytes-of-later-records", e->written_after_index.bytes));
+    }
+}
+
+int db_generation_load(struct db_generation *e, uint64_t seed, char *error_text)
+{
+    ensure(e->store == NULL);
+    ensure(e->lessor == NULL);
+    e->seed = seed;
+    const struct db_generation_options *opts = e->options;
+    struct lessor_options lo = {
+        .backend = e->backend,
+        .bucket_lease = SCHEMA_LEASE,
+        .min_ttl_s = opts->lease_min_ttl_s,
+        .hash_seed = seed,
+        .is_checkpointing = opts->lease_checkpoints,
+        .checkpoint_ms = opts->lease_checkpoint_ms,
+    };
+    unsigned old_role = thread_role_set(THREAD_ALL); /* as in db_generation_open */
+    e->lessor = lessor_create(&lo);
+    int err = load_leases(e);
+    struct mvcc_options mo = {
+        .backend = e->backend,
+        .lessor = e->lessor,
+        .bucket_meta = SCHEMA_META,
+        .compat = opts->compat_version,
+        .refill_items = opts->range_refill_items,
+        .write_keys = opts->write_keys,
+        .on_event = opts->on_event,
+        .on_event_arg = opts->arg,
+    };
+    e->store = mvcc_create(&mo);
+    if (err == 0) {
+        struct backend_view *v = backend_view_pin(e->backend);
+        err = mvcc_restore_tx(e->store, backend_view_tx(v), e->records);
+        backend_view_unpin(v);
+    }
+    if (err == 0) {
+        adopt_index_file(e);
+    }
+    records_drop(e);
+    err = err == 0 ? load_auth(e, error_text)
+                   : report_corrupt_bucket(e, error_text, err, SCHEMA_BUCKET_NAMES[SCHEMA_KEY]);
+    (void)thread_role_set(old_role);
+    return err;
+}
+
+void db_generation_schema_drop(struct db_generation *e)
+{
+    if (e->has_schema) {
+        schema_boot_deinit(&e->schema);
+        e->has_schema = false;
+    }
+}
+
+bool db_generation_has_readers(const struct db_generation *e)
+{
+    ensure(e->store != NULL);
+    ensure(e->backend != NULL);
+    return mvcc_is_pinned(e->store) || backend_has_readers(e->backend);
+}
+
+void db_generation_close(struct db_generation *e)
+{
+    ensure(!list_node_is_linked(&e->node));
+    db_generation_schema_drop(e);
+    records_drop(e);
+    mem_free(e->index_dir);
+    if (e->store != NULL) {
+        mvcc_destroy(e->store);
+    }
+    if (e->auth != NULL) {
+        auth_store_destroy(e->auth);
+    }
+    if (e->lessor != NULL) {
+        lessor_destroy(e->lessor);
+    }
+    if (e->backend != NULL) {
+        backend_close(e->backend);
+    }
+    membership_deinit(&e->members);
+    db_generation_init(e, e->options);
+}

@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * net/eviction: a place for a new connection, for HTTP requests that are not complete, and for answers
+ * that wait for their clients.
+ *
+ * When its address or the server has too many, an idle one of those that are there is closed for
+ * it: first one that never asked for anything, else one without a request for LIMIT_IDLE_MS.  So
+ * whoever opens connections and does nothing with them keeps nobody out.  Only the loop's own
+ * connections are looked at, and few of them: who is found busy goes to the end of the list.
+ *
+ * Where all have come to a bound, whoever has less than his part gets it nevertheless, and who has
+ * most is closed.
+ *
+ * A client that does not read what it has asked for costs memory.  When all together cost too much,
+ * no socket gets more than a little at a time, and of those that have taken nothing for
+ * LIMIT_UNSENT_STALL_MS the one with the most is closed; etcd's clients come back, and watch on
+ * from where they were.
+ */
+#include "base/bytes.h"
+#include "base/limits.h"
+#include "net/internal.h"
+
+enum { SCAN_MAX = 64 };
+
+static uint64_t last_request_ms(const struct net_conn *c)
+{
+    return c->h2 != NULL ? grpc_conn_last_call_ms(c->h2) : c->last_request_ms;
+}
+
+static bool is_busy(const struct net_conn *c, uint64_t now_ms)
+{
+    uint64_t last = last_request_ms(c);
+    return c->transport.is_closing || c->req != NULL ||
+           (c->h2 != NULL && grpc_conn_stream_count(c->h2) > 0) ||
+           (last != 0 && now_ms < last + LIMIT_IDLE_MS);
+}
+
+/* NULL: all that were looked at are busy. */
+static struct net_conn *idle_find(struct net_conn *new_conn, enum client_quota_status status)
+{
+    struct net_server *s = new_conn->server;
+    uint64_t now_ms = env_mono_ms(s->env);
+    struct net_conn *best = NULL;
+    for (int i = 0; i < SCAN_MAX; i++) {
+        struct net_conn *c = LIST_ENTRY(list_first(&s->conns), struct net_conn, node);
+        if (c == new_conn) {
+            break; /* once around */
+        }
+        bool is_candidate = status != CLIENT_QUOTA_OVER_ADDRESS ||
+                            client_quota_is_same_client(&c->quota, &new_conn->quota);
+        if (is_candidate && !is_busy(c, now_ms)) {
+            if (last_request_ms(c) == 0) {
+                return c;
+            }
+            best = best == NULL ? c : best;
+        }
+        list_remove(&c->node);
+        list_push_back(&s->conns, &c->node);
+    }
+    return best;
+}
+
+bool net_conn_admit(struct net_conn *c)
+{
+    struct net_server *s = c->server;
+    enum client_quota_status status = client_quota_join(&c->quota, s->quotas, c->peer);
+    if (status == CLIENT_QUOTA_OK) {
+        return true;
+    }
+    client_quota_log_rejection(&c->quota, CLIENT_QUOTA_CONNS, status, env_mono_ms(s->env));
+    struct net_conn *idle = idle_find(c, status);
+    if (idle == NULL) {
+        return false;
+    }
+    s->stats.conns_evicted++;
+    net_conn_close(idle, 0);
+    return true;
+}
+
+bool net_request_memory_charge(struct net_conn *c, struct net_request_memory *b)
+{
+    enum { UNCHARGED_MAX = 4 << 10 }; /* covered by the limits on connections and streams */
+    size_t before = b->charged, bytes = (size_t)u64_max(b->received, b->headers + b->buffered);
+    b->charged = bytes > UNCHARGED_MAX ? bytes : 0;
+    if (b->charged <= before) {
+        client_quota_release(&c->quota, CLIENT_QUOTA_PARTIAL_BYTES, before - b->charged);
+        return true;
+    }
+    enum client_quota_status status =
+        client_quota_acquire(&c->quota, CLIENT_QUOTA_PARTIAL_BYTES, b->charged - before);
+    if (status != CLIENT_QUOTA_OK) {
+        client_quota_log_rejection(&c->quota, CLIENT_QUOTA_PARTIAL_BYTES, status,
+                                   env_mono_ms(c->server->env));
+    }
+    return status == CLIENT_QUOTA_OK;
+}
+
+bool net_request_memory_add(struct net_conn *c, struct net_request_memory *b, size_t len)
+{
+    size_t received = len == 0 ? 0 : b->received + len;
+    b->received =
+        received > LIMIT_HTTP1_BODY_BYTES ? LIMIT_HTTP1_BODY_BYTES : received; /* no more is kept */
+    return net_request_memory_charge(c, b);
+}
+
+/* ---- answers that wait for their clients ---- */
+
+enum { PROGRESS_MIN_BYTES = 16 << 10 }; /* less may be answers to pings */
+
+static bool is_stalled(struct net_conn *c, uint64_t now_ms)
+{
+    net_conn_charge_unsent(c);
+    return !c->transport.is_closing && c->quota.used[CLIENT_QUOTA_UNSENT_BYTES] > 0 &&
+           now_ms >= c->drained_ms + LIMIT_UNSENT_STALL_MS;
+}
+
+static bool is_evictable(struct net_conn *c, enum client_quota_kind kind, uint64_t now_ms)
+{
+    return !c->transport.is_closing &&
+           (kind == CLIENT_QUOTA_UNSENT_BYTES
+                ? is_stalled(c, now_ms)
+                : client_quota_check(&c->quota, kind) != CLIENT_QUOTA_OK);
+}
+
+/* Of those few that are looked at. */
+static void evict_largest(struct net_server *s, enum client_quota_kind kind)
+{
+    uint64_t now_ms = env_mono_ms(s->env);
+    struct net_conn *largest = NULL;
+    for (int i = 0; i < SCAN_MAX; i++) {
+        struct net_conn *c = LIST_ENTRY(list_first(&s->conns), struct net_conn, node);
+        if (!c->listener->opts.is_peer && is_evictable(c, kind, now_ms) &&
+            (largest == NULL || c->quota.used[kind] > largest->quota.used[kind])) {
+            largest = c;
+        }
+        list_remove(&c->node);
+        list_push_back(&s->conns, &c->node);
+    }
+    if (largest != NULL) {
+        client_quota_log_rejection(&largest->quota, kind, CLIENT_QUOTA_OVER_GLOBAL, now_ms);
+        s->stats.conns_evicted++;
+        net_conn_close(largest, 0);
+    }
+}
+
+void net_evict_clients(struct net_server *s)
+{
+    static const enum client_quota_kind kinds[] = {CLIENT_QUOTA_STREAMS, CLIENT_QUOTA_PARTIAL_BYTES,
+                                                   CLIENT_QUOTA_WATCHES};
+    for (size_t i = 0; i < ARRAY_LEN(kinds) && !list_is_empty(&s->conns); i++) {
+        if (client_quota_table_poll_overcommit(s->quotas, kinds[i])) {
+            evict_largest(s, kinds[i]);
+        }
+    }
+}
+
+size_t net_conn_flush_budget(struct net_conn *c)
+{
+    if (c->listener->opts.is_peer ||
+        !client_quota_table_is_scarce(c->server->quotas, CLIENT_QUOTA_UNSENT_BYTES)) {
+        return NET_FLUSH_BYTES;
+    }
+    evict_largest(c->server, CLIENT_QUOTA_UNSENT_BYTES);
+    return LIMIT_UNSENT_SOCKET;
+}
+
+void net_conn_charge_unsent(struct net_conn *c)
+{
+    size_t queued = net_transport_queued(&c->transport);
+    size_t unsent = queued + c->h2_response_bytes + (c->h1 != NULL ? h1_server_queued(c->h1) : 0) +
+                    (c->h2 != NULL ? grpc_conn_control_bytes(c->h2) : 0);
+    size_t before = c->queued + c->transport.bytes_out;
+    c->drained +=
+        before > queued ? before - queued : 0; /* less: some of it has come back (os/send_queue) */
+    c->queued = queued;
+    if (unsent != c->unsent) {
+        client_quota_release(&c->quota, CLIENT_QUOTA_UNSENT_BYTES, c->unsent);
+        (void)client_quota_acquire(&c->quota, CLIENT_QUOTA_UNSENT_BYTES, unsent);
+        c->unsent = unsent;
+    }
+    bool has_unsent = c->quota.used[CLIENT_QUOTA_UNSENT_BYTES] > 0;
+    if (c->drained >= PROGRESS_MIN_BYTES || !has_unsent || !c->has_unsent) {
+        c->drained = 0;
+        c->drained_ms = c->server->flush_deadline_ms;
+    }
+    c->has_unsent = has_unsent;
+}

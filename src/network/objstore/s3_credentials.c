@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "objstore/s3_credentials.h"
+
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "base/gocompat.h"
+#include "base/json.h"
+#include "objstore/s3_xml.h"
+
+void s3_buf_wipe(struct buf *b)
+{
+    if (b->data != NULL) {
+        OPENSSL_cleanse(b->data, b->cap);
+    }
+    buf_deinit(b);
+}
+
+void s3_credentials_deinit(struct s3_credentials *s)
+{
+    s3_buf_wipe(&s->access_key_id);
+    s3_buf_wipe(&s->secret_key);
+    s3_buf_wipe(&s->session_token);
+    *s = (struct s3_credentials){.expiry_s = 0};
+}
+
+void s3_credentials_copy(struct s3_credentials *to, const struct s3_credentials *from)
+{
+    s3_credentials_deinit(to);
+    buf_append_slice(&to->access_key_id, buf_slice(&from->access_key_id));
+    buf_append_slice(&to->secret_key, buf_slice(&from->secret_key));
+    buf_append_slice(&to->session_token, buf_slice(&from->session_token));
+    to->expiry_s = from->expiry_s;
+}
+
+/* They go into headers. */
+static bool is_printable(const struct buf *b)
+{
+    for (size_t i = 0; i < b->len; i++) {
+        if (b->data[i] <= ' ' || b->data[i] >= 0x7f) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int validate_and_move(struct s3_credentials *found, struct s3_credentials *out)
+{
+    if (found->access_key_id.len == 0 || found->secret_key.len == 0 ||
+        !is_printable(&found->access_key_id) || !is_printable(&found->secret_key) ||
+        !is_printable(&found->session_token)) {
+        s3_credentials_deinit(found);
+        return ERR_NOT_FOUND;
+    }
+    s3_credentials_deinit(out);
+    *out = *found;
+    return 0;
+}
+
+/* ---- ~/.aws/credentials ---- */
+
+static struct slice line_cut(struct slice *text)
+{
+    const uint8_t *end = memchr(text->data, '\n', text->len);
+    struct slice line =
+        slice_make(text->data, end == NULL ? text->len : (size_t)(end - text->data));
+    *text = slice_skip(*text, end == NULL ? text->len : line.len + 1);
+    return gocompat_trim(line);
+}
+
+static void parse_ini_line(struct slice line, struct s3_credentials *out)
+{
+    const uint8_t *equals = memchr(line.data, '=', line.len);
+    if (equals == NULL) {
+        return;
+    }
+    struct slice name = gocompat_trim(slice_make(line.data, (size_t)(equals - line.data)));
+    struct slice value = gocompat_trim(slice_skip(line, (size_t)(equals - line.data) + 1));
+    struct buf *to = slice_equal_cstr(name, "aws_access_key_id")       ? &out->access_key_id
+                     : slice_equal_cstr(name, "aws_secret_access_key") ? &out->secret_key
+                     : slice_equal_cstr(name, "aws_session_token")     ? &out->session_token
+                                                                       : NULL;
+    if (to != NULL) {
+        buf_clear(to);
+        buf_append_slice(to, value);
+    }
+}
+
+int s3_credentials_parse_ini(struct slice text, const char *profile, struct s3_credentials *out)
+{
+    struct s3_credentials found = {.expiry_s = 0};
+    bool is_in_section = false;
+    while (text.len > 0) {
+        struct slice line = line_cut(&text);
+        if (line.len > 1 && line.data[0] == '[' && line.data[line.len - 1] == ']') {
+            is_in_section =
+                slice_equal_cstr(gocompat_trim(slice_make(line.data + 1, line.len - 2)), profile);
+        } else if (is_in_section && line.len > 0 && line.data[0] != '#' && line.data[0] != ';') {
+            parse_ini_line(line, &found);
+        }
+    }
+    return validate_and_move(&found, out);
+}
+
+/* ---- what machines and STS give ---- */
+
+/* "2026-12-20T12:00:00Z"; 0: something else, so that it is never taken for old. */
+static int64_t time_parse(struct slice text)
+{
+    char copy[32];
+    struct tm tm = {0};
+    if (text.len < 20 || text.len >= sizeof(copy)) {
+        return 0;
+    }
+    memcpy(copy, text.data, text.len);
+    copy[text.len] = '\0';
+    if (sscanf(copy, "%4d-%2d-%2dT%2d:%2d:%2d", &tm.tm_year, &tm.tm_mon, &tm.tm_mday, &tm.tm_hour,
+               &tm.tm_min, &tm.tm_sec) != 6 ||
+        tm.tm_year < 1970) {
+        return 0;
+    }
+    tm.tm_year -= 1900;
+    tm.tm_mon -= 1;
+    return (int64_t)timegm(&tm);
+}
+
+int s3_credentials_parse_json(struct slice text, struct s3_credentials *out)
+{
+    struct s3_credentials found = {.expiry_s = 0};
+    struct json_reader r;
+    struct buf key = BUF_INIT, expiry = BUF_INIT;
+    json_init(&r, text);
+    if (json_object_begin(&r)) {
+        while (json_object_next(&r, &key)) {
+            struct buf *to = json_key_is(&key, "AccessKeyId")       ? &found.access_key_id
+                             : json_key_is(&key, "SecretAccessKey") ? &found.secret_key
+                             : json_key_is(&key, "Token")           ? &found.session_token
+                             : json_key_is(&key, "Expiration")      ? &expiry
+                                                                    : NULL;
+            (void)(to == NULL ? json_skip(&r) : json_string(&r, to));
+        }
+    }
+    int err = json_end(&r);
+    found.expiry_s = time_parse(buf_slice(&expiry));
+    buf_deinit(&key);
+    buf_deinit(&expiry);
+    if (err != 0) {
+        s3_credentials_deinit(&found);
+        return err;
+    }
+    return validate_and_move(&found, out);
+}
+
+int s3_credentials_parse_xml(struct slice text, struct s3_credentials *out)
+{
+    struct s3_credentials found = {.expiry_s = time_parse(s3_xml_element(text, "Expiration"))};
+    buf_append_slice(&found.access_key_id, s3_xml_element(text, "AccessKeyId"));
+    buf_append_slice(&found.secret_key, s3_xml_element(text, "SecretAccessKey"));
+    buf_append_slice(&found.session_token, s3_xml_element(text, "SessionToken"));
+    return validate_and_move(&found, out);
+}

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * objstore/s3_error: what a store has refused, in words that say what to do.
+ */
+#include "objstore/s3.h"
+
+struct error_rule {
+    int status;       /* 0: any */
+    const char *code; /* NULL: any */
+    int err;
+    const char *advice;
+};
+
+/* The first that fits. */
+static const struct error_rule error_rules[] = {
+    {0, "NoSuchBucket", ERR_NET, "make the bucket, or correct its name"},
+    {0, "NoSuchKey", ERR_NOT_FOUND, "it was never there, or somebody has removed it"},
+    {0, "InvalidAccessKeyId", ERR_ACCESS, "this key is not known there: renew the credentials"},
+    {0, "SignatureDoesNotMatch", ERR_ACCESS,
+     "the secret does not belong to the key, or the region is another"},
+    {0, "ExpiredToken", ERR_ACCESS, "renew the credentials"},
+    {0, "InvalidToken", ERR_ACCESS, "renew the credentials"},
+    {0, "RequestTimeTooSkewed", ERR_ACCESS, "set the clock of this machine"},
+    {0, "AccessDenied", ERR_ACCESS, NULL}, /* rights[] */
+    {0, "QuotaExceeded", ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
+    {0, "XMinioStorageFull", ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
+    {507, NULL, ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
+    {412, NULL, ERR_EXISTS, "it was left as it is"},
+    {413, NULL, ERR_IO,
+     "a proxy or the server limits the request body size; allow 64 MiB (nginx: "
+     "client_max_body_size)"},
+    {407, NULL, ERR_ACCESS, "the proxy wants credentials: put them into HTTP_PROXY"},
+    {501, NULL, ERR_IO, "the server does not support this request; check sse= in the URL"},
+    {409, NULL, ERR_NET, "something else happens to the same name; it will be tried again"},
+    {404, NULL, ERR_NET, "there is no S3 at this address: look at the endpoint"},
+    {401, NULL, ERR_ACCESS, "renew the credentials"},
+    {403, NULL, ERR_ACCESS, "look at the credentials and at the policy of the bucket"},
+    {408, NULL, ERR_NET, "it will be tried again"},
+    {429, NULL, ERR_NET, "the store has too much to do; it will be tried again"},
+    {500, NULL, ERR_NET, "the store has a problem of its own; it will be tried again"},
+    {502, NULL, ERR_NET, "the store has a problem of its own; it will be tried again"},
+    {503, NULL, ERR_NET, "the store has too much to do; it will be tried again"},
+    {504, NULL, ERR_NET, "the store has a problem of its own; it will be tried again"},
+    {0, NULL, ERR_IO, "is this S3?"},
+};
+
+static const char *const permission_advice[] = {
+    [S3_PUT] = "the policy must allow s3:PutObject; if it requires encryption, add sse= to the URL",
+    [S3_GET] = "the policy must allow s3:GetObject, and s3:ListBucket to say that one is missing",
+    [S3_LIST] = "the policy must allow s3:ListBucket",
+    [S3_REMOVE] =
+        "the policy must allow s3:DeleteObject; a locked object stays until its time is over",
+};
+
+static const char *op_name(const struct s3_call *call)
+{
+    static const char *const texts[] = {"write", "read", "list", "remove"};
+    return texts[call->op];
+}
+
+void s3_fail_unreachable(struct s3_call *call, int err)
+{
+    struct s3_store *s = call->store;
+    if (err == ERR_TOO_LARGE) {
+        (void)objstore_result_fail(&call->result, ERR_TOO_LARGE,
+                                   "%s: %s is larger than anything that we have put there",
+                                   s->base.url, call->name);
+        return;
+    }
+    (void)objstore_result_fail(&call->result, ERR_NET,
+                               "%s: cannot reach %s: %s; look at the way there (everything but "
+                               "backups goes on)",
+                               s->base.url, buf_cstr(&s->route),
+                               call->http.tls_error[0] != '\0' ? call->http.tls_error
+                               : err == ERR_NOT_FOUND          ? "no such host"
+                                                               : err_text(err));
+}
+
+void s3_fail_rejected(struct s3_call *call, const struct s3_error *e)
+{
+    const struct s3_store *s = call->store;
+    const struct objstore_http_request *req = &call->http;
+    if (req->region[0] != '\0' && strcmp(req->region, s->endpoint.region) != 0) {
+        (void)objstore_result_fail(
+            &call->result, ERR_ACCESS,
+            "%s: the bucket is in the region %s, not in %s: say region=%s in "
+            "the URL",
+            s->base.url, req->region, s->endpoint.region, req->region);
+        return;
+    }
+    const struct error_rule *r = error_rules;
+    while ((r->status != 0 && r->status != req->status) ||
+           (r->code != NULL && strcmp(r->code, e->code) != 0)) {
+        r++;
+    }
+    if (call->op == S3_REMOVE && r->err == ERR_NOT_FOUND) {
+        return; /* that was the wish */
+    }
+    (void)objstore_result_fail(
+        &call->result, r->err, "%s: cannot %s %s: %d%s%s%s%s; %s", s->base.url, op_name(call),
+        call->name[0] == '\0' ? "the bucket" : call->name, req->status,
+        e->code[0] == '\0' ? "" : " ", e->code, e->message[0] == '\0' ? "" : ": ", e->message,
+        r->advice == NULL ? permission_advice[call->op] : r->advice);
+}

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config/sources.h"
+
+#include <string.h>
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/strv.h"
+#include "os/os.h"
+#include "config/redact.h"
+
+enum { CONFIG_FILE_BYTES_MAX = 1 << 20, RC_CONTINUE = -1, RC_ERROR = 1, RC_PANIC = 2 };
+
+const char *config_file_path(const struct flags *f)
+{
+    const char *file = flag_text(f, FLAG_ID_CONFIG_FILE);
+    if (file[0] == 0) {
+        file = os_getenv("ETCD_CONFIG_FILE");
+    }
+    return file == NULL || file[0] == 0 ? NULL : file;
+}
+
+/* ---- environment ---- */
+
+struct env_scan {
+    struct flags *flags;
+    bool has_file;         /* only Cairn's own settings are read */
+    struct strv names;     /* the ETCD_* and CAIRN_* variables, each once */
+    struct strv unused;    /* unknown or empty */
+    struct strv conflicts; /* their flag is on the command line */
+    struct buf *error;
+};
+
+static void log_conflict(const char *name)
+{
+    log_at_(LOG_FATAL, NULL,
+            "conflicting environment variable is shadowed by corresponding command-line flag "
+            "(either unset environment variable or disable flag))",
+            LOG_STR("environment-variable", name));
+}
+
+static bool is_cairn_variable(const char *name)
+{
+    return strncmp(name, "CAIRN_", 6) == 0;
+}
+
+static void log_unknown(const char *name, const char *value)
+{
+    if (is_cairn_variable(name)) {
+        log_warn(
+            "unrecognized environment variable", LOG_STR("environment-variable", name),
+            LOG_STR("next", "check the spelling; settings that etcd has use the prefix ETCD_"));
+        return;
+    }
+    struct buf entry = BUF_INIT;
+    buf_printf(&entry, "%s=", name);
+    redact_setting(name, value, &entry);
+    log_warn("unrecognized environment variable",
+             LOG_STR("environment-variable", buf_cstr(&entry)));
+    buf_deinit(&entry);
+}
+
+static void log_used(const char *name, const char *value)
+{
+    struct buf shown = BUF_INIT;
+    redact_setting(name, value, &shown);
+    log_info("recognized and used environment variable", LOG_STR("variable-name", name),
+             LOG_STR("variable-value", buf_cstr(&shown)));
+    buf_deinit(&shown);
+}
+
+static bool is_extension_variable(const char *name, enum flag_id *out_id)
+{
+    return flag_of_variable(name, out_id) && flag_is_extension(*out_id);
+}
+
+static int on_variable(void *arg, const char *name, const char *value)
+{
+    struct env_scan *w = arg;
+    enum flag_id id;
+    bool is_read = is_cairn_variable(name) ? value[0] != 0
+                   : w->has_file           ? value[0] != 0 && is_extension_variable(name, &id)
+                                           : strncmp(name, "ETCD_", 5) == 0;
+    if (is_read && !strv_contains(&w->names, name)) {
+        strv_add(&w->names, slice_cstr(name));
+    }
+    return 0;
+}
+
+/* Resolves an extension that has several sources, and returns whether this variable is applied.
+ * Variables arrive sorted, so CAIRN_* comes before ETCD_*. */
+static bool takes_precedence(struct env_scan *w, enum flag_id id, const char *name,
+                             const char *value)
+{
+    enum flag_source source = w->flags->values[id].source;
+    if (source == FLAG_BY_FILE) {
+        log_warn(is_cairn_variable(name)
+                     ? "environment variable overrides the configuration file"
+                     : "environment variable is ignored because the configuration file has the "
+                       "same setting",
+                 LOG_STR("variable-name", name));
+        return is_cairn_variable(name);
+    }
+    if (source != FLAG_BY_ENV) {
+        return true;
+    }
+    if (strcmp(flag_text(w->flags, id), value) != 0) {
+        buf_clear(w->error);
+        buf_printf(w->error,
+                   "%s and another environment variable set --%s to different values; keep only "
+                   "the CAIRN_* variable",
+                   name, flag_spec(id)->name);
+    }
+    return false;
+}
+
+/* etcd takes the values first, sorted by flag, and looks for conflicts then; the last bad value is
+ * the one it tells. */
+static void apply_variable(struct env_scan *w, const char *name)
+{
+    struct buf error = BUF_INIT;
+    const char *value = os_getenv(name);
+    enum flag_id id;
+    if (value == NULL || (value[0] != 0 && is_extension_variable(name, &id) &&
+                          !takes_precedence(w, id, name, value))) {
+        return;
+    }
+    int err = flags_apply_variable(w->flags, name, value, &error);
+    if (err == 0) {
+        log_used(name, value);
+    } else if (err == ERR_INVALID) {
+        buf_clear(w->error);
+        buf_append_slice(w->error, buf_slice(&error));
+    } else {
+        strv_add(err == ERR_EXISTS ? &w->conflicts : &w->unused, slice_cstr(name));
+    }
+    buf_deinit(&error);
+}
+
+/* Reports in the order of the environment and stops at the first conflict, as etcd does. */
+static int on_report(void *arg, const char *name, const char *value)
+{
+    struct env_scan *w = arg;
+    if (strv_contains(&w->conflicts, name)) {
+        log_conflict(name);
+        return 1;
+    }
+    if (strv_contains(&w->unused, name)) {
+        log_unknown(name, value);
+    }
+    return 0;
+}
+
+static int apply_variables(struct flags *f, bool has_file, struct buf *error)
+{
+    struct env_scan w = {.flags = f, .has_file = has_file, .error = error};
+    (void)os_getenv_each(on_variable, &w);
+    strv_sort(&w.names);
+    for (size_t i = 0; i < w.names.count; i++) {
+        apply_variable(&w, w.names.items[i]);
+    }
+    (void)os_getenv_each(on_report, &w);
+    bool is_conflict = w.conflicts.count > 0;
+    if (is_conflict) {
+        buf_clear(error);
+    }
+    strv_deinit(&w.names);
+    strv_deinit(&w.unused);
+    strv_deinit(&w.conflicts);
+    return is_conflict || error->len > 0 ? RC_ERROR : RC_CONTINUE;
+}
+
+int config_load_extension_variables(struct flags *f, struct buf *error)
+{
+    return apply_variables(f, true, error);
+}
+
+int config_load_environment(struct flags *f, struct buf *error)
+{
+    const char *version = os_getenv("ETCD_VERSION");
+    if (version != NULL && version[0] != 0) {
+        log_warn("cannot set special environment variable", LOG_STR("key", "ETCD_VERSION"),
+                 LOG_STR("value", version));
+        os_unsetenv("ETCD_VERSION");
+    }
+    return apply_variables(f, false, error);
+}
+
+/* ---- file ---- */
+
+void config_warn_discarded_flags(const struct flags *f)
+{
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        enum flag_id id = (enum flag_id)i;
+        if (flag_is_extension(id) && flag_is_given(f, id)) {
+            log_warn("flag is ignored because a configuration file is used; move the setting to "
+                     "the file or to its CAIRN_* variable",
+                     LOG_STR("flag", flag_spec(id)->name));
+        }
+    }
+}
+
+int config_load_file(struct flags *f, struct env_disk *disk, const char *path, struct buf *error)
+{
+    struct buf content = BUF_INIT;
+    int rc = RC_ERROR;
+    int err = env_read_file(disk, path, CONFIG_FILE_BYTES_MAX, &content);
+    if (err != 0) {
+        buf_printf(error, "open %s: %s", path,
+                   err == ERR_TOO_LARGE ? "larger than 1 MiB" : os_last_error_text_go());
+    } else if ((err = flags_apply_file(f, buf_slice(&content), error)) == ERR_UNSUPPORTED) {
+        bool is_panic = strncmp(buf_cstr(error), "panic: ", 7) == 0;
+        buf_append_byte(error, '\n');
+        (void)!os_write(OS_STDERR, buf_slice(error));
+        buf_clear(error);
+        rc = is_panic ? RC_PANIC : RC_ERROR;
+    } else if (err == 0) {
+        rc = RC_CONTINUE;
+    }
+    buf_deinit(&content);
+    return rc;
+}

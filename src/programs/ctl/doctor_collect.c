@@ -1,0 +1,571 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/doctor_collect.h"
+
+#include <math.h>
+
+#include "base/gocompat.h"
+#include "client/endpoint.h"
+#include "ctl/endpoint_select.h"
+#include "ctl/backup.h"
+#include "ctl/member_query.h"
+#include "metrics/parse.h"
+#include "net/http_request.h"
+#include "objstore/http.h"
+
+enum {
+    PROBE_TIMEOUT_MS = 2000,
+    FSYNC_SAMPLES_MIN = 100, /* before a quantile says something */
+    ROUND_TRIP_SAMPLES_MIN = 20,
+};
+
+#define STATUS "/etcdserverpb.Maintenance/Status"
+
+/* ---- one endpoint ---- */
+
+static struct slice arena_copy(struct ctl *c, struct slice bytes)
+{
+    return slice_make(ctl_cstr(c, bytes), bytes.len);
+}
+
+static const char *arena_copy_text(struct ctl *c, struct buf *text)
+{
+    return ctl_cstr(c, buf_slice(text));
+}
+
+static const Etcdserverpb__StatusResponse *fetch_status(struct ctl *c, struct client *client)
+{
+    struct buf reply = BUF_INIT;
+    Etcdserverpb__StatusResponse *st = arena_alloc(&c->cli->arena, sizeof(*st));
+    struct client_request req = {.method = STATUS, .is_read = true, .timeout_ms = PROBE_TIMEOUT_MS};
+    int err = client_sync_call(client, &c->runner, &req, &reply, &c->error);
+    if (err == 0) {
+        err = wire_pb_unpack(&etcdserverpb__status_response__descriptor, buf_slice(&reply),
+                             &c->cli->arena, &st->base);
+    }
+    buf_deinit(&reply);
+    return err == 0 && st->header != NULL ? st : NULL;
+}
+
+static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const struct slice *urls,
+                                           size_t count)
+{
+    struct ctl *c = col->c;
+    struct doctor_probe *s = &col->probes[col->probe_count++];
+    *s = (struct doctor_probe){
+        .endpoint = ctl_cstr(c, urls[0]), .failure = "", .advice = "", .clock_offset_s = NAN};
+    buf_clear(&c->advice);
+    if (ctl_connect_to(c, urls, count, &s->client) != 0) {
+        s->client = NULL;
+        s->failure = arena_copy_text(c, &c->fail.text);
+    } else if ((s->status = fetch_status(c, s->client)) == NULL) {
+        ctl_explain_error(c, s->client, STATUS);
+        s->failure = arena_copy_text(c, &c->error.text);
+    }
+    s->advice = arena_copy_text(c, &c->advice);
+    return s;
+}
+
+/* ---- /metrics ---- */
+
+struct metrics_fetch {
+    struct ctl *c;
+    struct doctor_probe *probe;
+    int64_t started_ns;
+    bool is_done;
+};
+
+static int64_t wall_ns(struct ctl *c)
+{
+    return c->env->clock->ops->wall_ns(c->env->clock);
+}
+
+/* The header has whole seconds: on average half of one has passed since. */
+static void on_metrics(void *arg, const struct net_response *a)
+{
+    struct metrics_fetch *p = arg;
+    int64_t date_s = a->err == 0 ? http_date_parse(a->date) : 0;
+    if (a->err == 0 && a->status == 200) {
+        p->probe->metrics = arena_copy(p->c, a->body);
+    }
+    if (date_s > 0) {
+        double local_s = (double)(p->started_ns / 2 + wall_ns(p->c) / 2) / 1e9;
+        p->probe->clock_offset_s = (double)date_s + 0.5 - local_s;
+    }
+    p->is_done = true;
+    p->c->runner.stop(p->c->runner.arg);
+}
+
+/* Of the endpoint that has answered; false: it has gone since. */
+static bool metrics_url(struct doctor_probe *s, struct buf *out)
+{
+    for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
+        struct client_endpoint_state e = client_endpoint_at(s->client, i);
+        bool is_unix = strncmp(e.addr, "unix:", 5) == 0;
+        if (e.is_up) {
+            s->is_tls = e.cert_expiry_s != 0;
+            buf_printf(out, "%s%s://%s", is_unix ? "unix" : "http", s->is_tls ? "s" : "",
+                       is_unix ? e.addr + 5 : e.addr);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void fetch_metrics(struct doctor_collector *col, struct doctor_probe *s)
+{
+    struct ctl *c = col->c;
+    struct buf url = BUF_INIT;
+    struct strv urls = {0};
+    struct net_tls_profile tls;
+    if (metrics_url(s, &url)) {
+        net_tls_profile_init(&tls, c->tls.context);
+        tls.alpn = "http/1.1";
+        strv_add(&urls, buf_slice(&url));
+        struct metrics_fetch p = {.c = c, .probe = s, .started_ns = wall_ns(c)};
+        (void)net_request_start(&(struct net_request){.env = c->env,
+                                                      .tls = s->is_tls ? &tls.factory : NULL,
+                                                      .urls = &urls,
+                                                      .method = "GET",
+                                                      .path = "/metrics",
+                                                      .url_timeout_ms = PROBE_TIMEOUT_MS,
+                                                      .on_response = on_metrics,
+                                                      .arg = &p});
+        while (!p.is_done) {
+            c->runner.run(c->runner.arg);
+        }
+        strv_deinit(&urls);
+    }
+    buf_deinit(&url);
+}
+
+static void metrics_facts(struct slice metrics, double now_s, struct doctor_member *m)
+{
+    double started_s = metrics_parse_max(metrics, "process_start_time_seconds");
+    double changes = metrics_parse_max(metrics, "etcd_server_leader_changes_seen_total");
+    m->has_metrics = metrics.len > 0;
+    m->fsync_p99_s = metrics_parse_quantile(metrics, "etcd_disk_wal_fsync_duration_seconds", 0.99,
+                                            FSYNC_SAMPLES_MIN);
+    m->round_trip_p99_s = metrics_parse_quantile(
+        metrics, "etcd_network_peer_round_trip_time_seconds", 0.99, ROUND_TRIP_SAMPLES_MIN);
+    m->stalled_s = metrics_parse_max(metrics, "cairn_disk_stalled_seconds");
+    m->corrupt_extents = metrics_parse_max(metrics, "cairn_db_damaged_runs_total");
+    m->unrepaired_extents = metrics_parse_max(metrics, "cairn_db_lost_runs");
+    m->fd_usage = metrics_parse_max(metrics, "process_open_fds") /
+                  metrics_parse_max(metrics, "process_max_fds");
+    /* Who has just been started has seen one or two, and that is nothing. */
+    m->elections_per_hour = changes / fmax((now_s - started_s) / 3600, 1);
+    if (!(m->quota_bytes > 0)) {
+        m->quota_bytes = metrics_parse_max(metrics, "etcd_server_quota_backend_bytes");
+    }
+    /* A Cairn says it from four fifths of the quota on. */
+    if (!isnan(metrics_parse_max(metrics, "cairn_loop_stalls_total"))) {
+        m->quota_used_bytes = fmax(metrics_parse_max(metrics, "cairn_db_used_bytes"), 0);
+    }
+}
+
+/* ---- conditions (service/conditions.c) ---- */
+
+static int condition_decode(struct ctl *c, struct slice msg, struct doctor_check *out)
+{
+    const char *texts[6] = {"", "", "", "", "", ""};
+    uint64_t numbers[7] = {0};
+    struct wire_scan s;
+    for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
+        if (s.type == WIRE_LEN && s.field < ARRAY_LEN(texts)) {
+            texts[s.field] = ctl_cstr(c, s.bytes);
+        } else if (s.type == WIRE_VARINT && s.field < ARRAY_LEN(numbers)) {
+            numbers[s.field] = s.number;
+        }
+    }
+    struct buf what = BUF_INIT;
+    buf_printf(&what, "%s%s%s", texts[3], texts[4][0] != '\0' ? ": " : "", texts[4]);
+    *out = (struct doctor_check){
+        .name = texts[1],
+        .severity =
+            numbers[2] < DOCTOR_CRITICAL ? (enum doctor_severity)numbers[2] : DOCTOR_CRITICAL,
+        .message = arena_copy_text(c, &what),
+        .remedy = texts[5],
+        .is_verbatim = true,
+        .is_cluster_wide = numbers[6] != 0,
+    };
+    buf_deinit(&what);
+    return s.err;
+}
+
+static int conditions_decode(struct ctl *c, struct slice msg, struct doctor_member *m)
+{
+    struct doctor_check *all = arena_alloc(&c->cli->arena, DOCTOR_FINDINGS_MAX * sizeof(*all));
+    struct wire_scan s;
+    int err = 0;
+    m->conditions = all;
+    for (wire_scan_init(&s, msg); err == 0 && wire_scan_next(&s);) {
+        if (s.type == WIRE_LEN && s.field == 1 && m->condition_count < DOCTOR_FINDINGS_MAX) {
+            err = condition_decode(c, s.bytes, &all[m->condition_count++]);
+        }
+    }
+    return err != 0 ? err : s.err;
+}
+
+/* etcd and Cairn 0.2.0 do not implement the method. */
+static void collect_conditions(struct ctl *c, struct client *client, struct doctor_member *m)
+{
+    struct buf reply = BUF_INIT;
+    struct client_request req = {
+        .method = "/cairnpb.Health/Status", .is_read = true, .timeout_ms = PROBE_TIMEOUT_MS};
+    if (client_sync_call(client, &c->runner, &req, &reply, &c->error) == 0) {
+        m->has_unread_conditions = conditions_decode(c, buf_slice(&reply), m) != 0;
+    } else {
+        m->has_unread_conditions = c->error.code != GRPC_UNIMPLEMENTED;
+    }
+    buf_deinit(&reply);
+}
+
+/* ---- members ---- */
+
+static bool fetch_members(struct doctor_collector *col, Etcdserverpb__MemberListResponse *out)
+{
+    struct ctl *c = col->c;
+    Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    struct buf raw = BUF_INIT;
+    bool has_list = false;
+    req.linearizable = false; /* without a quorum, too */
+    for (size_t i = 0; i < col->probe_count && !has_list; i++) {
+        has_list =
+            col->probes[i].status != NULL &&
+            ctl_rpc_pb(c, col->probes[i].client, "/etcdserverpb.Cluster/MemberList", CTL_RETRYABLE,
+                       &req.base, &etcdserverpb__member_list_response__descriptor, &out->base,
+                       &raw) == 0;
+    }
+    if (has_list) {
+        col->member_list = arena_copy(c, buf_slice(&raw));
+    }
+    buf_deinit(&raw);
+    return has_list;
+}
+
+static struct doctor_probe *probe_of_member(struct doctor_collector *col, uint64_t id)
+{
+    for (size_t i = 0; i < col->probe_count; i++) {
+        if (col->probes[i].status != NULL && col->probes[i].status->header->member_id == id) {
+            return &col->probes[i];
+        }
+    }
+    return NULL;
+}
+
+static void status_facts(struct doctor_probe *s, double now_s, struct doctor_member *m)
+{
+    const Etcdserverpb__StatusResponse *st = s->status;
+    struct semver v;
+    m->has_status = true;
+    m->version = st->version;
+    m->minor = semver_parse(slice_cstr(st->version), &v) == 0 ? (double)v.minor : NAN;
+    m->leader = st->leader;
+    m->is_learner = st->islearner;
+    m->db_bytes = (double)st->dbsize;
+    m->in_use_bytes = (double)st->dbsizeinuse;
+    m->quota_bytes = (double)st->dbsizequota;
+    m->clock_offset_s = s->clock_offset_s;
+    for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
+        int64_t end_s = client_endpoint_at(s->client, i).cert_expiry_s;
+        m->certificate_left_s = end_s != 0 ? (double)end_s - now_s : m->certificate_left_s;
+    }
+    metrics_facts(s->metrics, now_s + (isnan(s->clock_offset_s) ? 0 : s->clock_offset_s), m);
+}
+
+static void member_init(struct doctor_member *m, struct doctor_probe *s)
+{
+    *m = (struct doctor_member){.name = "",
+                                .endpoint = "",
+                                .failure = "",
+                                .advice = "",
+                                .version = "",
+                                .is_started = true,
+                                .minor = NAN,
+                                .lag = NAN,
+                                .db_bytes = NAN,
+                                .in_use_bytes = NAN,
+                                .quota_bytes = NAN,
+                                .quota_used_bytes = NAN,
+                                .clock_offset_s = NAN,
+                                .certificate_left_s = NAN,
+                                .fsync_p99_s = NAN,
+                                .round_trip_p99_s = NAN,
+                                .stalled_s = NAN,
+                                .corrupt_extents = NAN,
+                                .unrepaired_extents = NAN,
+                                .fd_usage = NAN,
+                                .elections_per_hour = NAN};
+    if (s != NULL) {
+        m->endpoint = s->endpoint;
+        m->failure = s->failure;
+        m->advice = s->advice;
+    }
+}
+
+/* A member of the list, asked now when it has not spoken yet. */
+static void add_member(struct doctor_collector *col, const Etcdserverpb__Member *member)
+{
+    struct doctor_member *m = &col->members[col->state.count++];
+    struct doctor_probe *s = probe_of_member(col, member->id);
+    if (s == NULL && member->n_clienturls > 0) {
+        struct slice *urls = arena_alloc(&col->c->cli->arena, member->n_clienturls * sizeof(*urls));
+        for (size_t i = 0; i < member->n_clienturls; i++) {
+            urls[i] = slice_cstr(member->clienturls[i]);
+        }
+        col->c->targets_one_member = true;
+        s = probe_endpoint(col, urls, member->n_clienturls);
+        col->c->targets_one_member = false;
+        /* Somebody else answers there: an address that was given to two. */
+        if (s->status != NULL && s->status->header->member_id != member->id) {
+            s->failure = "another member answers there";
+            s->status = NULL;
+        }
+    }
+    member_init(m, s);
+    m->id = member->id;
+    m->name = member->name;
+    m->is_learner = member->islearner;
+    m->is_started = member->n_clienturls > 0;
+}
+
+static bool is_url_of(const Etcdserverpb__MemberListResponse *list, const char *endpoint)
+{
+    struct client_endpoint one = {0}, other = {0};
+    bool is_found = false;
+    if (client_endpoint_parse(slice_cstr(endpoint), &one) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < list->n_members; i++) {
+        for (size_t k = 0; k < list->members[i]->n_clienturls && !is_found; k++) {
+            if (client_endpoint_parse(slice_cstr(list->members[i]->clienturls[k]), &other) == 0) {
+                is_found = strcmp(one.addr, other.addr) == 0;
+                client_endpoint_deinit(&other);
+            }
+        }
+    }
+    client_endpoint_deinit(&one);
+    return is_found;
+}
+
+/* The list, and endpoints that are in nobody's: those of members that are down are among theirs. */
+static void collect_members(struct doctor_collector *col)
+{
+    struct ctl *c = col->c;
+    Etcdserverpb__MemberListResponse list = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
+    size_t given = col->probe_count;
+    bool has_list = fetch_members(col, &list);
+    size_t capacity = given + list.n_members;
+    struct doctor_probe *probes = arena_zalloc(&c->cli->arena, (capacity + 1) * sizeof(*probes));
+    memcpy(probes, col->probes, given * sizeof(*probes));
+    col->probes = probes;
+    col->members = arena_zalloc(&c->cli->arena, (capacity + 1) * sizeof(*col->members));
+    col->state.members = col->members;
+    for (size_t i = 0; i < list.n_members; i++) {
+        add_member(col, list.members[i]);
+    }
+    for (size_t i = 0; i < given; i++) {
+        if (col->probes[i].status == NULL && !is_url_of(&list, col->probes[i].endpoint)) {
+            member_init(&col->members[col->state.count++], &col->probes[i]);
+        } else if (col->probes[i].status != NULL && !has_list) { /* a learner rejects MemberList */
+            struct doctor_member *m = &col->members[col->state.count++];
+            member_init(m, &col->probes[i]);
+            m->id = col->probes[i].status->header->member_id;
+            m->name = m->endpoint;
+            col->state.is_member_list_missing = true;
+        }
+    }
+}
+
+/* By now everybody should have applied what one had when it was asked first. */
+static void collect_lag(struct doctor_collector *col)
+{
+    uint64_t newest = 0;
+    for (size_t i = 0; i < col->probe_count; i++) {
+        const Etcdserverpb__StatusResponse *st = col->probes[i].status;
+        newest = st != NULL && st->raftappliedindex > newest ? st->raftappliedindex : newest;
+    }
+    for (size_t i = 0; i < col->state.count; i++) {
+        struct doctor_probe *s = probe_of_member(col, col->members[i].id);
+        const Etcdserverpb__StatusResponse *now =
+            s == NULL ? NULL : fetch_status(col->c, s->client);
+        if (now != NULL) {
+            bool is_lagging = now->raftappliedindex < newest;
+            col->members[i].lag = is_lagging ? (double)(newest - now->raftappliedindex) : 0;
+        }
+    }
+}
+
+/* ---- the cluster ---- */
+
+/* The highest that this member can be; NAN: nobody knows.  An etcd is what it is. */
+static double highest_minor(struct doctor_collector *col, const struct doctor_member *m)
+{
+    struct doctor_probe *probe = probe_of_member(col, m->id);
+    struct buf reply = BUF_INIT;
+    struct ctl_versions versions;
+    double highest = m->minor;
+    if (probe != NULL &&
+        ctl_rpc(col->c, probe->client, CTL_METHOD_UPGRADE_STATUS, CTL_RETRYABLE, SLICE_NULL,
+                &reply) == 0 &&
+        ctl_versions_decode(col->c, buf_slice(&reply), &versions) == 0 &&
+        !semver_is_undecided(versions.cluster)) {
+        highest = versions.highest.minor;
+        col->state.cluster_minor = fmax(col->state.cluster_minor, versions.cluster.minor);
+    }
+    buf_deinit(&reply);
+    return highest;
+}
+
+static void collect_versions(struct doctor_collector *col)
+{
+    double lowest = INFINITY;
+    for (size_t i = 0; i < col->state.count; i++) {
+        col->members[i].minor = highest_minor(col, &col->members[i]);
+    }
+    for (size_t i = 0; i < col->state.count; i++) {
+        double highest = col->members[i].minor;
+        lowest = isnan(highest) || highest < lowest ? highest : lowest;
+        if (isnan(lowest)) {
+            return; /* one that does not answer holds the cluster where it is */
+        }
+    }
+    col->state.possible_minor = lowest;
+}
+
+static void add_backup_findings(struct doctor_collector *col, const struct backup_status *s)
+{
+    struct doctor_check *rows = arena_zalloc(&col->c->cli->arena, (s->count + 1) * sizeof(*rows));
+    struct buf text = BUF_INIT;
+    for (size_t i = 0; i < s->count; i++) {
+        const struct backup_problem *p = &backup_problems[s->findings[i].id];
+        buf_clear(&text);
+        backup_finding_text(&s->findings[i], &text);
+        rows[i] = (struct doctor_check){.name = "backup",
+                                        .severity = p->severity == BACKUP_CRITICAL ? DOCTOR_CRITICAL
+                                                    : p->severity == BACKUP_WARNING ? DOCTOR_WARNING
+                                                                                    : DOCTOR_NOTE,
+                                        .message = ctl_cstr(col->c, buf_slice(&text)),
+                                        .remedy = p->advice,
+                                        .is_verbatim = true};
+    }
+    buf_deinit(&text);
+    col->state.reported = rows;
+    col->state.reported_count = s->count;
+}
+
+/* The first member that has a backup status knows that of all. */
+static void collect_backup(struct doctor_collector *col)
+{
+    for (size_t i = 0; i < col->probe_count && col->state.reported == NULL; i++) {
+        if (col->probes[i].status != NULL) {
+            struct ctl_backup *b = ctl_backup_create(col->c, col->probes[i].client, false);
+            if (ctl_backup_check_access(b) == 0) {
+                add_backup_findings(col, &b->status);
+            }
+            ctl_backup_destroy(b);
+        }
+    }
+}
+
+static bool is_local(const char *endpoint)
+{
+    return strstr(endpoint, "127.0.0.1:") != NULL || strstr(endpoint, "localhost:") != NULL ||
+           strstr(endpoint, "[::1]:") != NULL || strncmp(endpoint, "unix", 4) == 0;
+}
+
+/* Who may not ask is told that by a cluster that has users. */
+static void collect_auth(struct doctor_collector *col, struct client *client)
+{
+    struct ctl *c = col->c;
+    Etcdserverpb__AuthStatusRequest req = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+    Etcdserverpb__AuthStatusResponse resp;
+    int rc = ctl_rpc_pb(c, client, "/etcdserverpb.Auth/AuthStatus", CTL_RETRYABLE, &req.base,
+                        &etcdserverpb__auth_status_response__descriptor, &resp.base, NULL);
+    int err = err_rpc_from_text((const char *)c->error.desc.data, c->error.desc.len);
+    col->state.is_auth_on =
+        rc == 0 ? resp.enabled != 0 : err == ERR_RPC_USER_EMPTY || err == ERR_RPC_PERMISSION_DENIED;
+    for (size_t i = 0; i < col->probe_count; i++) {
+        const struct doctor_probe *s = &col->probes[i];
+        col->state.is_plain_text =
+            col->state.is_plain_text || (s->status != NULL && !s->is_tls && !is_local(s->endpoint));
+    }
+}
+
+static void collect_auth_and_downgrade(struct doctor_collector *col)
+{
+    for (size_t i = 0; i < col->probe_count; i++) {
+        const Etcdserverpb__StatusResponse *st = col->probes[i].status;
+        if (st != NULL && st->leader != 0) {
+            collect_auth(col, col->probes[i].client);
+            if (st->downgradeinfo != NULL && st->downgradeinfo->enabled) {
+                col->state.downgrade = st->downgradeinfo->targetversion;
+            }
+            return;
+        }
+    }
+}
+
+/* Any member tells of the alarms of all. */
+static void collect_alarms(struct doctor_collector *col)
+{
+    for (size_t i = 0; i < col->state.count; i++) {
+        struct doctor_member *m = &col->members[i];
+        for (size_t k = 0; k < col->probe_count && m->id != 0; k++) {
+            const Etcdserverpb__StatusResponse *st = col->probes[k].status;
+            m->alarms |= st != NULL && ctl_has_alarm(st, m->id, "NOSPACE") ? DOCTOR_NOSPACE : 0u;
+            m->alarms |= st != NULL && ctl_has_alarm(st, m->id, "CORRUPT") ? DOCTOR_CORRUPT : 0u;
+        }
+    }
+}
+
+int doctor_collect(struct doctor_collector *col, struct ctl *c)
+{
+    double now_s = (double)wall_ns(c) / 1e9;
+    *col = (struct doctor_collector){
+        .c = c,
+        .probes = arena_zalloc(&c->cli->arena, (c->endpoint_count + 1) * sizeof(*col->probes)),
+        .state = {.downgrade = "",
+                  .certificate_left_s = NAN,
+                  .cluster_minor = NAN,
+                  .possible_minor = NAN}};
+    for (size_t i = 0; i < c->endpoint_count; i++) {
+        struct slice endpoint = gocompat_trim(c->endpoints[i]);
+        if (endpoint.len > 0) {
+            struct doctor_probe *s = probe_endpoint(col, &endpoint, 1);
+            if (s->client == NULL && c->fail.rc == CLI_RC_BAD_ARGS) {
+                return CLI_RC_BAD_ARGS; /* a file that cannot be read, a flag that is wrong */
+            }
+        }
+    }
+    collect_members(col);
+    for (size_t i = 0; i < col->probe_count; i++) {
+        if (col->probes[i].status != NULL) {
+            fetch_metrics(col, &col->probes[i]);
+        }
+    }
+    for (size_t i = 0; i < col->state.count; i++) {
+        struct doctor_probe *s = probe_of_member(col, col->members[i].id);
+        if (s != NULL) {
+            status_facts(s, now_s, &col->members[i]);
+            collect_conditions(c, s->client, &col->members[i]);
+        }
+    }
+    collect_alarms(col);
+    collect_versions(col);
+    collect_backup(col);
+    collect_auth_and_downgrade(col);
+    collect_lag(col);
+    int64_t end_s = c->tls.context == NULL ? 0 : tls_context_cert_expiry_s(c->tls.context);
+    col->state.certificate_left_s = end_s == 0 ? NAN : (double)end_s - now_s;
+    return 0;
+}
+
+void doctor_collector_deinit(struct doctor_collector *col)
+{
+    for (size_t i = 0; i < col->probe_count; i++) {
+        if (col->probes[i].client != NULL) {
+            client_destroy(col->probes[i].client);
+        }
+    }
+}

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ctl/error_report: what a failed call leaves behind: under etcd's names a line in the log, as
+ * etcdctl; under our own the cause and the way out (ctl/error_hints).
+ */
+#include <string.h>
+
+#include "ctl/ctl.h"
+#include "ctl/error_hints.h"
+
+#define STATUS "/etcdserverpb.Maintenance/Status"
+#define CAIRN_PREFIX "cairn: "
+
+enum { LEADER_TIMEOUT_MS = 1000 };
+
+/* A member that answers is asked whether there is a leader; no answer proves nothing. */
+static bool has_no_leader(struct ctl *c, struct client *client)
+{
+    struct client_error error;
+    struct buf reply = BUF_INIT;
+    Etcdserverpb__StatusResponse st;
+    struct client_request req = {
+        .method = STATUS, .is_read = true, .no_wait = true, .timeout_ms = LEADER_TIMEOUT_MS};
+    client_error_init(&error);
+    bool is_leaderless = client_sync_call(client, &c->runner, &req, &reply, &error) == 0 &&
+                         wire_pb_unpack(&etcdserverpb__status_response__descriptor,
+                                        buf_slice(&reply), &c->cli->arena, &st.base) == 0 &&
+                         st.leader == 0;
+    client_error_deinit(&error);
+    buf_deinit(&reply);
+    return is_leaderless;
+}
+
+/* text: empty when the words that are there are the best. */
+static void explain(struct ctl *c, const struct client *client, struct slice server_text,
+                    struct error_hint_input *t, struct buf *text)
+{
+    t->err = err_rpc_from_text((const char *)server_text.data, server_text.len);
+    t->targets_one_member = c->targets_one_member;
+    t->count = client_endpoint_count(client);
+    struct error_hint_endpoint *list = arena_alloc(&c->cli->arena, t->count * sizeof(*list));
+    for (size_t i = 0; i < t->count; i++) {
+        struct client_endpoint_state s = client_endpoint_at(client, i);
+        list[i] = (struct error_hint_endpoint){s.addr, s.failure, s.is_up};
+    }
+    t->endpoints = list;
+    error_hint_explain(t, text, &c->advice);
+    /* Our own answers are for people already: without what gRPC calls them. */
+    if (text->len == 0 && slice_has_prefix(server_text, SLICE_LIT(CAIRN_PREFIX))) {
+        buf_append_slice(text, slice_skip(server_text, strlen(CAIRN_PREFIX)));
+    }
+}
+
+void ctl_explain_error(struct ctl *c, struct client *client, const char *method)
+{
+    struct client_error *e = &c->error;
+    struct buf text = BUF_INIT;
+    /* The server's clock may be over before ours. */
+    bool is_timeout = e->is_deadline || e->code == GRPC_DEADLINE_EXCEEDED;
+    if (!c->is_etcd_name) {
+        struct error_hint_input t = {.is_deadline = is_timeout,
+                                     .has_no_leader = is_timeout && has_no_leader(c, client)};
+        explain(c, client, buf_slice(&e->desc), &t, &text);
+    } else if (e->is_deadline) {
+        client_log_failure(client, method);
+    }
+    if (text.len > 0) {
+        buf_clear(&e->text);
+        buf_append_slice(&e->text, buf_slice(&text));
+    }
+    buf_deinit(&text);
+}
+
+void ctl_explain_status(struct ctl *c, const struct client *client, const char *method,
+                        const struct client_status *status, struct buf *out)
+{
+    struct buf text = BUF_INIT;
+    if (!c->is_etcd_name) {
+        struct error_hint_input t = {.is_deadline = status->is_deadline ||
+                                                    status->code == GRPC_DEADLINE_EXCEEDED};
+        explain(c, client, status->text, &t, &text);
+    } else if (status->is_deadline) {
+        client_log_failure(client, method);
+    }
+    if (text.len > 0) {
+        buf_append_slice(out, buf_slice(&text));
+    } else {
+        client_status_text(status, out);
+    }
+    buf_deinit(&text);
+}
+
+int ctl_check_reachable(struct ctl *c, struct client *client)
+{
+    struct buf reply = BUF_INIT;
+    bool is_up =
+        c->is_etcd_name || ctl_rpc(c, client, STATUS, CTL_RETRYABLE, SLICE_NULL, &reply) == 0;
+    for (size_t i = 0; i < client_endpoint_count(client) && !is_up; i++) {
+        is_up = client_endpoint_at(client, i).is_up; /* what it thinks of us is said later */
+    }
+    buf_deinit(&reply);
+    return is_up ? 0 : c->fail.rc;
+}

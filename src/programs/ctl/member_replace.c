@@ -1,0 +1,316 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ctl/member_replace: member replace: a new member in the place of one that is lost.  Cairn's own; not
+ * there under etcd's names.
+ *
+ * Design      What the cluster knows is all the state there is, so a run that was cut off is given
+ *             again and goes on where it was:
+ *
+ *                 there, silent ---remove---> gone ---add---> waits for its start ---> script
+ *
+ *             Between the two changes nobody knows the old peer URLs any more: then the command
+ *             wants them.  Removed first, because a cluster that has lost a member takes no further
+ *             one; as a learner, because an empty member must not count for the quorum.
+ * Output      A script for the new member's machine, with comments for people; with -w json the
+ *             answer of `member add`.
+ */
+#include <inttypes.h>
+
+#include "ctl/doctor_collect.h"
+#include "ctl/runtime.h"
+#include "ctl/member_query.h"
+
+#define SERVICE "/etcdserverpb.Cluster/"
+
+struct replace {
+    struct ctl *c;
+    struct doctor_collector collector;
+    Etcdserverpb__MemberListResponse list;
+    const Etcdserverpb__Member *old; /* NULL: it is gone already */
+    const char *name;
+    char **urls; /* of the new one */
+    size_t url_count;
+};
+
+static const struct doctor_member *facts_of(const struct replace *r, uint64_t id)
+{
+    for (size_t i = 0; i < r->collector.state.count; i++) {
+        if (r->collector.state.members[i].id == id) {
+            return &r->collector.state.members[i];
+        }
+    }
+    return NULL;
+}
+
+/* To members that answer and vote, but for one: learners, and who is being removed, change nothing.
+ * Without any the endpoints that were given say what is wrong. */
+static int connect_without(struct replace *r, uint64_t id, struct client **out)
+{
+    struct ctl *c = r->c;
+    const struct doctor_state *s = &r->collector.state;
+    struct slice *urls = arena_alloc(&c->cli->arena, (s->count + 1) * sizeof(*urls));
+    size_t count = 0;
+    for (size_t i = 0; i < s->count; i++) {
+        const struct doctor_member *m = &s->members[i];
+        if (m->has_status && !m->is_learner && m->id != id) {
+            urls[count++] = slice_cstr(m->endpoint);
+        }
+    }
+    return count == 0 ? ctl_connect(c, out) : ctl_connect_to(c, urls, count, out);
+}
+
+/* ---- may it be done? ---- */
+
+static int check_stopped(struct replace *r)
+{
+    struct ctl *c = r->c;
+    const struct doctor_member *m = facts_of(r, r->old->id);
+    if (m == NULL || !m->has_status || (m->alarms & DOCTOR_CORRUPT) != 0) {
+        return 0;
+    }
+    if (m->is_learner) {
+        buf_printf(&c->advice,
+                   "  It is a learner: `cairnctl member promote %s` gives it its vote.\n", r->name);
+    } else {
+        buf_append_cstr(&c->advice,
+                        "  To put another one in its place all the same, stop it first.\n");
+    }
+    return cli_fail(&c->fail, CLI_RC_ERROR, "%s still runs: it answers at %s", r->name,
+                    m->endpoint);
+}
+
+/* The others alone must be a quorum of what is left. */
+static int check_quorum(struct replace *r)
+{
+    struct ctl *c = r->c;
+    const struct doctor_state *s = &r->collector.state;
+    size_t others = 0, responding = 0;
+    for (size_t i = 0; i < s->count; i++) {
+        const struct doctor_member *m = &s->members[i];
+        if (m->id == 0 || m->id == r->old->id || m->is_learner) {
+            continue;
+        }
+        others++;
+        responding += m->has_status;
+        if (!m->has_status) {
+            buf_printf(&c->advice, "  %s does not answer: %s\n", m->name, m->failure);
+        }
+    }
+    if (others == 0) {
+        buf_append_cstr(&c->advice, "  Its data comes back from a backup, or out of its disk: "
+                                    "`cairnutl recover DATA-DIR`.\n");
+        return cli_fail(&c->fail, CLI_RC_ERROR, "%s is the only member with a vote", r->name);
+    }
+    if (!r->old->islearner && responding < others / 2 + 1) {
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "without %s there would be no quorum: %zu of the %zu others answer",
+                        r->name, responding, others);
+    }
+    buf_clear(&c->advice);
+    return 0;
+}
+
+/* ---- the two changes ---- */
+
+static int remove_old(struct replace *r, struct client *client)
+{
+    struct ctl *c = r->c;
+    Etcdserverpb__MemberRemoveRequest req = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    Etcdserverpb__MemberRemoveResponse resp;
+    buf_printf(&c->err, "removing %s, %" PRIx64 ", to add it again at %s\n", r->name, r->old->id,
+               r->urls[0]);
+    ctl_flush(c); /* whoever is cut off now needs the URL */
+    req.id = r->old->id;
+    return ctl_rpc_pb(c, client, SERVICE "MemberRemove", 0, &req.base,
+                      &etcdserverpb__member_remove_response__descriptor, &resp.base, NULL);
+}
+
+static int add_new(struct replace *r, struct client *client, Etcdserverpb__MemberAddResponse *out)
+{
+    struct ctl *c = r->c;
+    Etcdserverpb__MemberAddRequest req = ETCDSERVERPB__MEMBER_ADD_REQUEST__INIT;
+    req.peerurls = r->urls;
+    req.n_peerurls = r->url_count;
+    req.islearner = true;
+    int rc = ctl_rpc_pb(c, client, SERVICE "MemberAdd", 0, &req.base,
+                        &etcdserverpb__member_add_response__descriptor, &out->base, NULL);
+    if (rc != 0) {
+        buf_printf(&c->advice,
+                   "  %s is removed, but not added again. Go on with:\n"
+                   "  cairnctl member replace %s --peer-urls=%s",
+                   r->name, r->name, r->urls[0]);
+        for (size_t i = 1; i < r->url_count; i++) {
+            buf_printf(&c->advice, ",%s", r->urls[i]);
+        }
+        buf_append_byte(&c->advice, '\n');
+    }
+    return rc;
+}
+
+static int remove_and_add(struct replace *r, Etcdserverpb__MemberAddResponse *out)
+{
+    struct ctl *c = r->c;
+    struct client *client;
+    struct ctl_runtime run;
+    int rc = connect_without(r, r->old == NULL ? 0 : r->old->id, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    /* ctrl-C comes before or behind both changes, not between them. */
+    ctl_runtime_init(&run, c, client);
+    rc = ctl_runtime_catch_signals(&run);
+    /* Members want to have been connected for some seconds. */
+    c->transient_err = ERR_RPC_UNHEALTHY;
+    rc = rc != 0 || r->old == NULL ? rc : remove_old(r, client);
+    rc = rc != 0 ? rc : add_new(r, client, out);
+    c->transient_err = 0;
+    ctl_runtime_deinit(&run);
+    client_destroy(client);
+    return rc;
+}
+
+/* ---- what is to be done ---- */
+
+/* One that was added and never started: of an earlier run.  NULL: none, or more than one. */
+static Etcdserverpb__Member *find_unstarted(const struct replace *r)
+{
+    Etcdserverpb__Member *found = NULL;
+    size_t count = 0;
+    for (size_t i = 0; i < r->list.n_members; i++) {
+        Etcdserverpb__Member *m = r->list.members[i];
+        bool matches_url =
+            r->url_count == 0 || (m->n_peerurls > 0 && strcmp(m->peerurls[0], r->urls[0]) == 0);
+        if (m->name[0] == '\0' && matches_url) {
+            found = m;
+            count++;
+        }
+    }
+    return count == 1 ? found : NULL;
+}
+
+static int fail_unknown(struct replace *r)
+{
+    struct ctl *c = r->c;
+    buf_append_cstr(&c->advice, "  There are:");
+    for (size_t i = 0; i < r->list.n_members; i++) {
+        const Etcdserverpb__Member *m = r->list.members[i];
+        buf_printf(&c->advice, " %s",
+                   m->name[0] == '\0' ? "(one that was never started)" : m->name);
+    }
+    buf_printf(
+        &c->advice,
+        "\n  If it has been removed already, say where it will be: cairnctl member replace %s "
+        "--peer-urls=https://HOST:2380\n",
+        r->name);
+    return cli_fail(&c->fail, CLI_RC_ERROR, "no member is called %s", r->name);
+}
+
+static int replace(struct replace *r, Etcdserverpb__MemberAddResponse *out)
+{
+    Etcdserverpb__Member *unstarted = r->old == NULL ? find_unstarted(r) : NULL;
+    if (unstarted != NULL) {
+        *out = (Etcdserverpb__MemberAddResponse)ETCDSERVERPB__MEMBER_ADD_RESPONSE__INIT;
+        out->header = r->list.header;
+        out->member = unstarted;
+        out->members = r->list.members;
+        out->n_members = r->list.n_members;
+        return 0;
+    }
+    if (r->old == NULL && r->url_count == 0) {
+        return fail_unknown(r);
+    }
+    if (r->old != NULL && r->url_count == 0) {
+        r->urls = r->old->peerurls;
+        r->url_count = r->old->n_peerurls;
+    }
+    int rc = r->old == NULL ? 0 : check_stopped(r);
+    rc = rc != 0 || r->old == NULL ? rc : check_quorum(r);
+    return rc != 0 ? rc : remove_and_add(r, out);
+}
+
+/* Pasted there, or piped into a shell there. */
+static void print_script(struct replace *r, const Etcdserverpb__MemberAddResponse *added)
+{
+    struct buf *out = &r->c->out;
+    struct buf urls = BUF_INIT;
+    for (size_t i = 0; i < added->member->n_peerurls; i++) {
+        buf_printf(&urls, "%s%s", i > 0 ? "," : "", added->member->peerurls[i]);
+    }
+    buf_printf(out,
+               "# %s has a successor, %" PRIx64
+               ", that waits for its start. On its machine, as root;\n"
+               "# the rest of /etc/default/cairn is as on the other members:\n"
+               "systemctl stop cairn\n"
+               "if [ -e /var/lib/cairn/default ]; then mv /var/lib/cairn/default "
+               "/var/lib/cairn/old-$(date +%%s); fi\n"
+               "cat >> /etc/default/cairn <<'EOF'\n",
+               r->name, added->member->id);
+    print_member_settings(out, added, slice_cstr(r->name), buf_slice(&urls));
+    buf_append_cstr(out, "EOF\nsystemctl enable --now cairn\n");
+    if (added->member->islearner && (r->old == NULL || !r->old->islearner)) {
+        buf_printf(out, "# Then, from here, for its vote: cairnctl member promote %s\n", r->name);
+    }
+    buf_deinit(&urls);
+}
+
+static int show(struct replace *r, const Etcdserverpb__MemberAddResponse *added)
+{
+    struct ctl *c = r->c;
+    struct buf raw = BUF_INIT;
+    int rc = 0;
+    if (added->member == NULL) {
+        return ctl_bad_reply(c, ERR_MALFORMED);
+    }
+    if (c->printer.format == PRINT_SIMPLE) {
+        print_script(r, added);
+    } else {
+        wire_pb_append(&raw, &added->base);
+        rc = ctl_print_status(c, print_member_add(&c->printer, buf_slice(&raw), added,
+                                                  slice_cstr(r->name), SLICE_NULL));
+        buf_deinit(&raw);
+    }
+    return rc;
+}
+
+/* Settings done, the members looked at. */
+static int run(struct replace *r)
+{
+    struct ctl *c = r->c;
+    Etcdserverpb__MemberAddResponse added;
+    struct client *client;
+    int rc = connect_without(r, 0, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_fetch_members(c, client, &r->list);
+    client_destroy(client);
+    if (rc != 0) {
+        return rc;
+    }
+    r->old = ctl_member_find(&r->list, c->cli->args[0]);
+    r->name = r->old == NULL ? ctl_cstr(c, c->cli->args[0]) : r->old->name;
+    if (r->old != NULL && r->old->name[0] == '\0') {
+        return ctl_fail_member(c, r->old, "waits for its first start: there is nothing to replace");
+    }
+    rc = replace(r, &added);
+    return rc != 0 ? rc : show(r, &added);
+}
+
+int ctl_run_member_replace(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    struct replace r = {.c = c};
+    int rc = ctl_require_args(c, 1, "name or ID of the member is not provided");
+    rc = rc != 0 ? rc : ctl_load_settings(c);
+    if (rc == 0 && cli_is_changed(ctx, "peer-urls")) {
+        rc = ctl_parse_peer_urls(c, &r.urls, &r.url_count);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = doctor_collect(&r.collector, c);
+    buf_clear(&c->advice);
+    rc = rc != 0 ? rc : run(&r);
+    doctor_collector_deinit(&r.collector);
+    return rc;
+}

@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * main/backup_verify_main: see the header.
+ *
+ * Limits      READ_BYTES_PER_S of what is read, which is about 20 MB/s of a database; disk only
+ *             when there is room for DISK_SPACE_FACTOR the member's own file; half of the memory that is
+ *             free.
+ */
+#include "main/backup_verify_main.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "backup/verify.h"
+#include "base/hex.h"
+#include "base/log.h"
+#include "os/log_sink.h"
+#include "os/os.h"
+#include "server/server.h"
+
+enum { DISK_SPACE_FACTOR = 3, READ_BYTES_PER_S = 5 << 20, MEMORY_MIN_BYTES = 128 << 20 };
+
+bool backup_verify_is_requested(int argc, char **argv)
+{
+    return argc == 4 && strcmp(argv[1], "backup-check") == 0;
+}
+
+struct child {
+    struct env *env;
+    struct backup_fetch fetch;
+    struct backup_timeline timeline;
+    uint64_t timeline_id;
+    const char *file;
+};
+
+static void on_progress(void *arg, size_t done, size_t count)
+{
+    struct child *c = arg;
+    (void)done;
+    (void)count;
+    if (c->fetch.call.bytes != NULL) {
+        os_loop_run_for(c->env, c->fetch.call.bytes->len * 1000 / READ_BYTES_PER_S);
+    }
+}
+
+/* The member's own file says how large the one that is built will be. */
+static bool has_disk_space(struct child *c)
+{
+    char *dir = env_path_dir(c->file);
+    char *db = env_path_join(dir, "db");
+    struct env_stat st = {0};
+    uint64_t free_bytes = 0;
+    int err = c->env->disk->ops->stat(c->env->disk, db, &st);
+    err = err != 0 ? err : os_disk_free(dir, &free_bytes);
+    bool is_enough = err == 0 && free_bytes / DISK_SPACE_FACTOR >= st.size;
+    if (!is_enough) {
+        log_warn("the backup is not checked yet: that needs three times the size of the database "
+                 "free; it is tried again each hour, or run `cairnutl backup check` on another "
+                 "machine",
+                 LOG_STR("path", dir), LOG_U64("free", free_bytes), LOG_U64("database", st.size));
+    }
+    mem_free(db);
+    mem_free(dir);
+    return is_enough;
+}
+
+static bool limit_memory(void)
+{
+    uint64_t bytes = os_memory_available() / 2;
+    if (bytes < MEMORY_MIN_BYTES) {
+        log_warn("the backup is not checked yet: memory is short; it is tried again each hour, or "
+                 "run `cairnutl backup check` on another machine",
+                 LOG_U64("free", 2 * bytes));
+        return false;
+    }
+    os_memory_set_limit(bytes);
+    return true;
+}
+
+static void log_result(const struct backup_verify_result *v, struct buf *reason)
+{
+    if (v->outcome == BACKUP_EQUAL) {
+        log_info("the backup was restored on trial: it is what a majority of the members had",
+                 LOG_I64("revision", v->quorum_hash.revision),
+                 LOG_U64("hash", v->quorum_hash.hash));
+    } else if (v->outcome == BACKUP_INTACT) {
+        log_info("all objects of the encrypted backup are there and unchanged; whether they hold "
+                 "what the members had only `cairnctl backup check --backup-key` can say",
+                 LOG_I64("revision", v->revision));
+    } else {
+        log_error("the backup is damaged; a new image follows, from which points are good again",
+                  LOG_STR("error", buf_cstr(reason)));
+    }
+}
+
+static int verify_and_report(struct child *c, struct buf *reason)
+{
+    struct backup_verify_result v;
+    int64_t now_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
+    uint64_t id;
+    int err = backup_verify(&c->fetch, c->timeline, c->file, &v, reason);
+    err = err != 0 ? err : backup_fetch_timeline_id(&c->fetch, c->timeline, &id, reason);
+    if (err != 0) {
+        return err;
+    }
+    if (id != c->timeline_id) {
+        buf_clear(reason); /* another repository was mounted; the uploader reports that */
+        return 0;
+    }
+    log_result(&v, reason);
+    buf_clear(reason);
+    return backup_verify_publish(&c->fetch, c->timeline, &v, now_s, reason);
+}
+
+static int run(struct child *c, struct buf *reason)
+{
+    const struct objstore_options o = {
+        .env = c->env,
+        .url = os_getenv("ETCD_BACKUP_TO"),
+        .credentials_file = os_getenv("ETCD_BACKUP_CREDENTIALS_FILE"),
+        .ca_file = os_getenv("ETCD_BACKUP_CA_FILE"),
+        .get_env = os_getenv,
+    };
+    struct backup_trust *trust = &c->fetch.trust;
+    int err =
+        backup_trust_load(trust, c->env->disk, os_getenv("ETCD_BACKUP_AUTH_KEY_FILE"), reason);
+    trust->allows_unauthenticated = trust->key_count == 0; /* the member reports a missing key */
+    err = err != 0 ? err : objstore_open(&o, &c->fetch.store, reason);
+    if (err != 0) {
+        return err;
+    }
+    c->fetch.key_setting = "--backup-key";
+    c->fetch.disk = c->env->disk;
+    c->fetch.wait = os_wait(c->env);
+    c->fetch.on_progress = on_progress;
+    c->fetch.arg = c;
+    err = verify_and_report(c, reason);
+    backup_fetch_deinit(&c->fetch);
+    objstore_close(c->fetch.store);
+    return err;
+}
+
+/* "0001-9f2c41d07be6a855/5be0a1c29f2c41d1": the directory and the ID. */
+static bool timeline_parse(const char *text, struct child *c)
+{
+    char directory[BACKUP_NAME_BYTES];
+    size_t len = strcspn(text, "/") + 1;
+    (void)snprintf(directory, sizeof(directory), "%.*s", (int)len, text);
+    return backup_timeline_parse(directory, &c->timeline) &&
+           hex_parse(slice_cstr(text + len), &c->timeline_id) == 0;
+}
+
+int backup_verify_main(int argc, char **argv)
+{
+    struct os_log_sink *sink;
+    struct buf reason = BUF_INIT;
+    struct child c = {.file = argv[argc - 1]};
+    const struct os_options oo = {.no_sync = true}; /* the file is removed again */
+    os_lower_priority();
+    os_log_sink_create(OS_LOG_JSON, &sink);
+    (void)!os_log_sink_add(sink, "default");
+    os_log_sink_install(sink, LOG_INFO);
+    const char *encrypted = os_getenv("ETCD_BACKUP_ENCRYPT_TO"); /* then nothing is built */
+    bool needs_disk_space = encrypted == NULL || encrypted[0] == '\0';
+    enum server_verify_exit rc = SERVER_VERIFY_ERROR;
+    if (os_getenv("ETCD_BACKUP_TO") != NULL && timeline_parse(argv[argc - 2], &c) &&
+        os_env_create(&oo, &c.env) == 0) {
+        (void)c.env->disk->ops->unlink(c.env->disk, c.file); /* of one that was ended */
+        rc = !limit_memory()                           ? SERVER_VERIFY_NO_MEMORY
+             : needs_disk_space && !has_disk_space(&c) ? SERVER_VERIFY_NO_SPACE
+             : run(&c, &reason) != 0                   ? SERVER_VERIFY_ERROR
+                                                       : SERVER_VERIFY_DONE;
+        os_env_destroy(c.env);
+    }
+    if (reason.len > 0) {
+        log_warn("the backup could not be checked; it is tried again in an hour",
+                 LOG_STR("error", buf_cstr(&reason)));
+    }
+    buf_deinit(&reason);
+    os_log_sink_destroy(sink);
+    return (int)rc;
+}

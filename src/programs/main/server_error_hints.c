@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "main/server_error_hints.h"
+
+#include <string.h>
+
+#include "cli/cli.h"
+#include "config/flags.h"
+
+#define NOT_DEFINED "flag provided but not defined: -"
+
+static void suggest_flag_name(struct slice word, struct buf *hint)
+{
+    const char *name = NULL;
+    size_t best_distance = CLI_SUGGEST_DISTANCE_MAX + 1;
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        const char *candidate = flag_spec((enum flag_id)i)->name;
+        size_t distance =
+            candidate[0] == 0 ? best_distance : cli_distance(word, slice_cstr(candidate));
+        if (distance < best_distance) {
+            best_distance = distance;
+            name = candidate;
+        }
+    }
+    if (name != NULL) {
+        buf_printf(hint, "did you mean --%s?", name);
+    }
+}
+
+static void describe_flag_value(const struct flag_spec *s, struct buf *hint)
+{
+    static const char *const expected[] = {
+        [FLAG_BOOL] = "true or false, behind an =",
+        [FLAG_INT] = "a whole number",
+        [FLAG_UINT] = "a whole number",
+        [FLAG_UINT32] = "a whole number",
+        [FLAG_DURATION] = "a time with its unit: 100ms, 5s, 1h",
+        [FLAG_URLS] = "addresses as http://10.0.0.1:2379, with commas between them",
+        [FLAG_GATES] = "names with true or false: Name=true,Other=false",
+    };
+    if (s->type == FLAG_CHOICE) {
+        buf_printf(hint, "--%s is one of %s", s->name, s->choices);
+    } else if ((size_t)s->type < ARRAY_LEN(expected) && expected[s->type] != NULL) {
+        bool is_bytes = strstr(s->name, "bytes") != NULL;
+        buf_printf(hint, "--%s is %s%s", s->name, expected[s->type],
+                   is_bytes ? " of bytes: 8 GiB are 8589934592" : "");
+    }
+}
+
+/* "invalid value "8GB" for flag -quota-backend-bytes: parse error" */
+static const struct flag_spec *flag_in_error(const char *error)
+{
+    struct buf pattern = BUF_INIT;
+    const struct flag_spec *found = NULL;
+    for (size_t i = 0; i < FLAG_COUNT && found == NULL; i++) {
+        const struct flag_spec *s = flag_spec((enum flag_id)i);
+        buf_clear(&pattern);
+        buf_printf(&pattern, " -%s: ", s->name);
+        found = s->name[0] != 0 && strstr(error, buf_cstr(&pattern)) != NULL ? s : NULL;
+    }
+    buf_deinit(&pattern);
+    return found;
+}
+
+void server_error_hint(const char *error, struct buf *hint)
+{
+    const struct flag_spec *s = flag_in_error(error);
+    if (strncmp(error, NOT_DEFINED, strlen(NOT_DEFINED)) == 0) {
+        suggest_flag_name(slice_cstr(error + strlen(NOT_DEFINED)), hint);
+    } else if (strstr(error, " is not a valid flag") != NULL) {
+        buf_append_cstr(hint, "a member starts without a word: `cairn --data-dir=DIR`; the "
+                              "commands for a cluster are cairnctl's");
+    } else if (strncmp(error, "--advertise-client-urls is required", 35) == 0) {
+        buf_append_cstr(
+            hint, "add --advertise-client-urls, the addresses by which clients reach this member: "
+                  "often the same");
+    } else if (s != NULL) {
+        describe_flag_value(s, hint);
+    }
+}

@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * server/db_resync: the step of a start that waits for another member's database, and what is said of it.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "node/db_resync.h"
+#include "base/log.h"
+#include "driver/db_replace.h"
+#include "os/os.h"
+#include "server/run.h"
+
+struct outcome {
+    struct env *env;
+    int err;
+    char text[DRIVER_TEXT_BYTES];
+};
+
+static void on_ended(void *arg, int err, const char *text)
+{
+    struct outcome *o = arg;
+    o->err = err;
+    (void)snprintf(o->text, sizeof(o->text), "%s", text);
+    os_loop_stop(o->env);
+}
+
+static void log_replaced(const struct server_run *r)
+{
+    char *kept = env_path_join(r->config.data_dir, DB_REPLACE_OLD_FILE);
+    log_warn("another member's database has taken the place of the damaged one; replace this disk, "
+             "and delete the old file when nobody wants to look at it",
+             LOG_STR("old-file", kept));
+    mem_free(kept);
+}
+
+/* A refusal ends with what a person would have to do. */
+static int length_without_advice(const char *text)
+{
+    const char *last = NULL;
+    for (const char *at = text; (at = strstr(at, "; ")) != NULL; at++) {
+        last = at;
+    }
+    return (int)(last != NULL ? (size_t)(last - text) : strlen(text));
+}
+
+static int resync(const struct server_run *r, const char *reason)
+{
+    struct outcome o = {.env = r->env};
+    char corruption[DRIVER_TEXT_BYTES];
+    (void)snprintf(corruption, sizeof(corruption), "%.*s", length_without_advice(reason), reason);
+    o.err = node_resync_start(&r->config.server.member, on_ended, &o, o.text);
+    if (o.err == 0) {
+        log_error("the database is damaged or gone: the other members are asked for theirs",
+                  LOG_STR("damage", corruption));
+        (void)!os_sd_notify("STATUS=the database is damaged: getting another member's");
+        os_loop_run(r->env);
+        os_loop_run_for(r->env, 1); /* the listeners close in the loop */
+    }
+    if (o.err == 0) {
+        log_replaced(r);
+    } else {
+        log_warn("no other member's database takes the place of the damaged one",
+                 LOG_STR("why", o.text));
+    }
+    return o.err;
+}
+
+/* What is harmless comes before the refusal's own advice. */
+static void prepend_advice(char *text, const char *first)
+{
+    char old[DRIVER_TEXT_BYTES];
+    int len = length_without_advice(text);
+    (void)snprintf(old, sizeof(old), "%s", text);
+    if (old[len] != 0) {
+        (void)snprintf(text + len, DRIVER_TEXT_BYTES - (size_t)len, "; %s; if that cannot be,%s",
+                       first, old + len + 1);
+    }
+}
+
+int server_open_with_resync(struct server_run *r, int (*open)(struct server_run *r, char *text),
+                            char *text)
+{
+    if (!r->is_initialized || r->config.server.member.driver.force_new_cluster) {
+        return open(r, text);
+    }
+    bool is_allowed = flag_bool(r->flags, FLAG_ID_REPAIR);
+    enum resync_marker marker = resync_marker_get(r->env->disk, r->config.data_dir);
+    bool has_marker = is_allowed && marker != RESYNC_MARKER_NONE;
+    const char *reason = marker == RESYNC_MARKER_DIVERGED
+                             ? "it differed from the majority when the member ran last"
+                             : "pages were lost when the member ran last";
+    /* Without a replacement the member still starts and votes. It serves no diverged database. */
+    int resync_err = has_marker ? resync(r, reason) : 0;
+    int err = open(r, text);
+    if (err == ERR_DATABASE && is_allowed && !has_marker) {
+        resync_err = resync(r, text);
+        err = resync_err == 0 ? open(r, text) : err;
+    }
+    if (err == ERR_DATABASE && !is_allowed) {
+        prepend_advice(text, "without --repair=false it asks the other members for theirs");
+    } else if (err == ERR_DATABASE && resync_err == ERR_TIMED_OUT) {
+        prepend_advice(text,
+                       "start it again when the other members run (the line before says more)");
+    } else if (err == ERR_DATABASE && resync_err == ERR_LOCKED) {
+        (void)snprintf(text, DRIVER_TEXT_BYTES,
+                       "the data directory %s is in use: another process repairs it",
+                       r->config.data_dir);
+    }
+    return err;
+}

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * utl/member_copy: a stopped member's files, copied, so that something can run on them and the
+ * original stays what it is.
+ */
+#include "base/gocompat.h"
+#include "base/log.h"
+#include "utl/utl.h"
+#include "os/os.h"
+
+enum { DIR_MODE = 0700, FILE_MODE = 0600, PROGRESS_MS = 2000 };
+
+struct member_copy {
+    struct env *env;
+    struct buf *reason;
+    struct strv from; /* files, and beside them where they go */
+    struct strv to;
+    const char *from_dir; /* that is looked through */
+    const char *to_dir;
+    uint64_t bytes;
+    uint64_t done;
+    uint64_t extra_bytes;
+    uint64_t progress_log_ms;
+    bool is_space_checked; /* known */
+};
+
+static int fail(struct member_copy *c, int err, const char *what, const char *path)
+{
+    buf_printf(c->reason, "cannot %s %s: %s", what, path, os_last_error_text_go());
+    return err;
+}
+
+/* ---- which ---- */
+
+static bool has_suffix(const char *name, const char *suffix)
+{
+    size_t n = strlen(name), len = strlen(suffix);
+    return n >= len && strcmp(name + n - len, suffix) == 0;
+}
+
+static int on_name(void *arg, const char *name)
+{
+    struct member_copy *c = arg;
+    struct env_disk *disk = c->env->disk;
+    struct env_stat st;
+    bool is_wanted = strcmp(name, "db") == 0 || has_suffix(name, ".snap") ||
+                     has_suffix(name, ".snap.db") || has_suffix(name, ".wal");
+    if (!is_wanted) {
+        return 0;
+    }
+    char *from = env_path_join(c->from_dir, name);
+    char *to = env_path_join(c->to_dir, name);
+    int err = disk->ops->stat(disk, from, &st);
+    if (err != 0) {
+        err = fail(c, err, "read", from);
+    } else if (!st.is_dir) {
+        strv_add(&c->from, slice_cstr(from));
+        strv_add(&c->to, slice_cstr(to));
+        c->bytes += st.size;
+    }
+    mem_free(from);
+    mem_free(to);
+    return err;
+}
+
+/* The files of a folder; where they go is made. */
+static int directory_add(struct member_copy *c, const char *from, const char *to)
+{
+    struct env_disk *disk = c->env->disk;
+    c->from_dir = from;
+    c->to_dir = to;
+    int err = env_mkdir_all(disk, to, DIR_MODE);
+    if (err != 0) {
+        return fail(c, err, "make", to);
+    }
+    err = disk->ops->list(disk, from, on_name, c);
+    return err != 0 && c->reason->len == 0 ? fail(c, err, "read", from) : err;
+}
+
+/* ---- copying ---- */
+
+static int free_space_check(struct member_copy *c, const char *path)
+{
+    uint64_t needed = c->bytes - c->done + c->extra_bytes;
+    uint64_t free_bytes;
+    c->is_space_checked = true;
+    if (os_disk_free(path, &free_bytes) != 0 || free_bytes >= needed) {
+        return 0; /* unknown: the disk will say it */
+    }
+    char *dir = env_path_dir(path);
+    buf_append_cstr(c->reason, "a copy of the member's files needs ");
+    gocompat_size(c->reason, needed);
+    buf_printf(c->reason, " in %s, and ", dir);
+    gocompat_size(c->reason, free_bytes);
+    buf_append_cstr(c->reason, " are free there: name a file on another disk");
+    mem_free(dir);
+    return ERR_NO_SPACE;
+}
+
+static void on_bytes(void *arg, size_t n)
+{
+    struct member_copy *c = arg;
+    uint64_t now = env_mono_ms(c->env);
+    c->done += n;
+    if (now - c->progress_log_ms >= PROGRESS_MS) {
+        c->progress_log_ms = now;
+        log_info("copying the member's files", LOG_U64("bytes", c->done), LOG_U64("of", c->bytes));
+    }
+}
+
+static int bytes_copy(struct member_copy *c, struct env_file *from, struct env_file *to,
+                      const char *path)
+{
+    uint64_t size;
+    if (os_file_clone(from, to) == 0) {
+        int err = from->ops->size(from, &size);
+        c->done += err == 0 ? size : 0;
+        return err;
+    }
+    int err = c->is_space_checked ? 0 : free_space_check(c, path);
+    return err != 0 ? err : env_file_copy(from, to, on_bytes, c);
+}
+
+static int file_copy(struct member_copy *c, const char *from_path, const char *to_path)
+{
+    struct env_disk *disk = c->env->disk;
+    struct env_file *from;
+    struct env_file *to;
+    int err = disk->ops->open(disk, from_path, ENV_OPEN_READ, 0, &from);
+    if (err != 0) {
+        return fail(c, err, "read", from_path);
+    }
+    err = disk->ops->open(disk, to_path,
+                          ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL | ENV_OPEN_BACKGROUND,
+                          FILE_MODE, &to);
+    if (err == 0) {
+        err = bytes_copy(c, from, to, to_path);
+        to->ops->close(to);
+    }
+    from->ops->close(from);
+    return err != 0 && c->reason->len == 0 ? fail(c, err, "write", to_path) : err;
+}
+
+int utl_member_copy(struct env *env, const struct offline_member_dirs *from, const char *to,
+                    uint64_t extra_bytes, struct buf *reason)
+{
+    struct member_copy c = {.env = env,
+                            .reason = reason,
+                            .extra_bytes = extra_bytes,
+                            .progress_log_ms = env_mono_ms(env)};
+    char *snap = env_path_join(from->data_dir, "member/snap");
+    char *wal = offline_member_wal_dir(from);
+    char *to_snap = env_path_join(to, "member/snap");
+    char *to_wal = env_path_join(to, "member/wal");
+    int err = directory_add(&c, snap, to_snap);
+    err = err != 0 ? err : directory_add(&c, wal, to_wal);
+    for (size_t i = 0; err == 0 && i < c.from.count; i++) {
+        err = file_copy(&c, c.from.items[i], c.to.items[i]);
+    }
+    strv_deinit(&c.from);
+    strv_deinit(&c.to);
+    mem_free(snap);
+    mem_free(wal);
+    mem_free(to_snap);
+    mem_free(to_wal);
+    return err;
+}

@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * backend/online_defrag: the file stays near the size of what is in it.
+ *
+ * Problem     Records go, their pages stay in the file. etcd's way out copies everything into a
+ *             second file, which needs a person, a disk with room for both, and a pause.
+ * Design      Batches move pages: each takes some from behind a target to holes before it, and a
+ *             later one cuts the end off (bolt/relocate). Where nothing else is to be committed, batches
+ *             of nothing else are made.
+ *
+ *                 RESTS -> MOVES -> WAITS (until old copies are free, and the end is cut)
+ *                   ^        ^---------/ once more, when it is still too large
+ *                   \-----------------/
+ *
+ *             Behind a start that has not looked for free pages (bolt_db_freelist_state) it waits until they are known.
+ *
+ *             By itself that begins when the file is well above what its contents needed at their
+ *             largest in the last hour: what each period of compaction needs again stays, and a
+ *             database that grows is left alone. The same sweeps write anew what the disk has damaged and
+ *             what is known all the same. A squeeze is the same because somebody asks for
+ *             it (Defragment), now, and as small as it can be.
+ * Invariants  P1 what is read and written does not depend on it: only where pages lie. P2 a sweep
+ *             does not make the file longer (bolt/relocate). P3 it ends: PASSES_MAX ways over the file.
+ * Thread      main loop; online_defrag_run: backend lane, while the batch has the sweep.
+ * Failure     A page that cannot be read ends the sweep, not the batch: nobody has asked for it.
+ * See         architecture.md, Storage; test/unit/backend/online_defrag_test.c
+ */
+#include "backend/internal.h"
+#include "base/bytes.h"
+#include "base/failpoint.h"
+#include "base/thread_role.h"
+#include "base/limits.h"
+#include "base/rate_limiter.h"
+
+enum {
+    BATCH_PAGES_MAX = 1024, /* a batch, at most */
+    PASSES_MAX = 3,
+    IDLE_COMMITS = 3, /* that gave little back: old copies are free after one, cut after two */
+    IDLE_GAIN_PAGES = 64,
+    WRITES_ACTIVE_MS = 2 * RATE_LIMITER_STEP_MS,
+    LOW_DISK_INTERVAL_MS = 2000, /* between two sweeps while the disk is nearly full */
+    UNUSED_END_BYTES = 96 << 20, /* of the file after its last page: a commit cuts that much off */
+    REPAIR_INTERVAL_MS = 10000,  /* between two sweeps for what is damaged */
+    SLACK_BYTES = 1 << 20,       /* so much, and a tenth, may be left: no further way for it */
+};
+
+static uint64_t live_pages(const struct bolt_stats *n)
+{
+    ensure(n->free_pages + n->pending_pages <= n->hwm);
+    return n->hwm - n->free_pages - n->pending_pages;
+}
+
+/* With what somebody still reads; the rest of what is pending comes back with the next commit. */
+static uint64_t used_pages(const struct bolt_stats *n)
+{
+    ensure(n->held_pages <= n->pending_pages);
+    return live_pages(n) + n->held_pages;
+}
+
+static bool is_request_running(const struct online_defrag *s)
+{
+    ensure(s->requests_done <= s->requests_started);
+    return s->requests_done < s->requests_started;
+}
+
+/* ---- what the file needs ---- */
+
+/* Holes are not known yet: nothing can be moved there. */
+static bool is_freelist_unknown(const struct online_defrag *s)
+{
+    return s->freelist_state == BOLT_FREELIST_SCAN_NEEDED ||
+           s->freelist_state == BOLT_FREELIST_SCAN_DONE;
+}
+
+static void record_usage(struct online_defrag *s, uint64_t now_ms)
+{
+    uint64_t slot = now_ms / (s->window_ms / DEFRAG_WINDOW_SLOTS);
+    ensure(slot >= s->slot);
+    for (uint64_t i = s->slot + 1; i <= slot && i <= s->slot + DEFRAG_WINDOW_SLOTS; i++) {
+        s->peak_pages[i % DEFRAG_WINDOW_SLOTS] = 0;
+    }
+    s->slot = slot;
+    uint64_t *use = &s->peak_pages[s->slot % DEFRAG_WINDOW_SLOTS];
+    *use = used_pages(&s->stats) > *use ? used_pages(&s->stats) : *use;
+}
+
+/* Pages that are left to it; UINT64_MAX: it grows, or is not known for long enough. */
+static uint64_t target_pages(const struct online_defrag *s)
+{
+    uint64_t newest = s->peak_pages[s->slot % DEFRAG_WINDOW_SLOTS];
+    uint64_t peak = 0;
+    if (s->is_disk_low) {
+        return used_pages(&s->stats) + used_pages(&s->stats) / 20 +
+               SLACK_BYTES / s->stats.page_size;
+    }
+    for (unsigned i = 1; i < DEFRAG_WINDOW_SLOTS; i++) {
+        uint64_t use = s->peak_pages[(s->slot + i) % DEFRAG_WINDOW_SLOTS];
+        peak = use > peak ? use : peak;
+    }
+    if (peak == 0 || newest > peak + peak / 64) {
+        return UINT64_MAX;
+    }
+    peak = newest > peak ? newest : peak;
+    return peak + peak / 20 + s->spare_pages;
+}
+
+/* ---- stages ---- */
+
+static void finish_run(struct online_defrag *s, int err)
+{
+    struct backend_defrag_stats *t = &s->report;
+    ensure(s->stage != DEFRAG_IDLE);
+    s->stage = DEFRAG_IDLE;
+    s->next_run_ms = s->now_ms + s->window_ms / DEFRAG_WINDOW_SLOTS;
+    if (s->is_disk_low &&
+        s->stats.size_bytes < t->from_bytes) { /* a futile sweep is not repeated soon */
+        s->next_run_ms = u64_min(s->next_run_ms, s->now_ms + LOW_DISK_INTERVAL_MS);
+    }
+    t->count++;
+    t->err = err;
+    t->to_bytes = s->stats.size_bytes;
+    t->held_bytes = s->stats.held_pages * s->stats.page_size;
+    t->duration_ms = s->now_ms - s->started_ms;
+    t->was_requested = is_request_running(s);
+    if (t->was_requested) {
+        s->requests_done = s->requests_started;
+        s->request_err = err;
+    }
+}
+
+static void start_run(struct online_defrag *s, enum defrag_stage stage)
+{
+    if (s->stage != DEFRAG_IDLE) {
+        ensure(!is_request_running(s)); /* it becomes one */
+    }
+    s->stage = stage;
+    s->passes = 0;
+    s->idle_commits = 0;
+    s->started_ms = s->now_ms;
+    s->report.from_bytes = s->stats.size_bytes;
+    s->report.last_moved_bytes = 0;
+}
+
+/* Where the file should end, and whether it is worth a way over all of it. */
+static bool is_too_large(const struct online_defrag *s, uint64_t *out_target)
+{
+    uint64_t contents = live_pages(&s->stats);
+    uint64_t target_size = target_pages(s);
+    if (is_freelist_unknown(s)) {
+        *out_target = UINT64_MAX;
+        return false;
+    }
+    if (is_request_running(s)) {
+        uint64_t enough = contents + contents / 10 + SLACK_BYTES / s->stats.page_size;
+        *out_target = contents + contents / 50;
+        return s->stats.hwm > (s->passes == 0 ? *out_target : enough);
+    }
+    *out_target = target_size;
+    if (target_size == UINT64_MAX) {
+        return false;
+    }
+    /* Commits cut the file in steps. On an idle member only a sweep makes them. */
+    uint64_t file_pages = s->stats.file_bytes / s->stats.page_size;
+    return s->stats.hwm > target_size + target_size / 20 + s->spare_pages ||
+           file_pages > target_size + UNUSED_END_BYTES / s->stats.page_size;
+}
+
+static void start_pass(struct online_defrag *s)
+{
+    uint64_t target;
+    bool is_large = is_too_large(s, &target);
+    if (s->passes == PASSES_MAX || (!is_large && !s->needs_repair)) {
+        finish_run(s, 0);
+        return;
+    }
+    target = is_large ? target : UINT64_MAX; /* nothing lies there: only what is damaged moves */
+    s->needs_repair = false;
+    bolt_relocation_deinit(&s->relocation);
+    bolt_relocation_init(&s->relocation, target);
+    s->stage = DEFRAG_RELOCATING;
+    s->passes++;
+}
+
+/* No batch is under way. */
+static void maybe_start_run(struct online_defrag *s, uint64_t now_ms)
+{
+    uint64_t target;
+    s->now_ms = now_ms > s->now_ms ? now_ms : s->now_ms;
+    record_usage(s, s->now_ms);
+    if (s->requests_made > s->requests_started && !is_request_running(s) &&
+        !is_freelist_unknown(s)) {
+        start_run(s, DEFRAG_RECLAIMING);
+        s->requests_started = s->requests_made;
+        s->is_request_new = true;
+        return;
+    }
+    bool is_due = s->now_ms >= s->next_run_ms && is_too_large(s, &target);
+    s->needs_repair = s->repairable > 0 && s->now_ms >= s->next_repair_ms;
+    if (s->stage == DEFRAG_IDLE && (is_due || s->needs_repair)) {
+        s->next_repair_ms = s->now_ms + REPAIR_INTERVAL_MS;
+        start_run(s, DEFRAG_RELOCATING);
+        start_pass(s);
+    }
+}
+
+/* ---- batches ---- */
+
+/* What others find out about the file. */
+static void poll_file_state(struct backend *b)
+{
+    b->defrag.repairable = bolt_db_corruption(b->file->db).repairable;
+    b->defrag.freelist_state = bolt_db_freelist_state(b->file->db);
+}
+
+/* Where nobody writes it need not yield: who has asked for it waits, and etcdctl for five seconds only. */
+static bool should_throttle_truncate(const struct online_defrag *s)
+{
+    return is_request_running(s) &&
+           s->stats.file_bytes > s->stats.size_bytes + BOLT_TRUNCATE_STEP_BYTES &&
+           s->now_ms < s->writes_active_until_ms;
+}
+
+static uint64_t request_budget(struct backend *b, uint64_t want)
+{
+    struct online_defrag *s = &b->defrag;
+    struct rate_limiter *limiter =
+        s->is_exclusive && is_request_running(s) ? NULL : b->rate_limiter;
+    uint64_t granted =
+        rate_limiter_request(limiter, RATE_LIMITER_DEFRAG, want, s->stats.page_size, s->now_ms);
+    s->is_throttled = granted < want;
+    return granted;
+}
+
+void online_defrag_plan(struct backend *b, struct defrag_work *w, uint64_t now_ms)
+{
+    struct online_defrag *s = &b->defrag;
+    poll_file_state(b);
+    maybe_start_run(s, now_ms);
+    uint64_t target_size = target_pages(s);
+    s->last_batch_ms = s->now_ms;
+    if (b->write_buffer.records.end > b->batched_records) {
+        s->writes_active_until_ms = s->now_ms + WRITES_ACTIVE_MS;
+    }
+    *w = (struct defrag_work){.keep_bytes = UINT64_MAX,
+                              .is_urgent = rate_limiter_is_urgent(b->rate_limiter),
+                              .is_disk_fast = rate_limiter_is_disk_fast(b->rate_limiter)};
+    if (is_request_running(s)) {
+        w->keep_bytes = 0;
+        w->is_first = s->is_request_new;
+        s->is_request_new = false;
+    } else if (target_size < UINT64_MAX / s->stats.page_size) {
+        w->keep_bytes = target_size * s->stats.page_size;
+    }
+    s->is_throttled = false;
+    if (s->stage == DEFRAG_RELOCATING) {
+        w->pages_max = request_budget(b, BATCH_PAGES_MAX);
+        w->relocation = w->pages_max > 0 ? &s->relocation : NULL;
+    } else if (should_throttle_truncate(s)) {
+        /* Each commit cuts; the budget says only whether the next one follows at once. */
+        (void)request_budget(b, BOLT_TRUNCATE_STEP_BYTES / s->stats.page_size);
+    }
+}
+
+/* Where etcd's tests let a defragmentation die, wait or fail. */
+static int defrag_failpoints(void)
+{
+    int err = FAILPOINT_ERR(defragOpenFileError);
+    FAILPOINT(defragBeforeCopy);
+    err = err != 0 ? err : FAILPOINT_ERR(defragdbFail);
+    FAILPOINT(defragBeforeRename);
+    return err;
+}
+
+void online_defrag_run(struct defrag_work *w, struct bolt_tx *tx)
+{
+    bolt_tx_allow_truncate(tx, w->keep_bytes);
+    if (w->is_urgent) {
+        bolt_tx_set_urgent(tx);
+    }
+    if (w->is_first) {
+        w->err = defrag_failpoints();
+    }
+    if (w->relocation != NULL) {
+        uint64_t before = w->relocation->moved;
+        w->err = bolt_relocation_step(tx, w->relocation, w->pages_max);
+        w->moved = w->relocation->moved - before;
+    }
+}
+
+/* Pages that a commit gave back, in one way or another. */
+static uint64_t reclaimed_pages(const struct bolt_stats *a, const struct bolt_stats *b)
+{
+    uint64_t pages = a->pending_pages > b->pending_pages ? a->pending_pages - b->pending_pages : 0;
+    pages += a->hwm > b->hwm ? a->hwm - b->hwm : 0;
+    ensure(b->page_size > 0);
+    return pages +
+           (a->file_bytes > b->file_bytes ? (a->file_bytes - b->file_bytes) / b->page_size : 0);
+}
+
+void online_defrag_on_commit(struct backend *b, const struct defrag_work *w)
+{
+    struct online_defrag *s = &b->defrag;
+    struct bolt_stats before = s->stats;
+    s->stats = w->stats;
+    s->report.moved_bytes += w->moved * s->stats.page_size;
+    s->report.last_moved_bytes += w->moved * s->stats.page_size;
+    if (w->err != 0 && w->err != ERR_END) {
+        finish_run(s, w->err);
+    } else if (s->stage == DEFRAG_RELOCATING && w->err == ERR_END) {
+        s->stage = DEFRAG_RECLAIMING;
+        s->idle_commits = 0;
+    } else if (s->stage == DEFRAG_RECLAIMING) {
+        s->idle_commits += reclaimed_pages(&before, &s->stats) < IDLE_GAIN_PAGES;
+        if (s->idle_commits >= IDLE_COMMITS) {
+            start_pass(s);
+        }
+    }
+}
+
+/* The budget holds a step's worth: who waited for a longer interval of batches would lose the rest. */
+uint64_t online_defrag_due_ms(const struct backend *b)
+{
+    const struct online_defrag *s = &b->defrag;
+    return s->stage == DEFRAG_IDLE
+               ? UINT64_MAX
+               : s->last_batch_ms + u64_min(b->batch_interval_ms, RATE_LIMITER_STEP_MS);
+}
+
+/* Asked at each turn of the core.  Numbers change with commits only: while it rests one look each
+ * interval does. */
+bool online_defrag_wants_batch(struct backend *b, uint64_t now_ms)
+{
+    struct online_defrag *s = &b->defrag;
+    bool is_idle = s->stage == DEFRAG_IDLE && s->requests_made == s->requests_done;
+    if (is_idle && now_ms < s->next_poll_ms) {
+        return false;
+    }
+    s->next_poll_ms = now_ms + b->batch_interval_ms;
+    poll_file_state(b);
+    maybe_start_run(s, now_ms);
+    /* Who read what is old has gone since, perhaps: a commit tells, and nobody else may make one. */
+    bool may_be_free = s->stats.held_pages > 0 &&
+                       s->now_ms >= s->last_batch_ms + s->window_ms / DEFRAG_WINDOW_SLOTS;
+    return (is_request_running(s) && !s->is_throttled) || may_be_free ||
+           s->freelist_state == BOLT_FREELIST_SCAN_DONE || s->now_ms >= online_defrag_due_ms(b);
+}
+
+/* ---- life, and what is told ---- */
+
+void online_defrag_init(struct backend *b, const struct backend_options *o)
+{
+    struct online_defrag *s = &b->defrag;
+    bolt_db_stats(b->file->db, &s->stats);
+    uint64_t spare = o->defrag_spare_bytes != 0 ? o->defrag_spare_bytes : LIMIT_DEFRAG_SLACK_BYTES;
+    s->window_ms = o->defrag_window_ms != 0 ? o->defrag_window_ms : LIMIT_DEFRAG_WINDOW_MS;
+    s->spare_pages = spare / s->stats.page_size;
+    ensure(s->window_ms >= DEFRAG_WINDOW_SLOTS);
+    s->leaf_bytes_max = LIMIT_COMMIT_LEAVES_BYTES;
+    bolt_relocation_init(&s->relocation, 0);
+}
+
+void backend_disk_space_set(struct backend *b, bool is_low, uint64_t available_bytes)
+{
+    assert_thread(THREAD_MAIN);
+    struct online_defrag *s = &b->defrag;
+    if (is_low && !s->is_disk_low) {
+        s->next_run_ms = 0;
+    }
+    s->is_disk_low = is_low;
+    /* The old copies of rewritten leaves become free only after the next commit. */
+    s->leaf_bytes_max = u64_min(available_bytes / 4 + 1, LIMIT_COMMIT_LEAVES_BYTES);
+}
+
+bool backend_is_disk_low(const struct backend *b)
+{
+    return b->defrag.is_disk_low;
+}
+
+void online_defrag_deinit(struct backend *b)
+{
+    ensure(b->in_flight == NULL); /* it has the sweep */
+    bolt_relocation_deinit(&b->defrag.relocation);
+}
+
+uint64_t backend_defrag_request(struct backend *b, bool is_exclusive)
+{
+    assert_thread(THREAD_MAIN);
+    b->defrag.is_exclusive = is_exclusive;
+    return ++b->defrag.requests_made;
+}
+
+int backend_defrag_result(const struct backend *b, uint64_t request_id)
+{
+    ensure(request_id > 0);
+    ensure(request_id <= b->defrag.requests_made);
+    return request_id <= b->defrag.requests_done ? b->defrag.request_err : ERR_AGAIN;
+}
+
+bool backend_is_defragmenting(const struct backend *b)
+{
+    return b->defrag.requests_done < b->defrag.requests_made;
+}
+
+/* Both numbers change with backend_batch_finish: what is in the file then is not in the tail. */
+uint64_t backend_used_bytes(const struct backend *b)
+{
+    assert_thread(THREAD_MAIN);
+    return live_pages(&b->defrag.stats) * b->defrag.stats.page_size + b->write_buffer.written -
+           b->write_buffer.dropped;
+}
+
+const struct backend_defrag_stats *backend_defrag_stats(const struct backend *b)
+{
+    return &b->defrag.report;
+}

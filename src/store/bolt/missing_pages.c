@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * bolt/missing_pages: leaves that are gone from this disk, and their contents out of other hands.
+ *
+ * Problem     Other members have the contents of a corrupt leaf, but as records: their files have other pages.
+ * Design      The branch above a lost leaf says which keys it held. Records of that range, put into a page
+ *             as a commit does it, are the page that was written, to the byte, and the sum that vouches for
+ *             it says so. One response is therefore enough, and a wrong one is rejected. Agreement between
+ *             peers proves nothing: they may all lag, or all have compacted records that this member still needs.
+ * Failure     A branch cannot be asked for.  The cache holds them all (cache.h); one that was lost before
+ *             the start stays lost, until the member gets another database.
+ */
+#include "bolt/pager.h"
+#include "bolt/bucket_iter.h"
+
+struct search {
+    struct bolt_tx *tx;
+    struct bolt_missing_page *out;
+    size_t count;
+    size_t max;
+};
+
+void bolt_missing_page_deinit(struct bolt_missing_page *missing)
+{
+    buf_deinit(&missing->from);
+    buf_deinit(&missing->to);
+}
+
+static void add_result(struct search *s, struct page_ref ref, struct slice from, struct slice to)
+{
+    struct bolt_missing_page *missing = &s->out[s->count++];
+    *missing =
+        (struct bolt_missing_page){.page = ref.id, .checksum = ref.checksum, .pages = ref.pages};
+    bucket_iter_save_key(&missing->from, from);
+    bucket_iter_save_key(&missing->to, to);
+}
+
+static struct slice child_upper_bound(const uint8_t *p, uint32_t i, struct slice hi)
+{
+    return i + 1 < page_count(p) ? page_branch_key(p, i + 1) : hi;
+}
+
+/* Levels below the page.  All leaves lie at one depth, so any that can be read tells, also of a branch
+ * that has lost all of its own.  -1: none can. */
+static int height_of(struct bolt_tx *tx, const uint8_t *p, unsigned depth)
+{
+    if (page_is_leaf(p)) {
+        return 0;
+    }
+    int below = -1;
+    for (uint32_t i = page_count(p); i-- > 0 && below < 0 && depth < BOLT_DEPTH_MAX;) {
+        struct bolt_frame *f; /* from the end: what was written last is in memory */
+        if (pager_pin(tx, page_branch_child(p, i), BOLT_READ_SCAN, &f) == 0) {
+            below = height_of(tx, f->data, depth + 1);
+            frame_unpin(f);
+        }
+    }
+    return below < 0 ? -1 : below + 1;
+}
+
+static void search(struct search *s, const uint8_t *p, struct slice hi, int height)
+{
+    if (height <= 0 || page_is_leaf(p)) {
+        return;
+    }
+    for (uint32_t i = 0; i < page_count(p) && s->count < s->max; i++) {
+        struct page_ref ref = page_branch_child(p, i);
+        struct bolt_frame *f;
+        if (height > 1 && pager_pin(s->tx, ref, BOLT_READ_SCAN, &f) == 0) {
+            search(s, f->data, child_upper_bound(p, i, hi), height - 1);
+            frame_unpin(f);
+        } else if (height == 1 && ref.pages > 0 &&
+                   corrupt_pages_is_missing(&s->tx->db->corrupt_pages, ref.id)) {
+            add_result(s, ref, page_branch_key(p, i), child_upper_bound(p, i, hi));
+        }
+    }
+}
+
+size_t bolt_missing_pages_find(struct bolt_tx *tx, struct bolt_missing_page *out, size_t max)
+{
+    struct search s = {.tx = tx, .out = out, .max = max};
+    struct bolt_bucket *b;
+    struct bolt_frame *f;
+    ensure(tx->db->record_bucket != NULL);
+    if (bolt_bucket_open(tx, NULL, 0, slice_cstr(tx->db->record_bucket), &b) == 0 && b->root != 0 &&
+        pager_pin(tx, bucket_root(b), BOLT_READ_SCAN, &f) == 0) {
+        search(&s, f->data, SLICE_NULL, height_of(tx, f->data, 1));
+        frame_unpin(f);
+    }
+    return s.count;
+}
+
+/* In order, within the range, and no more than the run had room for. */
+static int check_items(const struct bolt_missing_page *missing, const struct bolt_item *items,
+                       size_t count, size_t capacity)
+{
+    size_t size = PAGE_HEADER_BYTES;
+    struct slice to = buf_slice(&missing->to);
+    for (size_t i = 0; i < count; i++) {
+        struct slice before = i > 0 ? items[i - 1].key : buf_slice(&missing->from);
+        int order = slice_compare(before, items[i].key);
+        bool is_in_order = order < 0 || (i == 0 && order == 0);
+        if (!is_in_order || (to.len > 0 && slice_compare(items[i].key, to) >= 0) ||
+            items[i].key.len == 0 || items[i].key.len > BOLT_KEY_BYTES_MAX) {
+            return ERR_MALFORMED;
+        }
+        size += PAGE_ELEMENT_BYTES + items[i].key.len + items[i].value.len;
+        if (size > capacity || i >= PAGE_COUNT_MAX) {
+            return ERR_TOO_LARGE;
+        }
+    }
+    return 0;
+}
+
+int bolt_page_repair(struct bolt_db *db, const struct bolt_missing_page *missing,
+                     const struct bolt_item *items, size_t count)
+{
+    struct page_ref ref = {missing->page, missing->checksum, missing->pages};
+    size_t len = (size_t)missing->pages * db->page_size;
+    ensure(missing->pages > 0);
+    int err = check_items(missing, items, count, len);
+    struct bolt_frame *f = err == 0 ? frame_create(missing->page, missing->pages, len) : NULL;
+    if (f == NULL) {
+        return err != 0 ? err : ERR_NOMEM;
+    }
+    struct page_builder b;
+    memset(f->data, 0, len);
+    page_build_start(&b, f->data, len, missing->page, true, (uint32_t)count, missing->pages - 1u);
+    for (size_t i = 0; i < count; i++) {
+        page_build_leaf(&b, 0, items[i].key, items[i].value);
+    }
+    if (page_checksum(f->data, len) != missing->checksum) {
+        frame_unpin(f);
+        return ERR_MISMATCH;
+    }
+    corrupt_pages_add(&db->corrupt_pages, ref, f);
+    return 0;
+}

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * bolt/rolling_checksum: a sum over records that depends on no order and no place.
+ *
+ * A commit keeps it as it puts and deletes, a walk over the file must come to the same: what is
+ * missing or too much shows, though every page is in order.  Against accidents, not against people.
+ */
+#include "base/bytes.h"
+#include "base/hash.h"
+#include "bolt/bolt.h"
+
+/* Each bit of the result depends on every bit of both checksums (the last step of MurmurHash3). */
+static uint64_t hash(struct slice key, struct slice value)
+{
+    uint64_t h = ((uint64_t)crc32c(0, value.data, value.len) << 32 | crc32c(0, key.data, key.len)) ^
+                 (uint64_t)value.len * UINT64_C(0x9E3779B97F4A7C15);
+    h = (h ^ h >> 33) * UINT64_C(0xFF51AFD7ED558CCD);
+    h = (h ^ h >> 33) * UINT64_C(0xC4CEB9FE1A85EC53);
+    return h ^ h >> 33;
+}
+
+void bolt_rolling_checksum_add(struct bolt_rolling_checksum *r, struct slice key,
+                               struct slice value)
+{
+    ensure(key.len > 0);
+    r->count++;
+    r->sum += hash(key, value);
+}
+
+void bolt_rolling_checksum_remove(struct bolt_rolling_checksum *r, struct slice key,
+                                  struct slice value)
+{
+    ensure(r->count > 0);
+    r->count--;
+    r->sum -= hash(key, value);
+}

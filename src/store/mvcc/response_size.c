@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * mvcc/response_size: estimates from the index what a write would cost if it were applied now: the size of
+ * its response, and the work of a Txn.
+ *
+ * Problem     Every member applies a Txn as a whole and does nothing else meanwhile. A response that
+ *             is too large is detected only after the write took effect. So the proposer checks first.
+ * Design      The *_answer_bytes functions are lower bounds: they prove that a response cannot be
+ *             sent. A range with a limit or filter counts as 0, and so does all that follows a delete.
+ *             mvcc_txn_cost errs on the high side, because it protects the cluster from a client.
+ *             All results depend on stored data, so the caller must be authorized first.
+ */
+#include "base/bytes.h"
+#include "base/limits.h"
+#include "mvcc/internal.h"
+#include "mvcc/txn.h"
+
+uint64_t mvcc_put_response_bytes(const struct mvcc_store *s, const struct wire_put_req *req)
+{
+    return write_put_body_size(s, req);
+}
+
+uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
+{
+    struct keyrange r = keyrange_make(req->key, req->range_end);
+    return req->prev_kv ? write_range_sum(s, &r).bytes : 0;
+}
+
+static uint64_t range_bytes(const struct mvcc_store *s, const struct wire_range_req *req)
+{
+    struct keyrange r = keyrange_make(req->key, req->range_end);
+    bool is_unfiltered = req->limit == 0 && req->revision == 0 && !req->keys_only &&
+                         !req->count_only && req->min_mod_revision == 0 &&
+                         req->max_mod_revision == 0 && req->min_create_revision == 0 &&
+                         req->max_create_revision == 0;
+    return is_unfiltered ? write_range_sum(s, &r).bytes : 0;
+}
+
+static uint64_t txn_bytes(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget);
+
+static uint64_t ops_bytes(struct mvcc_store *s, const struct wire_op *ops, size_t count,
+                          uint64_t *budget)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < count && (i == 0 || ops[i - 1].kind != WIRE_OP_DELETE); i++) {
+        switch (ops[i].kind) {
+        case WIRE_OP_RANGE: sum += range_bytes(s, &ops[i].range); break;
+        case WIRE_OP_PUT: sum += mvcc_put_response_bytes(s, &ops[i].put); break;
+        case WIRE_OP_DELETE: sum += mvcc_delete_response_bytes(s, &ops[i].del); break;
+        case WIRE_OP_TXN: sum += txn_bytes(s, ops[i].txn, budget); break;
+        case WIRE_OP_NONE: break;
+        }
+    }
+    return sum;
+}
+
+static uint64_t txn_bytes(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget)
+{
+    enum txn_branch branch = txn_branch(s, req, budget);
+    uint64_t success =
+        branch == TXN_FAILURE ? UINT64_MAX : ops_bytes(s, req->success, req->success_count, budget);
+    uint64_t failure =
+        branch == TXN_SUCCESS ? UINT64_MAX : ops_bytes(s, req->failure, req->failure_count, budget);
+    return success < failure ? success : failure;
+}
+
+uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req *req)
+{
+    uint64_t budget = TXN_BRANCH_BUDGET;
+    return txn_bytes(s, req, &budget);
+}
+
+/* ---- the cost of a Txn ---- */
+
+/* Work per key, in visits of an index entry. Compares run twice: to prefetch and to apply. */
+enum {
+    WORK_VISIT = 1,
+    WORK_COMPARE = 2,
+    WORK_VALUE = 16, /* fetching and decoding a record, or sorting a row */
+    BYTES_PER_WORK = 512,
+    KEY_ONLY_BYTES = 256, /* assumed size of a result without its value */
+};
+
+#define ESTIMATE_SPAN_MAX (UINT64_C(2) * LIMIT_TXN_KEYS) /* over all ranges of one request */
+
+struct estimate {
+    const struct mvcc_store *store;
+    bool has_unreadable;
+    uint64_t spanned; /* index entries counted so far, in both branches */
+};
+
+struct extent {
+    struct keysum live;
+    uint64_t deleted; /* not compacted yet: a walk visits them, too */
+};
+
+static struct extent extent_of(struct estimate *e, struct slice key, struct slice range_end)
+{
+    const struct keyindex *index = &e->store->index;
+    struct keyrange r = keyrange_make(key, range_end);
+    struct extent x = {.live = write_range_sum(e->store, &r)};
+    if (!r.is_single && e->spanned <= ESTIMATE_SPAN_MAX) {
+        uint64_t span = keyindex_span(index, &r, ESTIMATE_SPAN_MAX - e->spanned);
+        e->spanned += span;
+        x.deleted = span > x.live.count ? span - x.live.count : 0;
+    }
+    return x;
+}
+
+static uint64_t compare_work(struct estimate *e, const struct wire_compare *c)
+{
+    struct extent x = extent_of(e, c->key, c->range_end);
+    uint64_t work = WORK_COMPARE * (1 + x.live.count + x.deleted);
+    if (c->target == WIRE_COMPARE_VALUE) {
+        work += WORK_VALUE * x.live.count + x.live.bytes / BYTES_PER_WORK;
+    }
+    return work;
+}
+
+static struct mvcc_txn_cost range_cost(struct estimate *e, const struct wire_range_req *req)
+{
+    struct extent x = extent_of(e, req->key, req->range_end);
+    bool is_historical = req->revision > 0;
+    bool has_filter = req->min_mod_revision != 0 || req->max_mod_revision != 0 ||
+                      req->min_create_revision != 0 || req->max_create_revision != 0;
+    bool is_sorted = req->sort_target != WIRE_SORT_KEY || req->sort_order == WIRE_SORT_DESCEND;
+    uint64_t keys = x.live.count + (is_historical ? x.deleted : 0);
+    uint64_t results = req->limit > 0 && (uint64_t)req->limit < keys ? (uint64_t)req->limit : keys;
+    if (req->count_only) {
+        return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + (is_historical ? keys : 0))};
+    }
+    uint64_t visited = is_historical || has_filter || is_sorted ? x.live.count : results;
+    uint64_t mean = x.live.count == 0 ? 0 : x.live.bytes / x.live.count;
+    struct mvcc_txn_cost cost = {
+        .work =
+            WORK_COMPARE * (1 + visited + x.deleted) + WORK_VALUE * (is_sorted ? keys : results),
+        .response_bytes =
+            results * (req->keys_only && mean > KEY_ONLY_BYTES ? KEY_ONLY_BYTES : mean),
+    };
+    if (req->sort_target == WIRE_SORT_VALUE) {
+        cost.work += x.live.bytes / BYTES_PER_WORK;
+    }
+    return cost;
+}
+
+static struct mvcc_txn_cost delete_cost(struct estimate *e, const struct wire_delete_req *req)
+{
+    if (e->has_unreadable && !req->prev_kv) {
+        uint64_t keys = req->range_end.len == 0 ? 0 : e->store->index.tree.key_count;
+        return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + keys)};
+    }
+    struct extent x = extent_of(e, req->key, req->range_end);
+    return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + x.live.count + x.deleted),
+                                  .response_bytes = req->prev_kv ? x.live.bytes : 0};
+}
+
+static struct mvcc_txn_cost txn_cost(struct estimate *e, const struct wire_txn_req *req);
+
+static struct mvcc_txn_cost op_cost(struct estimate *e, const struct wire_op *op)
+{
+    switch (op->kind) {
+    case WIRE_OP_RANGE: return range_cost(e, &op->range);
+    case WIRE_OP_PUT:
+        return (struct mvcc_txn_cost){WORK_VALUE, mvcc_put_response_bytes(e->store, &op->put)};
+    case WIRE_OP_DELETE: return delete_cost(e, &op->del);
+    case WIRE_OP_TXN: return txn_cost(e, op->txn);
+    case WIRE_OP_NONE: break;
+    }
+    return (struct mvcc_txn_cost){0, 0};
+}
+
+static struct mvcc_txn_cost ops_cost(struct estimate *e, const struct wire_op *ops, size_t count)
+{
+    struct mvcc_txn_cost sum = {0, 0};
+    for (size_t i = 0; i < count; i++) {
+        struct mvcc_txn_cost one = op_cost(e, &ops[i]);
+        /* Each level of nesting copies the response once more. */
+        sum.work += one.work + one.response_bytes / BYTES_PER_WORK;
+        sum.response_bytes += one.response_bytes;
+    }
+    return sum;
+}
+
+static struct mvcc_txn_cost txn_cost(struct estimate *e, const struct wire_txn_req *req)
+{
+    uint64_t compares = 0;
+    for (size_t i = 0; i < req->compare_count; i++) {
+        compares += compare_work(e, &req->compares[i]);
+    }
+    struct mvcc_txn_cost success = ops_cost(e, req->success, req->success_count);
+    struct mvcc_txn_cost failure = ops_cost(e, req->failure, req->failure_count);
+    return (struct mvcc_txn_cost){
+        .work = compares + u64_max(success.work, failure.work),
+        .response_bytes = u64_max(success.response_bytes, failure.response_bytes),
+    };
+}
+
+struct mvcc_txn_cost mvcc_txn_cost(const struct mvcc_store *s, const struct wire_txn_req *req,
+                                   bool has_unreadable)
+{
+    struct estimate e = {.store = s, .has_unreadable = has_unreadable};
+    struct mvcc_txn_cost cost = txn_cost(&e, req);
+    cost.work = e.spanned > ESTIMATE_SPAN_MAX ? UINT64_MAX : cost.work;
+    return cost;
+}

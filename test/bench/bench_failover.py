@@ -1,0 +1,133 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""What clients notice when a leader fails, for Cairn and for etcd: `make failover ARGS="--runs 50"`.
+
+Each program runs as three members on this machine. The leader is killed (kill -9), cut off from its peers for 3 s, stopped
+in order, and moved. The figures are for people; test/e2e/failover_test.py asserts the results, and
+test/interop/failover_compare.py has more kinds of faults. The partition needs root. etcd is built with Go, or taken from
+CAIRN_REFERENCE.
+"""
+import argparse
+import contextlib
+import pathlib
+import statistics
+import sys
+import time
+
+TEST = pathlib.Path(__file__).resolve().parent.parent
+sys.path[:0] = [str(TEST / 'lib'), str(TEST / 'interop')]
+import failover  # noqa: E402
+import history  # noqa: E402
+import reference  # noqa: E402
+from cairn_test import ROOT, Test  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from network import network_of  # noqa: E402
+
+WATCHES_PER_RUN = 20
+
+
+def summarize(seconds):
+    ms = sorted(1000 * s for s in seconds)
+    return f'{statistics.median(ms):.0f} / {ms[len(ms) * 9 // 10]:.0f} / {ms[-1]:.0f}'
+
+
+def killed(c, runs):
+    clients = history.Clients(c, ['stream', 'f/', 5])
+    failover.wait_for_writes(clients, 0)
+    spans = []
+    for _ in range(runs):
+        m = c.leader()
+        at = time.monotonic()
+        m.kill()
+        failover.wait_for_writes(clients, time.monotonic())
+        spans.append((at, time.monotonic()))
+        m.start()
+        failover.wait_for_writes_at(c, m)
+    ops = clients.stop()
+    failover.check(c, ops)
+    yield 'kill -9: no write for, ms (median / p90 / max)', summarize(history.longest_silence(ops, *span) for span in spans)
+
+
+def watched(c, runs):
+    ended = []
+    for _ in range(runs):
+        ended += failover.watches_after_kill(c, WATCHES_PER_RUN)
+        failover.wait_for_writes_at(c, next(m for m in c.members if not m.is_running()).start())
+    yield 'kill -9: require-leader watches ended', f'{len(ended)} of {runs * WATCHES_PER_RUN}'
+
+
+def partitioned(c, network, runs):
+    total = failed = early = applied = 0
+    for _ in range(runs):
+        ops, during = failover.partitioned(c, network)
+        failover.check(c, ops, 'p/')
+        stored = failover.stored(c, 'p/')
+        total += len(during)
+        failed += sum(o.outcome != 'ok' for o in during)
+        early += len(failover.failed_early(during))
+        applied += sum(o.key in stored for o in failover.failed_early(during))
+        c.ctl('del', 'p/', '--prefix')
+    yield '3 s partition: puts through a follower failed', f'{failed} of {total}'
+    yield '3 s partition: failed before the timeout', str(early)
+    yield '3 s partition: failed early and were applied', str(applied)
+
+
+def unnoticed(c, name, what, runs):
+    ops, failed = failover.writes_during(c, what, runs)
+    failover.check(c, ops, 'w/')
+    c.ctl('del', 'w/', '--prefix')
+    yield f'{name}: writes of 30 clients failed', f'{len(failed)} of {len(ops)}'
+    yield f'{name}: slowest write, ms', f'{1000 * max(o.ret - o.call for o in ops):.0f}'
+
+
+def stopped(c, runs):
+    seconds = []
+
+    def timed_restart(c, m):
+        begin = time.monotonic()
+        m.stop()
+        seconds.append(time.monotonic() - begin)
+        m.start()
+        c.wait()
+    yield from unnoticed(c, 'orderly stop', timed_restart, runs)
+    yield 'orderly stop: duration, ms (median / p90 / max)', summarize(seconds)
+
+
+def measure(build, binary, runs):
+    """Returns {row title: text}."""
+    rows = {}
+    for needs_network in (False, True):
+        with contextlib.ExitStack() as stack:
+            t = Test(build, 'failover')
+            stack.callback(t.close, False)
+            c = Cluster(t, binary=binary, args=['--log-level=warn'])
+            if not needs_network:
+                c.start()
+                for part in (killed(c, runs), watched(c, runs), stopped(c, runs), unnoticed(c, 'move-leader', failover.transfer_leadership, runs)):
+                    rows.update(part)
+            elif network := network_of(c, stack):
+                rows.update(partitioned(c.start(), network, runs))
+    return rows
+
+
+def main():
+    ap = argparse.ArgumentParser()
+    ap.add_argument('--build', default='build')
+    ap.add_argument('--runs', type=int, default=10)
+    ap.add_argument('--etcd', default='3.7', choices=[*reference.VERSIONS, 'none'])
+    args = ap.parse_args()
+    build = (ROOT / args.build).resolve()
+    binaries = {'Cairn': None}
+    try:
+        if args.etcd != 'none':
+            binaries[f'etcd {args.etcd}'] = str(reference.programs(build, args.etcd)['etcd'])
+    except reference.Missing as e:
+        print(f'without etcd: {e}')
+    columns = {name: measure(build, binary, args.runs) for name, binary in binaries.items()}
+    print(f'{f"fault of the leader, {args.runs} runs each":50}' + ''.join(f'{name:>22}' for name in columns))
+    for title in columns['Cairn']:
+        print(f'{title:50}' + ''.join(f'{rows[title]:>22}' for rows in columns.values()))
+
+
+if __name__ == '__main__':
+    main()

@@ -1,0 +1,266 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""What it costs to have so many keys: `make size`, `make size ARGS="--sizes 1M,10M --etcd ''"`.
+
+A directory is filled for each size (cairn_fill_db), a member serves it for a while, and then programs start on it, cold
+(the kernel has forgotten the files) and warm, after kill -9 and after an etcd ran there: until the first linearizable
+read is answered, seconds, bytes that the disk gave and the program asked for, CPU time, memory a key.  Seconds depend on the
+disk and on who else uses it; bytes and CPU time say what they would be elsewhere.  Before that, what its work costs
+(size_operations.py).
+
+What disk or memory do not allow is skipped, and said.  The size `100G` is a sparse file: 100 GB for whoever looks for free
+pages, moves or checks them, and little on the disk.
+"""
+import argparse
+import dataclasses
+import os
+import pathlib
+import shutil
+import sys
+import time
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / 'lib'))
+sys.path.insert(0, str(HERE.parent / 'interop'))
+import h2client  # noqa: E402
+import reference  # noqa: E402
+import size_operations  # noqa: E402
+from bench import cpu_s  # noqa: E402
+from cairn_test import ROOT, Test, free_port  # noqa: E402
+
+MIB = 1 << 20
+GIB = 1 << 30
+ARGS = ['--quota-backend-bytes', str(200 << 30), '--log-level', 'warn']
+READ = h2client.field(1, b'none')
+PREFIX = '/registry/pods/some-namespace/some-'
+FILL_S = INDEX_S = 7200  # hang limits: until the database of the largest size is written, and its index file
+PUTS = 20000
+SECS_MOST, BYTES_A_KEY_MOST = 2, 50  # of ten million keys
+
+# As state_machine/index.c has them: when a new index file is due.
+INDEX_KEY_BYTES, INDEX_BYTES_LEAST, INDEX_RECORD_BYTES = 32, 128 * MIB, 256
+VALUE_MOST, RECORD_BYTES = 700, 70  # of a put; of its record besides the value
+
+
+@dataclasses.dataclass(frozen=True)
+class Size:
+    name: str
+    keys: int
+    value: int
+    is_sparse: bool = False
+
+    def disk_bytes(self):
+        """With what the log, the index file and a compaction need beside it."""
+        return self.keys * (12000 if self.is_sparse else (self.value + 140) * 5 // 4) + 2 * GIB
+
+    def memory_bytes(self, a_key):
+        return self.keys * a_key + GIB
+
+
+SIZES = [Size('1M', 1_000_000, 700), Size('10M', 10_000_000, 700), Size('100M', 100_000_000, 16), Size('100G', 100_000, 1_000_000, True)]
+MEMORY_PER_KEY = {'cairn': 60, 'etcd': 700}
+
+
+# ---- what the machine has ----
+
+def memory_free():
+    text = pathlib.Path('/proc/meminfo').read_text()
+    return int(text.split('MemAvailable:')[1].split()[0]) * 1024
+
+
+def skip_reason(size, where, who):
+    if who == 'cairn' and shutil.disk_usage(where).free < size.disk_bytes():
+        return f'needs {size.disk_bytes() / GIB:.0f} GiB of disk'
+    need = size.memory_bytes(MEMORY_PER_KEY[who])
+    return f'needs {need / GIB:.0f} GiB of memory' if memory_free() < need else None
+
+
+# ---- files ----
+
+def files_of(server):
+    return [p for p in server.data_dir.rglob('*') if p.is_file()]
+
+
+def drop_cache(server):
+    for path in files_of(server):
+        with open(path, 'rb') as f:
+            os.fsync(f.fileno())
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def warm(server):
+    """What a start has just read is there already."""
+    for path in files_of(server):
+        if path.parent.name != 'snap':
+            path.read_bytes()
+
+
+# ---- one start ----
+
+def resource_usage(pid):
+    """Bytes from the disk, bytes asked for, seconds of CPU time."""
+    io = size_operations.io_of(pid)
+    return io['read_bytes'], io['rchar'], cpu_s(pid)
+
+
+def read_once(port):
+    """A linearizable read of a key that is not there; False: not yet."""
+    try:
+        c = h2client.Client(port, timeout=600)
+        got = c.drain(c.call('/etcdserverpb.KV/Range', READ))
+        c.close()
+        return got > 0
+    except (OSError, EOFError):
+        return False
+
+
+def start(server):
+    begin = time.monotonic()
+    server.start(wait=False)
+    while not read_once(server.client_port):
+        if server.process.poll() is not None:
+            raise SystemExit(f'{server.binary} did not start:\n{server.log()[-2000:]}')
+        time.sleep(0.005)
+    return (time.monotonic() - begin, *resource_usage(server.process.pid))
+
+
+class Run:
+    def __init__(self, t, size, empty_mib, cairn):
+        self.t, self.size, self.empty_mib, self.cairn = t, size, empty_mib, cairn
+        self.data = t.dir / f'size-{size.name}'
+        self.peer_port = free_port()  # the database says where a new member finds this one
+
+    def server(self, binary=None):
+        server = self.t.server(data_dir=self.data, binary=binary or self.cairn, args=ARGS)
+        server.peer_port = self.peer_port
+        return server
+
+    def load(self, server, *how):
+        self.t.run([str(self.t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', server.endpoint, '--prefix', PREFIX,
+                    '--keys', str(min(self.size.keys, 100_000)), '--value', str(min(self.size.value, VALUE_MOST)), *map(str, how)],
+                   timeout=FILL_S)
+
+    def fill(self):
+        """With an index file that is a little behind, as always."""
+        server = self.server().start()
+        server.stop()
+        begin = time.monotonic()
+        self.t.run([str(self.t.build / 'test' / 'bench' / 'cairn_fill_db'), '--db', str(self.data / 'member/snap/db'), '--keys', str(self.size.keys),
+                    '--value', str(self.size.value), '--prefix', PREFIX, *(['--sparse'] if self.size.is_sparse else [])],
+                   timeout=FILL_S)
+        db = (self.data / 'member/snap/db').stat()
+        print(f'\n{self.size.name}: {self.size.keys} keys, database {db.st_size / GIB:.1f} GiB '
+              f'({db.st_blocks * 512 / GIB:.1f} on the disk), written in {time.monotonic() - begin:.0f} s\n', flush=True)
+
+    def index_files(self):
+        return {p.name for p in (self.data / 'member/cairn').glob('index-*')} - {'index-tmp'}
+
+    def serve(self):
+        """Until there is an index file, and its work is done."""
+        server = self.server()
+        first = start(server)
+        end = time.monotonic() + INDEX_S
+        while not self.index_files():
+            if time.monotonic() > end:
+                raise SystemExit(f'no index file:\n{server.log()[-2000:]}')
+            time.sleep(0.2)
+        size_operations.Work(self, server, drop_cache).all()
+        self.load(server, '--op', 'put', '--count', PUTS)
+        server.stop()
+        return first
+
+    def fall_behind(self):
+        """A compaction makes a new index file; then puts from all over, until the next one is nearly due."""
+        server = self.server()
+        start(server)
+        size_operations.Work(self, server, drop_cache).compact()
+        files = self.index_files()
+        due = max(self.size.keys * INDEX_KEY_BYTES, INDEX_BYTES_LEAST)
+        each = max(min(self.size.value, VALUE_MOST) + RECORD_BYTES, INDEX_RECORD_BYTES)
+        self.load(server, '--op', 'put', '--keys', self.size.keys, '--count', due * 98 // 100 // each)
+        server.stop()
+        assert self.index_files() <= files, 'the next index file was written: state_machine/index.c has other bounds'
+
+    def row(self, name, state, server, got):
+        secs, disk, asked, cpu = got
+        a_key = (server.memory_mib() - self.empty_mib.get(name, 0)) * MIB / self.size.keys
+        print(f'| {name} | {state} | {secs:.2f} s | {disk / MIB:.0f} MiB | {asked / MIB:.0f} MiB | {cpu:.2f} s | {a_key:.0f} B |', flush=True)
+        return secs, a_key
+
+    def started(self, name, state, prepare=drop_cache, binary=None, is_killed=False):
+        server = self.server(binary)
+        prepare(server)
+        told = self.row(name, state, server, start(server))
+        if is_killed:
+            self.load(server, '--op', 'put', '--secs', '1')
+            server.kill()
+        else:
+            server.stop()
+        return told
+
+    def all(self, etcd):
+        self.fill()
+        first = self.serve()
+        print('| program | files | first read | from the disk | asked for | CPU | memory a key |\n|---|---|---|---|---|---|---|')
+        print('| cairn | no index file, warm | {:.2f} s | {:.0f} MiB | {:.0f} MiB | {:.2f} s | |'.format(
+            first[0], first[1] / MIB, first[2] / MIB, first[3]), flush=True)
+        secs, a_key = self.started('cairn', 'cold')
+        self.started('cairn', 'warm', warm, is_killed=True)
+        self.started('cairn', 'after kill -9, cold')
+        self.fall_behind()
+        secs_behind, _ = self.started('cairn', 'as far behind its index file as it gets, cold')
+        why = skip_reason(self.size, self.data, 'etcd') if etcd else 'not asked for'
+        if why is None and not self.size.is_sparse:
+            self.started('etcd', 'cold', binary=etcd)
+            self.started('cairn', 'after etcd ran, cold')
+        else:
+            print(f'| etcd | SKIPPED: {why or "it would write 100 GB anew"} | | | | | |')
+        if self.size.name == '10M':
+            print(f'first read within {SECS_MOST} s: {verdict(secs, SECS_MOST)}, far behind: {verdict(secs_behind, SECS_MOST)}; '
+                  f'at most {BYTES_A_KEY_MOST} bytes a key: {verdict(a_key, BYTES_A_KEY_MOST)}')
+
+
+def verdict(got, most):
+    return 'met' if got <= most else 'MISSED'
+
+
+def empty(t, binaries):
+    """MiB of programs without keys."""
+    out = {}
+    for name, binary in binaries.items():
+        server = t.server(binary=binary, name=f'empty-{name}', args=ARGS).start()
+        out[name] = server.memory_mib()
+        server.stop()
+    return out
+
+
+def main():
+    ap = argparse.ArgumentParser()
+    ap.add_argument('--build', default='build')
+    ap.add_argument('--server', type=lambda path: pathlib.Path(path).resolve(), help='the Cairn that is measured (that of the build)')
+    ap.add_argument('--sizes', default=','.join(s.name for s in SIZES))
+    ap.add_argument('--etcd', help="an etcd to have beside; '': none")
+    args = ap.parse_args()
+    t = Test((ROOT / args.build).resolve(), 'size')
+    skipped = 0
+    try:
+        etcd = args.etcd
+        if etcd is None:
+            etcd = reference.programs(t.build, '3.7')['etcd']
+        empty_mib = empty(t, {'cairn': args.server, **({'etcd': etcd} if etcd else {})})
+        for size in [s for s in SIZES if s.name in args.sizes.split(',')]:
+            why = skip_reason(size, t.dir, 'cairn')
+            if why is not None:
+                print(f'\n{size.name}: SKIPPED, {why}')
+                skipped += 1
+                continue
+            run = Run(t, size, empty_mib, args.server)
+            run.all(etcd)
+            shutil.rmtree(run.data)
+        print(f'\n{skipped} sizes skipped')
+    finally:
+        t.close(False)
+
+
+if __name__ == '__main__':
+    main()

@@ -1,0 +1,265 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""ETCD_RESTORE: machines that lost everything come back by themselves; all that only looks like that day is refused, with
+what to do."""
+import base64
+import http.client
+import pathlib
+import re
+import shutil
+import ssl
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+from backup_encrypt_test import key_pair  # noqa: E402
+import backup_test  # noqa: E402
+from backup_test import Writer, newest, wait_for_revision  # noqa: E402
+from cairn_test import HANG_S, main, until  # noqa: E402
+
+
+def cluster(t, **kw):
+    return backup_test.cluster(t, interval_s=1, **kw)
+
+
+def wait_for(m, text):
+    end = time.monotonic() + HANG_S
+    while text not in m.log():
+        assert time.monotonic() < end, (text, m.log()[-4000:])
+        time.sleep(0.1)
+
+
+def lose(members):
+    for m in members:
+        if m.is_running():
+            m.kill()
+    for m in members:
+        shutil.rmtree(m.data_dir, ignore_errors=True)
+
+
+def failed_start_log(m):
+    """What it says, and ends."""
+    m.log_path.write_text('')
+    m.start()
+    assert m.process.wait(HANG_S) == 1, m.log()[-3000:]
+    return m.log()
+
+
+def page(m, path):
+    """Over TLS, with the certificate of a client."""
+    certs = m.cluster.certs
+    tls = ssl.create_default_context(cafile=certs / 'ca.crt')
+    tls.load_cert_chain(certs / 'client.crt', certs / 'client.key')
+    c = http.client.HTTPSConnection('127.0.0.1', m.client_port, timeout=HANG_S, context=tls)
+    c.request('GET', path)
+    r = c.getresponse()
+    return r.status, r.read().decode()
+
+
+def test_restore_after_losing_all_disks(t):
+    c, url = cluster(t, is_tls=True)
+    c.start()
+    w = Writer(c.leader(), pause_s=0.01)
+    w.start()
+    while len(w.acked) < 50:
+        time.sleep(0.05)
+    sure = len(w.acked)
+    wait_for_revision(t, url, w.acked[-1][1])
+    m1, m2, m3 = c.members
+    for m in c.members:
+        m.kill()
+    w.join(HANG_S)
+    shutil.copytree(m3.data_dir, t.dir / 'old')
+    lose(c.members)
+    rev = newest(t, url)[0][0]
+    for m in c.members:
+        m.env = {'ETCD_RESTORE': 'latest'}
+    m2.start()
+    m1.start()
+    wait_for(m1, 'm3 (https://127.0.0.1:')
+    assert 'ETCD_RESTORE_WITHOUT=m3' in m1.log()
+    assert page(m1, '/livez')[0] == 200
+    status, text = page(m1, '/readyz')
+    assert status == 503 and 'm3' in text, text
+    err = c.ctl('member', 'list', members=[m1], ok=False)[1]  # HTTP/2 finds a server there, too
+    assert 'comes back from the backup' in err, err
+    m1.kill()  # what waits beside its place goes on waiting
+    m1.start()
+    m3.start()
+    c.wait()
+    assert m1.log().count('restoring it from the backup') == 1, m1.log()[-3000:]
+    got = [int(base64.b64decode(kv['value'])) for kv in c.json('get', 'n/', '--prefix').get('kvs', [])]
+    assert got == list(range(1, len(got) + 1)) and len(got) >= sure, (len(got), sure)
+    assert len(got) == len([a for a in w.acked if a[1] <= rev]), (len(got), rev)
+    c.assert_equal()
+    # Whoever watches from a revision of before is told to begin anew.
+    assert c.json('get', 'x')['header']['revision'] >= 2000000000
+    assert 'compacted' in c.ctl('watch', 'n/', '--prefix', f'--rev={rev}', ok=False)[1]
+    assert not (m1.data_dir / 'member.new').exists()
+    # A member of the old cluster finds nobody who talks to him.
+    m3.stop()
+    shutil.move(m3.data_dir, t.dir / 'new')
+    shutil.move(t.dir / 'old', m3.data_dir)
+    m3.log_path.write_text('')
+    m3.start()
+    wait_for(m3, 'cluster ID mismatch')
+    assert c.ctl('endpoint', 'health', members=[m3], ok=False)[2] != 0
+    m3.kill()
+    shutil.rmtree(m3.data_dir)
+    shutil.move(t.dir / 'new', m3.data_dir)
+    m3.start()  # the line is still in the file
+    c.wait()
+
+
+def test_restore_must_be_requested(t):
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    c.start()
+    put = c.json('put', 'a', '1')['header']['revision']
+    wait_for_revision(t, url, put)
+    lose([m])
+    said = failed_start_log(m)
+    assert f'holds a backup up to revision {put}' in said and 'ETCD_RESTORE=latest' in said, said
+    m.env = {'ETCD_RESTORE': str(put)}
+    c.start()
+    assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
+    lose([m])
+    m.env = {'ETCD_RESTORE': 'none'}
+    c.start()
+    assert c.json('get', 'a')['header']['revision'] == 1
+    m.stop()
+
+
+def test_unreachable_repository_fails_the_first_start(t):
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    (t.dir / 'store').rmdir()
+    said = failed_start_log(m)
+    assert 'cannot be seen' in said and str(t.dir / 'store') in said and 'ETCD_RESTORE=none' in said, said
+    m.env = {'ETCD_RESTORE': 'none'}
+    c.start()
+    m.stop()
+    m.env = {}
+    c.start()  # later starts do not wait for the store
+    m.stop()
+
+
+def test_encrypted(t):
+    crt, key = key_pair(t, 'safe', ['rsa:2048'])
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    m.args = ['--backup-encrypt-to', str(crt)]
+    c.start()
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    lose([m])
+    m.env = {'ETCD_RESTORE': 'latest'}
+    said = failed_start_log(m)
+    assert 'it is encrypted: give the private key with ETCD_RESTORE_KEY_FILE' in said, said[-3000:]
+    m.env['ETCD_RESTORE_KEY_FILE'] = str(t.dir / 'missing.key')
+    said = failed_start_log(m)
+    assert f'ETCD_RESTORE_KEY_FILE: cannot read {t.dir}/missing.key' in said, said[-3000:]
+    m.env['ETCD_RESTORE_KEY_FILE'] = str(key)
+    c.start()
+    assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
+    c.ctl('--command-timeout', '30s', 'backup', 'wait')
+    origin, = (t.dir / 'store').glob('0002-*/origin')
+    assert '"parent":"0001-' in origin.read_text()
+    m.stop()
+    key.unlink()
+    c.start()  # the line is still there; nobody reads the key
+    m.stop()
+
+
+def test_users_are_restored(t):
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    c.start()
+    c.ctl('user', 'add', 'root:secret')
+    c.ctl('user', 'grant-role', 'root', 'root')
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    c.ctl('auth', 'enable')
+    m.stop()  # ships once more
+    lose([m])
+    m.env = {'ETCD_RESTORE': 'latest'}
+    m.start()
+    until('it serves, and wants a name', lambda: 'user name is empty' in c.ctl('get', 'a', ok=False)[1])
+    assert c.ctl('--user', 'root:secret', 'get', 'a', '--print-value-only')[0].strip() == '1'
+    m.stop()
+
+
+def test_no_restore_while_the_cluster_runs(t):
+    c, url = cluster(t)
+    c.start()
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    m = c.members[2]
+    rest = c.members[:2]
+    m.env = {'ETCD_RESTORE': 'latest'}
+    lose([m])
+    said = failed_start_log(m)
+    advice = re.search(r'cairnctl (member replace m3);', said)
+    assert advice, said[-3000:]
+    c.wait(rest)  # it may have been the leader
+    added = c.ctl(*advice[1].split(), members=rest)[0]
+    m.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER="(\S+)"', added)[1])
+    m.start()
+    until('it has its vote', lambda: c.ctl('member', 'promote', 'm3', members=rest, ok=False)[2] == 0)
+    c.wait()
+    c.assert_equal()
+
+
+def test_a_surviving_member_aborts_the_restore(t):
+    c, url = cluster(t)
+    c.start()
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    survivor, rest = c.members[2], c.members[:2]
+    survivor.kill()
+    lose(rest)
+    for m in rest:
+        m.env = {'ETCD_RESTORE': 'latest'}
+        m.start()
+    for m in rest:
+        wait_for(m, 'ETCD_RESTORE_WITHOUT=m3')
+    survivor.start()
+    for m in rest:
+        assert m.process.wait(HANG_S) == 1 and 'the cluster lives' in m.log(), m.log()[-3000:]
+        assert not m.data_dir.exists()
+
+
+def test_membership_comes_from_the_backup(t):
+    c, url = cluster(t, size=1)
+    m = c.members[0]
+    c.start()
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    lose([m])
+    m.initial = ('new', f'{c.initial_cluster()},removed=http://127.0.0.1:1')
+    m.env = {'ETCD_RESTORE': 'latest'}
+    c.start()
+    assert [member['name'] for member in c.json('member', 'list')['members']] == ['m1']
+    assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
+
+
+def test_restore_without_a_lost_machine(t):
+    c, url = cluster(t)
+    c.start()
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    late, rest = c.members[2], c.members[:2]
+    lose(c.members)
+    for m in c.members:
+        m.env = {'ETCD_RESTORE': 'latest'}
+    for m in rest:
+        m.start()
+    for m in rest:
+        wait_for(m, 'ETCD_RESTORE_WITHOUT=m3')
+        m.kill()
+        m.env['ETCD_RESTORE_WITHOUT'] = 'm3'
+        m.start()
+    c.wait(rest)
+    assert c.ctl('get', 'a', '--print-value-only', members=rest)[0].strip() == '1'
+    assert len(c.json('member', 'list', members=rest)['members']) == 2
+    said = failed_start_log(late)
+    assert 'is not a member' in said and 'member add m3' in said, said[-3000:]
+
+
+if __name__ == '__main__':
+    main(globals())

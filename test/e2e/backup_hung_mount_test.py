@@ -1,0 +1,60 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""--backup-to on a share whose server is gone: whoever touches it waits for ever, and the member goes on, serves and ends.
+
+The share is a FUSE mount that nobody answers for, in a name space of our own; needs root.
+"""
+import ctypes
+import os
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from cairn_test import Skip, main  # noqa: E402
+
+CLONE_NEWNS, MS_REC, MS_PRIVATE, MNT_DETACH = 0x20000, 0x4000, 0x40000, 2
+
+
+def mount_hung_file_system(folder):
+    """Returns the descriptor that keeps it hanging; closed, every access fails."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    folder.mkdir()
+    try:
+        if libc.unshare(CLONE_NEWNS) != 0 or libc.mount(None, b'/', None, MS_REC | MS_PRIVATE, None) != 0:
+            raise OSError('no name space of our own')
+        fd = os.open('/dev/fuse', os.O_RDWR)
+        options = f'fd={fd},rootmode=40000,user_id=0,group_id=0'.encode()
+        if libc.mount(b'dead', str(folder).encode(), b'fuse', 0, options) != 0:
+            raise OSError('no FUSE')
+    except OSError as e:
+        raise Skip(f'a share that hangs needs root and FUSE: {e}')
+    return fd
+
+
+def test_a_hung_repository_does_not_block_the_member(t):
+    share = t.dir / 'share'
+    fd = mount_hung_file_system(share)
+    try:
+        s = t.server(args=['--backup-to', f'file://{share}', '--backup-interval', '1s'])
+        s.env = {'ETCD_RESTORE': 'none'}  # the first start; later ones do not look
+        s.start()
+        for i in range(10):
+            s.ctl('put', f'k{i % 3}', 'v' * 1000)
+        # Cold pages, hashes and snapshots are the business of lanes that must not wait for it.
+        s.ctl('compact', '5')
+        s.ctl('defrag')
+        s.ctl('snapshot', 'save', str(t.dir / 's.db'))
+        assert s.json('endpoint', 'hashkv')[0]['HashKV']['hash'] != 0
+        s.stop()
+        assert s.log().count('closed etcd server') == 1, s.log()[-3000:]
+        s.start()
+        assert s.json('get', 'k0')['count'] == 1
+        s.stop()
+        assert s.log().count('closed etcd server') == 2, s.log()[-3000:]
+    finally:
+        os.close(fd)
+        ctypes.CDLL(None).umount2(str(share).encode(), MNT_DETACH)
+
+
+if __name__ == '__main__':
+    main(globals())

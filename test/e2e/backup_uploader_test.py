@@ -1,0 +1,150 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Nobody looks after a backup: the member that ships is killed, another one loses its way to the store, a folder is no
+share, and a cluster was restored while it still lives.  `cairnctl backup` tells how it is."""
+import json
+import pathlib
+import re
+import shutil
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+from backup_test import newest, utl, wait_for_revision  # noqa: E402
+from cairn_test import main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+
+def links(t, size):
+    """One share as each member sees it, at a path of its own that can be taken away; returns the URL of the share."""
+    store = t.dir / 'store'
+    store.mkdir()
+    for i in range(size):
+        (t.dir / f'mount{i + 1}').symlink_to(store)
+    return f'file://{store}'
+
+
+def cluster(t, is_tls=False):
+    url = links(t, 3)
+    c = Cluster(t, args=['--backup-interval', '1s'], is_tls=is_tls)
+    for i, m in enumerate(c.members):
+        m.args = ['--backup-to', f'file://{t.dir}/mount{i + 1}']
+    return c, url
+
+
+def status(c, members=None):
+    return c.ctl('backup', 'status', members=members, ok=False)
+
+
+def uploader(c, members=None):
+    """The member that ships, as all of them say."""
+    members = members or c.members
+
+    def agreed():
+        said = set()
+        for m in members:
+            out = status(c, [m])[0]
+            said.add((re.findall(r'by (m\d)', out) or [''])[0])
+        return said.pop() if len(said) == 1 else None
+    name = until('all say the same', agreed)
+    return next(m for m in c.members if m.name == name)
+
+
+def wait_for_other_uploader(c, old, members):
+    return until('another one ships', lambda: (s := uploader(c, members)) is not old and s)
+
+
+def check_uploader_failover(t, is_tls):
+    c, url = cluster(t, is_tls)
+    c.start()
+    rev = c.json('put', 'a', '0')['header']['revision']
+    wait_for_revision(t, url, rev)
+    first = uploader(c)
+    # The shipper dies.
+    first.kill()
+    rest = [m for m in c.members if m is not first]
+    c.wait(rest)
+    rev = c.json('put', 'a', '1', members=rest)['header']['revision']
+    wait_for_revision(t, url, rev)
+    second = wait_for_other_uploader(c, first, rest)
+    # The next one's route to the store breaks; it lives on.
+    first.start()
+    c.wait()
+    (t.dir / f'mount{c.members.index(second) + 1}').unlink()
+    third = wait_for_other_uploader(c, second, c.members)
+    rev = c.json('put', 'a', '2')['header']['revision']
+    wait_for_revision(t, url, rev)
+    assert third is not second and len(newest(t, url)) == 1, utl(t, 'ls', url)[0]
+    out, _, rc = status(c)
+    assert rc == 1 and f'{second.name}: cannot use the backup repository' in out, out
+    (t.dir / f'mount{c.members.index(second) + 1}').symlink_to(t.dir / 'store')
+    out, err, rc = until('a young point', lambda: (r := status(c))[2] == 0 and r)
+    assert re.search(r'^repository +ok: file://\S+, timeline 1\nchange log +ok: revision \d+ of 20[-\d]{8}T[:\d]{8}Z, \d+ s ago, '
+                     r'by m\d\nbase backup +ok: 20\S+\nverification +', out), out
+    seen = json.loads(c.ctl('backup', 'status', '-w', 'json', ok=False)[0])
+    assert seen['life'] == 1 and seen['revision'] > 0 and seen['shipper'] == third.name, seen
+    # All that was written before the call is there when it returns.
+    rev = c.json('put', 'a', '3')['header']['revision']
+    c.ctl('--command-timeout', '10s', 'backup', 'wait')
+    assert newest(t, url)[0][0] >= rev
+
+
+def test_uploader_failover(t):
+    check_uploader_failover(t, is_tls=False)
+
+
+def test_uploader_failover_over_tls(t):
+    check_uploader_failover(t, is_tls=True)
+
+
+def test_repository_that_is_not_shared(t):
+    c, _ = cluster(t)
+    for i in range(3):
+        (t.dir / f'mount{i + 1}').unlink()
+        (t.dir / f'mount{i + 1}').mkdir()
+    c.start()
+    rev = c.json('put', 'a', '1')['header']['revision']
+    for i, m in enumerate(c.members):  # until somebody has read the log, each of them is safe
+        wait_for_revision(t, f'file://{t.dir}/mount{i + 1}', rev)
+        until('it is told', lambda m=m: 'goes to another place than ours' in m.log())
+
+
+def test_restore_while_the_old_cluster_runs(t):
+    store = t.dir / 'store'
+    store.mkdir()
+    url = f'file://{store}'
+    args = ['--backup-to', url, '--backup-interval', '1s']
+    old = t.server(name='m1', args=args).start()
+    wait_for_revision(t, url, old.json('put', 'a', '1')['header']['revision'])
+    new = t.server(name='new', args=args)
+    utl(t, 'restore', url, '--name', 'm1', '--data-dir', new.data_dir, '--initial-cluster',
+        f'm1=http://127.0.0.1:{new.peer_port}')
+    new.name = 'm1'
+    new.start()
+    until('the new one has an origin', lambda: list(store.glob('0002-*/origin')))
+    assert '"parent":"0001-' in next(store.glob('0002-*/origin')).read_text()
+    old.stop()
+    old.start()
+    until('the old one hears of it', lambda: 'this cluster was restored elsewhere' in old.log())
+    assert re.search(r'cairn_backup_superseded\{[^}]*\} 1\n', old.get('/metrics')[1])
+    assert 'restored elsewhere' not in new.log() and 'another cluster writes' not in new.log(), new.log()[-3000:]
+
+
+def test_status_without_a_backup(t):
+    s = t.server().start()
+    _, err, rc = s.ctl('backup', 'status', ok=False)
+    assert rc == 1 and 'without --backup-to' in err, (err, rc)
+    s.stop()
+    s = t.server(name='missing', args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
+    s.env = {'ETCD_RESTORE': 'none'}  # a first start cannot know whether there is something to bring back
+    s.start()
+    out, err, rc = s.ctl('backup', 'status', ok=False)
+    assert rc == 1 and 'nothing is uploaded yet' in out, (out, err, rc)
+    (t.dir / 'missing').mkdir()
+    until('it is well', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
+    s.stop()
+    shutil.rmtree(t.dir / 'missing')
+
+
+if __name__ == '__main__':
+    main(globals())

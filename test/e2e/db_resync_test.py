@@ -1,0 +1,190 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A member whose database is damaged gets another's when it starts, and nobody helps; where that cannot or must not be, it says
+why and leaves its files as they are."""
+import http.client
+import pathlib
+import shutil
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+import bolt_file  # noqa: E402
+from bolt_file import PAGE, wipe  # noqa: E402
+from cairn_test import HANG_S, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from h2raw import number_varint  # noqa: E402
+
+KEYS = 3000
+REPAIRED = "another member's database has taken the place"
+
+
+def fill(t, c, prefix):
+    t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', c.leader().endpoint, *c.flags()[:-2], '--op', 'put',
+           '--prefix', prefix, '--keys', str(KEYS), '--count', str(KEYS)])
+
+
+def stopped(t, **how):
+    """A cluster with keys, and a member of it that was killed."""
+    c = Cluster(t, **how).start()
+    fill(t, c, 'before/')
+    c.assert_equal()
+    c.members[0].kill()
+    return c, c.members[0]
+
+
+def db(m):
+    return m.data_dir / 'member/snap/db'
+
+
+def records(m, is_branch):
+    return next(r.page for r in bolt_file.runs(db(m).read_bytes()) if r.bucket == b'key' and r.is_branch == is_branch)
+
+
+def expect_resync(c, m):
+    """As the member that it was: with it and one other there is a quorum."""
+    before = m.log().count(REPAIRED)
+    m.start()
+    c.wait()
+    assert m.log().count(REPAIRED) == before + 1, m.log()[-3000:]
+    c.assert_equal()
+    other = c.members[1]
+    other.kill()
+    until('a write', lambda: c.ctl('put', 'with', 'it', members=[m], ok=False)[2] == 0)
+    other.start()
+    c.wait()
+
+
+def post(m, path, number, headers):
+    """The status of a page of the peer port."""
+    asking = http.client.HTTPConnection('127.0.0.1', m.peer_port, timeout=HANG_S)
+    asking.request('POST', path, b'\x08' + number_varint(number), headers)
+    return asking.getresponse().status
+
+
+def expect_exit(m, why, meanwhile=lambda: None):
+    before = db(m).read_bytes()
+    m.start()
+    meanwhile()
+    assert m.process.wait(HANG_S) == 1 and why in m.log() and str(db(m)) in m.log().splitlines()[-1], m.log()[-3000:]
+    assert db(m).read_bytes() == before and REPAIRED not in m.log()
+
+
+def test_each_kind_of_corruption(t):
+    c, m = stopped(t, is_tls=True, args=['--snapshot-count', '500'])
+    ways = [lambda: wipe(db(m), [records(m, False)]), lambda: wipe(db(m), [records(m, True)]), lambda: wipe(db(m), [0, 1]),
+            lambda: db(m).write_bytes(db(m).read_bytes()[:5 * PAGE]), db(m).unlink]
+    damaged = None
+    for i, spoil in enumerate(ways):
+        spoil()
+        damaged = db(m).read_bytes() if db(m).exists() else damaged
+        if i % 2 == 0:  # else its log has all that the others have
+            fill(t, c, f'meanwhile/{i}/')
+        expect_resync(c, m)
+        assert (m.data_dir / 'member/cairn/db.damaged').read_bytes() == damaged
+        m.kill()
+    m.start()
+    c.wait().assert_equal()
+    assert m.log().count(REPAIRED) == len(ways) and 'member replace' not in m.log() and 'remove this member' not in m.log()
+    assert 'Replace the disk' in c.ctl('doctor', ok=False)[0]
+
+
+def test_resync_without_peer_flags_or_leader(t):
+    c, m = stopped(t)
+    m.initial = ('new', f'{m.name}={m.peer_url}')  # as kubeadm leaves the first one
+    c.members[2].kill()
+    wipe(db(m), [records(m, False)])
+    m.start()
+    c.wait(c.members[:2]).assert_equal(c.members[:2])
+    assert REPAIRED in m.log()
+
+
+def test_two_at_once(t):
+    c, m = stopped(t)
+    c.members[1].kill()
+    for damaged in c.members[:2]:
+        wipe(db(damaged), [records(damaged, True)])
+        damaged.start()
+    c.wait().assert_equal()
+    assert c.json('get', 'before/', '--prefix', '--limit', '1')['count'] > KEYS // 2
+
+
+def test_unreadable_meta_pages_need_a_quorum(t):
+    """Only this member and the one that is away have the last write; its log might have lost it."""
+    c = Cluster(t).start()
+    m, away, behind = c.members
+    behind.kill()
+    until('a write', lambda: c.ctl('put', 'last', 'write', members=[m], ok=False)[2] == 0)
+    m.kill()
+    away.kill()
+    behind.start()
+    wipe(db(m), [0, 1])
+    expect_exit(m, '--repair-without-quorum')
+    m.args = ['--repair-without-quorum']
+    m.start()
+    assert c.wait([m, behind]).ctl('get', 'last', members=[behind])[0] == 'last\nwrite\n'
+
+
+def test_a_running_member_rejects_a_database(t):
+    c = Cluster(t).start()
+    leader = c.leader()
+    giver, target = [m for m in c.members if m is not leader]
+    header = c.status([target])[target.url]['header']
+    assert post(giver, '/cairn/database', header['member_id'], {'X-Etcd-Cluster-Id': f'{header["cluster_id"]:x}'}) == 200
+    until('it was refused', lambda: 'failed to send database snapshot' in giver.log())
+    assert 'changed leader' not in target.log() and not list(target.data_dir.glob('member/snap/*.snap.db'))
+
+
+def test_no_peer_is_reachable(t):
+    c, m = stopped(t)
+    for other in c.members[1:]:
+        other.kill()
+    wipe(db(m), [0, 1])
+
+    def says_nothing_of_leases():
+        until('it waits', lambda: 'are asked for theirs' in m.log())
+        assert post(m, '/leases', 5, {}) == 503  # with 404 a renewal that is passed on to it hears that the lease is gone
+    expect_exit(m, 'no other member has called', says_nothing_of_leases)
+    assert 'start it again when the other members run' in m.log().splitlines()[-1]
+
+
+def test_the_only_member(t):
+    c, m = stopped(t, size=1)
+    wipe(db(m), [0, 1])
+    expect_exit(m, 'this is the only member')
+
+
+def test_database_is_rebuilt_from_a_complete_wal(t):
+    s = t.server().start()
+    s.ctl('put', 'k', 'v')
+    s.stop()
+    s.start().stop()
+    assert 'file is gone' not in s.log()
+    db(s).unlink()
+    assert s.start().ctl('get', 'k')[0] == 'k\nv\n' and 'the database file is gone' in s.log()
+
+
+def test_resync_can_be_disabled(t):
+    c, m = stopped(t)
+    wipe(db(m), [0, 1])
+    m.args = ['--repair=false']
+    expect_exit(m, 'without --repair=false')
+    assert 'are asked' not in m.log()
+
+
+def test_no_resync_with_a_truncated_wal(t):
+    c, m = stopped(t)
+    wal, old = m.data_dir / 'member/wal', t.dir / 'old-wal'
+    shutil.copytree(wal, old)
+    m.start()
+    c.wait()
+    fill(t, c, 'later/')
+    c.assert_equal()
+    m.stop()
+    shutil.rmtree(wal)
+    old.rename(wal)
+    wipe(db(m), [records(m, False)])
+    expect_exit(m, 'the WAL has lost its end, too')
+
+
+if __name__ == '__main__':
+    main(globals())

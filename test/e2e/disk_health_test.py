@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+"""A disk that hangs: no write ends, none fails.  The member says so on its health pages, in the log and in
+its metrics, also when nobody writes; a leader hands over; and when the disk goes on, so does the member.
+And one that is full, which is not the same as a full quota."""
+import pathlib
+import signal
+import sys
+import threading
+import time
+import urllib.request
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from cairn_test import HANG_S, Skip, free_port, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from conditions import expect_condition  # noqa: E402
+
+BEGINS, ENDS = 'the disk stands still', 'the disk goes on'
+
+
+def with_failpoints(server):
+    server.points = free_port()
+    server.env = {'GOFAIL_HTTP': f'127.0.0.1:{server.points}'}
+    return server
+
+
+def arm(server, point, terms):
+    url = f'http://127.0.0.1:{server.points}/{point}'
+    urllib.request.urlopen(urllib.request.Request(url, method='PUT', data=terms.encode()), timeout=HANG_S).close()
+
+
+def test_idle_member_reports_a_disk_stall(t):
+    s = with_failpoints(t.server()).start()
+    s.ctl('put', 'a', '1')
+    quiet = {page: s.get(page) for page in ('/livez?verbose', '/readyz?verbose')}
+    assert all(status == 200 and 'disk' not in body for status, body in quiet.values()), quiet
+    assert 'cairn_disk' not in s.get('/metrics')[1]
+    arm(s, 'raftBeforeSave', '1*sleep("20s")')  # nobody writes: the member looks by itself
+    until('a bad health page', lambda: s.get('/health')[0] == 503)
+    assert s.get('/health') == (503, '{"health":"false","reason":"DISK STALLED"}\n')
+    expect_condition(s, 'disk_stalled')
+    for page in ('/readyz', '/readyz?verbose'):
+        status, body = s.get(page)
+        assert status == 503 and '[-]disk failed: cairn: the disk of this member is stalled: no write has' in body, body
+        assert '[+]serializable_read ok\n' in body, body
+    assert s.get('/readyz?exclude=disk&exclude=linearizable_read') == (200, 'ok\n')
+    for liveness in ('/livez', '/health?exclude=NOSPACE&serializable=true'):  # a restart would not help
+        assert s.get(liveness)[0] == 200, liveness
+    assert 'cairn_disk_stalled_seconds{data_dir=' in s.get('/metrics')[1]
+    assert BEGINS in s.log() and ENDS not in s.log()
+    until('a good health page', lambda: s.get('/health')[0] == 200)
+    assert s.log().count(BEGINS) >= 2  # it is said again while it lasts
+    assert ENDS in s.log()
+    s.ctl('put', 'a', '2')
+    # The order of the lines is random in etcd.
+    for page, (status, body) in quiet.items():
+        assert s.get(page) == (status, body), page
+    assert [line for line in s.get('/metrics')[1].splitlines() if line.startswith('cairn_disk')][0].endswith(' 0')
+
+
+def test_stalled_idle_leader_transfers_leadership(t):
+    c = Cluster(t, 3)
+    for m in c.members:
+        with_failpoints(m)
+    c.start()
+    leader = c.leader()
+    arm(leader, 'raftBeforeSave', '1*sleep("30s")')
+    others = [m for m in c.members if m is not leader]
+    until('another leader', lambda: any('etcd_server_is_leader 1' in m.get('/metrics')[1] for m in others))
+    others[0].ctl('put', 'a', '1')
+    until('the disk goes on', lambda: ENDS in leader.log())
+    until('the value', lambda: leader.ctl('get', 'a', '--print-value-only', '--consistency', 's')[0] == '1\n')
+
+
+def test_cpu_starvation_is_reported(t):
+    """Others take its CPU, most of the time: it answers, and is not well."""
+    s = t.server().start()
+    starves, is_over = 'this member starves', threading.Event()
+
+    def take():
+        while not is_over.is_set():
+            s.process.send_signal(signal.SIGSTOP)
+            time.sleep(0.6)
+            s.process.send_signal(signal.SIGCONT)
+            time.sleep(0.05)
+
+    thief = threading.Thread(target=take)
+    thief.start()
+    try:
+        until('said', lambda: starves in s.log())
+        expect_condition(s, 'cpu_starved', ctl=lambda *a, **kw: s.ctl(*a, '--command-timeout', '30s', **kw))
+        status, body = s.get('/readyz')
+        assert status == 503 and f'[-]work failed: cairn: {starves}' in body, body
+        out, err, rc = s.ctl('endpoint', 'health', '--command-timeout', '30s', ok=False)
+        assert rc != 0 and starves in out + err, (out, err)
+        assert s.get('/livez') == (200, 'ok\n')  # started anew it would have no more
+    finally:
+        is_over.set()
+        thief.join()
+    until('well again', lambda: s.get('/readyz') == (200, 'ok\n'))
+    s.ctl('endpoint', 'health')
+
+
+def test_a_full_disk(t):
+    """It is told from a full quota everywhere, what gives space back goes on, and it heals by itself."""
+    if t.run(['unshare', '-m', 'true'], ok=False)[2] != 0:
+        raise Skip('no mount namespaces here')
+    s = t.server()
+    s.data_dir.mkdir()
+    script = 'mount -t tmpfs -o size=100m none "$0" && exec "$@"'  # a segment of the log, and not another one
+    command = ['unshare', '-m', 'sh', '-c', script, str(s.data_dir), *s.command()]
+    s.command = lambda: command
+    s.start(wait=False).wait_listening()
+    until('full', lambda: s.get('/health') == (503, '{"health":"false","reason":"DISK FULL"}\n'))
+    expect_condition(s, 'disk_full')
+    full = 'the disk of this member is full'
+    status, body = s.get('/readyz')
+    assert status == 503 and f'[-]disk failed: cairn: {full}' in body, body
+    assert s.get('/livez') == (200, 'ok\n')  # to start it anew would not help
+    out, err, rc = s.ctl('endpoint', 'health', ok=False)
+    assert rc != 0 and full in out + err, (out, err)
+    assert full in s.json('endpoint', 'status')[0]['Status']['errors'][0]
+    assert s.ctl('alarm', 'list')[0] == ''  # that is the quota's
+    out, err, rc = s.ctl('put', 'a', '1', ok=False)
+    assert rc != 0 and full in err and 'database space' not in err, err
+    s.ctl('get', 'a')
+    rev = s.json('del', 'a')['header']['revision']
+    s.ctl('compaction', str(rev))
+    t.run(['nsenter', '-m', '-t', str(s.process.pid), 'mount', '-o', 'remount,size=400m', str(s.data_dir)])
+    s.wait_ready()
+    s.ctl('put', 'a', '1')
+    assert s.get('/readyz') == (200, 'ok\n')
+    s.ctl('endpoint', 'health')
+
+
+main(globals())

@@ -1,0 +1,95 @@
+#!/usr/bin/env python3
+"""Disks that are put back to an older state: one is found, two are told as two histories, and nobody who is
+told shows anything any more."""
+import pathlib
+import shutil
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from cairn_test import HANG_S, main  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+ELECTIONS_MAX = 30
+
+
+def cluster(t):
+    """Three members of which copies were taken, and what was written behind them."""
+    c = Cluster(t, 3).start()
+    c.ctl('put', 'before', '1')
+    c.wait()
+    for m in c.members:
+        m.kill()
+        shutil.copytree(m.data_dir, f'{m.data_dir}.copy')
+    for m in c.members:
+        m.start()
+    c.wait()
+    for i in range(40):
+        c.ctl('put', f'k{i}', 'first history')
+    c.assert_equal()
+    return c
+
+
+def roll_back_disk(m):
+    shutil.rmtree(m.data_dir)
+    shutil.copytree(f'{m.data_dir}.copy', m.data_dir)
+
+
+def term_of(c, members):
+    return max(s['raftTerm'] for s in c.status(members).values())
+
+
+def failed_exit_log(m):
+    m.process.wait(HANG_S)
+    assert m.process.returncode != 0
+    return m.log()
+
+
+def test_minority_rollback_is_detected(t):
+    """The leader counts on what the member had: it says so.  The others go on, and nothing is lost."""
+    c = cluster(t)
+    leader = c.leader()
+    old = next(m for m in c.members if m is not leader)
+    others = [m for m in c.members if m is not old]
+    old.kill()
+    roll_back_disk(old)
+    old.start()
+    log = failed_exit_log(old)
+    assert 'A disk from the past' in log and 'does not have it' in log, log[-2000:]
+    c.ctl('put', 'after', '1', members=others)
+    assert c.json('get', 'k', '--prefix', '--keys-only', members=others)['count'] == 40
+
+
+def test_majority_rollback_is_detected(t):
+    """Two are a quorum and write a second history; the third has the first one, and ends instead of showing it."""
+    c = cluster(t)
+    last = c.members[2]
+    back = c.members[:2]
+    before = term_of(c, c.members)
+    for m in c.members:
+        m.kill()
+    for m in back:
+        roll_back_disk(m)
+    for _ in range(ELECTIONS_MAX):  # in terms that the first history never had: else nobody could tell
+        for m in back:
+            m.start()
+        c.wait(back)
+        if term_of(c, back) > before:
+            break
+        for m in back:
+            m.kill()
+    c.ctl('put', 'k0', 'second history', members=back)
+    last.start()
+    while last.is_running():
+        r = c.ctl('get', 'k1', '--command-timeout', '1s', members=[last], ok=False)
+        assert 'first history' not in r[0], 'two truths'
+        time.sleep(0.05)
+    log = failed_exit_log(last)
+    assert 'A disk from the past' in log and 'two histories' in log, log[-2000:]
+    c.ctl('put', 'k1', 'second history', members=back)
+    # Started again it is found again, and still has what it had.
+    last.start()
+    failed_exit_log(last)
+
+
+main(globals())

@@ -1,0 +1,218 @@
+#!/usr/bin/env python3
+"""Odd values in every field of every RPC: negative, zero and huge numbers, empty keys and names, "\\0" as an end, ids
+that nobody has.  Whatever the answer is, the member lives, and it starts again over what that left in its log.
+
+ODD_REQUESTS  random combinations of odd values for each RPC, besides one odd field at a time (40)
+ODD_SEED      seed of those (1)"""
+import os
+import pathlib
+import random
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from cairn_test import main  # noqa: E402
+from grpc_client import Client, Status  # noqa: E402
+from h2client import field  # noqa: E402
+from watch_stream import fields  # noqa: E402
+
+REQUESTS = int(os.environ.get('ODD_REQUESTS', '40'))
+SEED = int(os.environ.get('ODD_SEED', '1'))
+MAX_IN_FLIGHT = 20  # calls under way on one connection
+
+NUMBERS = (0, 1, 2, 3, 7, -1, -2, 1 << 31, -(1 << 31), (1 << 53) + 1, (1 << 63) - 1, -(1 << 63))
+ENUMS = (0, 1, 2, 3, 4, 5, 99, -1)
+BOOLEANS = (0, 1)
+TEXTS = (b'', b'\0', b'a', b'b', b'k\0', b'\xff', b'\0\0', b'x' * 300)
+NAMES = (b'', b'root', b'u', b'r', b'\0', b'\xff\xfe', b'n' * 300)
+PASSWORDS = (b'', b'p', b'\0', b'p' * 72, b'p' * 73, b'p' * 5000)
+VERSIONS = (b'', b'3.5.0', b'3.4', b'3.6', b'4.0.0', b'-1.0.0', b'v', b'9' * 100)
+URLS = (b'', b'http://', b'x', b'http://127.0.0.1', b'\0')
+
+
+class Message:
+    """A field whose value is a message made of odd values too."""
+
+    def __init__(self, parts):
+        self.parts = parts
+
+
+RANGE = {1: TEXTS, 2: TEXTS, 3: NUMBERS, 4: NUMBERS, 5: ENUMS, 6: ENUMS, 7: BOOLEANS, 8: BOOLEANS, 9: BOOLEANS,
+         10: NUMBERS, 11: NUMBERS, 12: NUMBERS, 13: NUMBERS}
+PUT = {1: TEXTS, 2: TEXTS, 3: NUMBERS, 4: BOOLEANS, 5: BOOLEANS, 6: BOOLEANS}
+DELETE = {1: TEXTS, 2: TEXTS, 3: BOOLEANS}
+COMPARE = {1: ENUMS, 2: ENUMS, 3: TEXTS, 4: NUMBERS, 5: NUMBERS, 6: NUMBERS, 7: TEXTS, 8: NUMBERS, 64: TEXTS}
+INNER = {1: Message(COMPARE), 2: Message({1: Message(RANGE)}), 3: Message({2: Message(PUT)})}
+OP = {1: Message(RANGE), 2: Message(PUT), 3: Message(DELETE), 4: Message(INNER)}
+PERMISSION = {1: ENUMS, 2: TEXTS, 3: TEXTS}
+KV, LEASE, AUTH = '/etcdserverpb.KV/', '/etcdserverpb.Lease/', '/etcdserverpb.Auth/'
+CLUSTER, MAINTENANCE = '/etcdserverpb.Cluster/', '/etcdserverpb.Maintenance/'
+LOCK, ELECTION = '/v3lockpb.Lock/', '/v3electionpb.Election/'
+LEADER_KEY = {1: TEXTS, 2: TEXTS, 3: NUMBERS, 4: NUMBERS}
+RPCS = (
+    (KV + 'Range', RANGE), (KV + 'RangeStream', RANGE), (KV + 'Put', PUT), (KV + 'DeleteRange', DELETE),
+    (KV + 'Txn', {1: Message(COMPARE), 2: Message(OP), 3: Message(OP)}),
+    (LEASE + 'LeaseGrant', {1: NUMBERS, 2: NUMBERS}), (KV + 'Put', PUT),
+    (LEASE + 'LeaseTimeToLive', {1: NUMBERS, 2: BOOLEANS}), (LEASE + 'LeaseKeepAlive', {1: NUMBERS}),
+    (LEASE + 'LeaseLeases', {}), (LEASE + 'LeaseRevoke', {1: NUMBERS}),
+    (MAINTENANCE + 'HashKV', {1: NUMBERS}), (KV + 'Compact', {1: NUMBERS, 2: BOOLEANS}),
+    (MAINTENANCE + 'HashKV', {1: NUMBERS}), (KV + 'Range', RANGE), (MAINTENANCE + 'Hash', {}),
+    (MAINTENANCE + 'Status', {}), (MAINTENANCE + 'Defragment', {}), (MAINTENANCE + 'MoveLeader', {1: NUMBERS}),
+    (MAINTENANCE + 'Downgrade', {1: ENUMS, 2: VERSIONS}),
+    (CLUSTER + 'MemberAdd', {1: URLS, 2: BOOLEANS}), (CLUSTER + 'MemberRemove', {1: NUMBERS}),
+    (CLUSTER + 'MemberUpdate', {1: NUMBERS, 2: URLS}), (CLUSTER + 'MemberPromote', {1: NUMBERS}),
+    (CLUSTER + 'MemberList', {1: BOOLEANS}),
+    (LOCK + 'Unlock', {1: TEXTS}), (ELECTION + 'Leader', {1: TEXTS}), (ELECTION + 'Resign', {1: Message(LEADER_KEY)}),
+    (ELECTION + 'Proclaim', {1: Message(LEADER_KEY), 2: TEXTS}),
+    (AUTH + 'AuthStatus', {}), (AUTH + 'Authenticate', {1: NAMES, 2: PASSWORDS}),
+    (AUTH + 'RoleAdd', {1: NAMES}),
+    (AUTH + 'RoleGrantPermission', {1: NAMES, 2: Message(PERMISSION)}),
+    (AUTH + 'UserAdd', {1: NAMES, 2: PASSWORDS, 3: Message({1: BOOLEANS}), 4: PASSWORDS}),
+    (AUTH + 'UserChangePassword', {1: NAMES, 2: PASSWORDS, 3: PASSWORDS}),
+    (AUTH + 'UserGrantRole', {1: NAMES, 2: NAMES}), (AUTH + 'UserGet', {1: NAMES}), (AUTH + 'UserList', {}),
+    (AUTH + 'RoleGet', {1: NAMES}), (AUTH + 'RoleList', {}),
+    (AUTH + 'RoleRevokePermission', {1: NAMES, 2: TEXTS, 3: TEXTS}),
+    (AUTH + 'UserRevokeRole', {1: NAMES, 2: NAMES}), (AUTH + 'RoleDelete', {1: NAMES}),
+    (AUTH + 'UserDelete', {1: NAMES}),
+)
+WATCH = {1: TEXTS, 2: TEXTS, 3: NUMBERS, 4: BOOLEANS, 5: ENUMS, 6: BOOLEANS, 7: NUMBERS, 8: BOOLEANS}
+
+
+def one(number, value):
+    return field(number, value % (1 << 64) if isinstance(value, int) else value)
+
+
+def random_body(rng, parts, odds):
+    out = b''
+    for number, values in parts.items():
+        if isinstance(values, Message):
+            for _ in range(rng.choice((0, 1, 1, 2, 3))):
+                out += field(number, random_body(rng, values.parts, odds))
+        elif rng.random() < odds:
+            out += one(number, rng.choice(values))
+    return out
+
+
+def bodies(rng, parts):
+    yield b''
+    for number, values in parts.items():
+        if isinstance(values, Message):
+            yield field(number, b'')
+            continue
+        for value in values:  # the first field alone, and each other beside a good first one
+            yield one(number, value) if number == 1 else (
+                one(1, b'a' if parts[1] in (TEXTS, NAMES) else 1) if not isinstance(parts[1], Message) else b''
+            ) + one(number, value)
+    for _ in range(REQUESTS if parts else 0):
+        yield random_body(rng, parts, rng.choice((0.2, 0.5, 0.9)))
+
+
+def send(client, path, all_bodies):
+    """All of them are answered, in whatever way; the codes."""
+    todo, codes = list(all_bodies), []
+    at_once = 1 if path.startswith(CLUSTER) else MAX_IN_FLIGHT  # of two changes of members raft drops one without a word
+    while todo:
+        now, todo = todo[:at_once], todo[at_once:]
+        for number in [client.open(path, body, headers=(('grpc-timeout', '20S'),)) for body in now]:
+            try:
+                client.finish(number)
+                codes.append(0)
+            except Status as e:
+                codes.append(e.code)
+    return codes
+
+
+def send_edge_values(server, rng):
+    client = Client(server.client_port)
+    for path, parts in RPCS:
+        codes = send(client, path, bodies(rng, parts))
+        assert 12 not in codes or path.endswith('RangeStream'), f'{path} is not there'
+    client.close()
+
+
+def assert_alive(server, pid):
+    assert server.process.poll() is None and server.process.pid == pid, server.log()[-3000:]
+    server.ctl('put', 'lives', '1')
+
+
+def test_edge_values(t):
+    s = t.server().start()
+    pid = s.process.pid
+    send_edge_values(s, random.Random(SEED))
+    assert_alive(s, pid)
+    before = s.json('get', '', '--prefix')
+    s.stop()
+    s.start()
+    assert s.json('get', '', '--prefix')['kvs'] == before['kvs']
+    assert_alive(s, s.process.pid)
+
+
+def test_edge_values_in_watches(t):
+    """From every odd revision, before and behind a compaction."""
+    s = t.server().start()
+    pid, rng = s.process.pid, random.Random(SEED)
+    for turn in range(2):
+        for i in range(5):
+            s.ctl('put', 'a', str(i))
+        s.ctl('del', 'a')
+        client = Client(s.client_port)
+        for body in bodies(rng, WATCH):
+            number = client.open('/etcdserverpb.Watch/Watch', field(1, body), end=False)
+            client.more(number, field(3, b''))
+            while not client.streams[number].messages and client.streams[number].status is None:
+                client.pump()
+        s.ctl('put', 'a', 'x')
+        assert_alive(s, pid)
+        client.close()
+        if turn == 0:
+            s.ctl('compaction', '4')
+    assert_alive(s, pid)
+
+
+def as_request(member):
+    """AlarmMember{1: id, 2: alarm} as the fields of an AlarmRequest."""
+    return b''.join(one(number + 1, value) for number, value in fields(member))
+
+
+def test_edge_values_in_alarms(t):
+    """For more members than the table of alarms holds; then they are gone, also behind a start."""
+    s = t.server().start()
+    client = Client(s.client_port)
+    alarm = MAINTENANCE + 'Alarm'
+    send(client, alarm, bodies(random.Random(SEED), {1: ENUMS, 2: NUMBERS, 3: ENUMS}))
+    send(client, alarm, (one(1, 1) + one(2, i * 0x9e3779b97f4a7c15) + one(3, 1) for i in range(1, 1200)))
+    raised = [value for number, value in fields(client.call(alarm, b'')) if number == 2]
+    assert len(raised) > 1000, len(raised)
+    s.stop()
+    s.start(wait=False)  # not healthy with those
+    s.wait_listening()
+    client = Client(s.client_port)
+    assert sorted(value for number, value in fields(client.call(alarm, b'')) if number == 2) == sorted(raised)
+    send(client, alarm, (one(1, 2) + value for value in map(as_request, raised)))
+    assert not [value for number, value in fields(client.call(alarm, b'')) if number == 2]
+    assert_alive(s, s.process.pid)
+
+
+def test_edge_values_with_auth(t):
+    """As a user who has a role with a range, and as nobody."""
+    s = t.server().start()
+    pid = s.process.pid
+    for line in ('user add root:p', 'user grant-role root root', 'role add r', 'user add u:p', 'user grant-role u r',
+                 'role grant-permission r readwrite a c', 'role grant-permission r read x --from-key', 'auth enable'):
+        s.ctl(*line.split())
+    client = Client(s.client_port)
+    token = client.call(AUTH + 'Authenticate', field(1, b'u') + field(2, b'p'))
+    known = (('token', dict(fields(token))[2].decode()),)
+    client.call(KV + 'Range', one(1, b'a'), headers=known)  # is permitted
+    rng = random.Random(SEED)
+    for headers in (), known:
+        for path, parts in RPCS:
+            for body in bodies(rng, parts) if not path.startswith(AUTH) else ():
+                try:
+                    client.call(path, body, headers=headers)
+                except Status:
+                    pass
+    assert s.process.poll() is None and s.process.pid == pid, s.log()[-3000:]
+    s.ctl('--user', 'root:p', 'put', 'lives', '1')
+
+
+main(globals())

@@ -1,0 +1,245 @@
+#!/usr/bin/env python3
+"""Clients that ask for much, beside one that asks for little: it is answered, the leader keeps its place, and what the
+greedy ones are told is right.
+
+FAIR_KEYS and FAIR_READERS make the lists longer and the readers more: 100000 and 200 are what was once too much."""
+import gzip
+import os
+import pathlib
+import sys
+import threading
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+import h2raw as h2  # noqa: E402
+from abuse import HASH, SNAPSHOT, send_many  # noqa: E402
+from cairn_test import HANG_S, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from h2client import field  # noqa: E402
+
+KEYS, READERS = int(os.environ.get('FAIR_KEYS', 20_000)), int(os.environ.get('FAIR_READERS', 100))
+MEMORY, WATCHES_CONN = 256 << 20, 1 << 14  # what a connection may have with such a --memory-limit
+QUOTA_WARNING = 'refused or ended what a client has'
+PUT, RANGE, TXN = ('/etcdserverpb.KV/' + name for name in ('Put', 'Range', 'Txn'))
+
+
+def put(key, value):
+    return field(1, key) + field(2, value)
+
+
+def fill(member):
+    """KEYS keys whose values are in no order."""
+    p = h2.Peer(('127.0.0.1', member.client_port))
+    for at in range(0, KEYS, 125):
+        ops = b''.join(field(2, field(2, put(b'many/%07d' % i, b'%07d' % (i * 7919 % KEYS))))
+                       for i in range(at, at + 125))
+        p.request(TXN, ops)
+    p.close()
+
+
+class Greedy:
+    """The same request again and again on a connection of its own; its last answer."""
+
+    def __init__(self, member, path, body):
+        self.peer = h2.Peer(('127.0.0.1', member.client_port))
+        self.peer.s.settimeout(HANG_S * 5)  # 128 sorts take their time on a busy machine
+        self.path, self.body, self.answer, self.count, self.is_over = path, body, None, 0, False
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
+
+    def run(self):
+        while not self.is_over:
+            self.answer = self.peer.request(self.path, self.body)
+            self.count += 1
+
+    def end(self):
+        self.is_over = True
+        self.thread.join()
+        self.peer.close()
+        assert self.count > 0
+        return self.answer
+
+
+def assert_small_requests_succeed(c):
+    for i in range(20):
+        c.ctl('put', 'mine', str(i))
+        assert c.ctl('get', 'mine', '--print-value-only')[0].strip() == str(i)
+
+
+def filled(t):
+    """Three members with KEYS keys, the leader, the term, and a range of all these keys."""
+    c = Cluster(t, 3).start()
+    fill(c.leader())
+    return c, c.leader(), term_of(c), field(1, b'many/') + field(2, b'many0')
+
+
+def term_of(c):
+    return max(s['raftTerm'] for s in c.status().values())
+
+
+def assert_leader_unchanged(c, leader, term):
+    assert term_of(c) == term and c.leader() is leader
+
+
+def test_lists_and_transactions(t):
+    """Sorted lists, counts in the past and transactions of many ranges and compares, at the leader."""
+    c, leader, term, many = filled(t)
+    rev = c.json('get', 'mine')['header']['revision']
+    c.ctl('put', 'many/x', 'none')
+    by_value = many + b'\x18\x01' + b'\x28\x02\x30\x04'   # limit 1, DESCEND, VALUE
+    past = many + b'\x20' + h2.number_varint(rev) + b'\x48\x01'  # revision, count_only
+    compare = field(1, b'\x08\x03\x10\x02' + field(3, b'many/') + b'\x30\x00' + field(64, b'many0'))  # mod != 0
+    greedy = [Greedy(leader, RANGE, by_value), Greedy(leader, RANGE, by_value), Greedy(leader, RANGE, past),
+              Greedy(leader, TXN, compare * 127 + field(2, field(1, past))),
+              Greedy(leader, TXN, field(2, field(1, by_value)) * 128)]
+    assert_small_requests_succeed(c)
+    answers = [g.end() for g in greedy]
+    assert b'none' in answers[0] and b'none' in answers[1]
+    count = b'\x20' + h2.number_varint(KEYS)
+    assert count in answers[2] and b'none' not in answers[2]
+    assert count in answers[3] and b'none' not in answers[3]
+    assert answers[4].count(b'none') == 128
+    assert_leader_unchanged(c, leader, term)
+
+
+def test_many_readers_of_a_large_list(t):
+    """All at once, at the leader; each gets all of it."""
+    c, leader, term, many = filled(t)
+    size = len(h2.Peer(('127.0.0.1', leader.client_port)).request(RANGE, many))
+    readers = [h2.Peer(('127.0.0.1', leader.client_port)) for _ in range(READERS)]
+    got = [0] * READERS
+
+    def read(i):
+        while got[i] < size and (more := readers[i].s.recv(1 << 20)):
+            got[i] += len(more)
+
+    for p in readers:
+        p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
+        p.call(many)
+    threads = [threading.Thread(target=read, args=(i,)) for i in range(READERS)]
+    for thread in threads:
+        thread.start()
+    assert_small_requests_succeed(c)
+    for thread in threads:
+        thread.join()
+    assert min(got) >= size
+    assert_leader_unchanged(c, leader, term)
+
+
+def test_gzip_bombs(t):
+    """2 KB that become 2 MB, in hundreds, on ten connections; who sends little of it is served, compressed or not."""
+    c = Cluster(t, 3).start()
+    leader, term = c.leader(), term_of(c)
+    head = h2.request(PUT, ('grpc-encoding', 'gzip'))
+    bomb = h2.message(gzip.compress(put(b'bomb', bytes(2_000_000))), compressed=1)
+    peers = [h2.Peer(('127.0.0.1', leader.client_port)).drain() for _ in range(10)]
+    for p in peers:
+        assert p.send(b''.join(h2.frame(h2.HEADERS, h2.END_HEADERS, 2 * i + 1, head) +
+                               h2.frame(h2.DATA, h2.END_STREAM, 2 * i + 1, bomb) for i in range(200)))
+    small = h2.Peer(('127.0.0.1', leader.client_port))
+    small.send(h2.frame(h2.HEADERS, h2.END_HEADERS, 1, head) +
+               h2.frame(h2.DATA, h2.END_STREAM, 1, h2.message(gzip.compress(put(b'small', b'packed')), compressed=1)))
+    assert_small_requests_succeed(c)
+    small.answer(1)
+    assert c.ctl('get', 'small', '--print-value-only')[0].strip() == 'packed'
+    assert_leader_unchanged(c, leader, term)
+    for p in [*peers, small]:
+        p.close()
+
+
+def test_watch_flood(t):
+    """More than a connection may have, on one stream: the others have theirs, and go on when all of them end at once."""
+    s = t.server(args=['--memory-limit', str(MEMORY)]).start()
+    p = h2.Peer(('127.0.0.1', s.client_port))
+    sid = p.open(path='/etcdserverpb.Watch/Watch')
+    p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
+    one = h2.message(field(1, field(1, b'a')))
+    part = one * (16_000 // len(one))
+    sent = 0
+    while sent < WATCHES_CONN + 10_000:
+        p.wait_window(sid, len(part))
+        assert p.send(h2.frame(h2.DATA, 0, sid, part))
+        sent += len(part) // len(one)
+    p.drain()
+    until('refused', lambda: QUOTA_WARNING in s.log() and '"watches"' in s.log())
+    w = h2.Peer(('127.0.0.1', s.client_port))
+    other = w.open(path='/etcdserverpb.Watch/Watch')
+    w.send(h2.frame(h2.DATA, 0, other, one))
+    f = w.until(lambda kind, flags, st, payload: st == other and kind == h2.DATA)
+    assert b'too many requests' not in f[3], f
+    p.close()
+    s.ctl('put', 'a', 'here')
+    w.until(lambda kind, flags, st, payload: st == other and kind == h2.DATA and b'here' in payload)
+    w.close()
+
+
+def test_watches_of_large_keys(t):
+    """A key may have a megabyte: few of them are as much as thousands of others."""
+    s = t.server(args=['--memory-limit', str(MEMORY)]).start()
+    before = s.memory_mib()
+    p = h2.Peer(('127.0.0.1', s.client_port))
+    sid = p.open(path='/etcdserverpb.Watch/Watch')
+    for i in range(60):
+        p.push(sid, h2.message(field(1, field(1, b'%02d' % i + bytes(1_000_000)))))
+    until('refused', lambda: QUOTA_WARNING in s.log() and '"watches"' in s.log())
+    assert s.memory_mib() - before < 40
+    s.ctl('put', 'a', 'b')
+    p.close()
+
+
+def test_watchers_that_never_read(t):
+    """300, of 30 MB of events: they cost little each, and who reads has all of it."""
+    s = t.server().start()
+    one = h2.message(field(1, field(1, b'a') + field(2, b'b')))
+    silent = []
+    for _ in range(300):
+        p = h2.Peer(('127.0.0.1', s.client_port), receive_buffer=4096)
+        p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
+        p.send(h2.frame(h2.DATA, 0, p.open(path='/etcdserverpb.Watch/Watch'), one))
+        silent.append(p)
+    reader = h2.Peer(('127.0.0.1', s.client_port))
+    sid = reader.open(path='/etcdserverpb.Watch/Watch')
+    reader.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')) +
+                h2.frame(h2.DATA, 0, sid, one))
+    before = s.memory_mib()
+    writer = h2.Peer(('127.0.0.1', s.client_port))
+    for i in range(300):
+        writer.request(PUT, put(b'a%d' % i, bytes(100_000)))
+    got = 0
+    while got < 300 * 100_000:
+        kind, flags, st, payload = reader.read()
+        got += len(payload) if kind == h2.DATA else 0
+    print(f'  {before:.0f} MiB, then {s.memory_mib():.0f}')
+    assert s.memory_mib() - before < 250
+    for p in [*silent, reader, writer]:
+        p.close()
+
+
+def test_hash_flood(t):
+    """Each looks at all keys, and there are more of them than requests may be under way."""
+    c, leader, term, _ = filled(t)
+    peers = [h2.Peer(('127.0.0.1', leader.client_port)).drain() for _ in range(3)]
+    for p in peers:
+        assert send_many(p, 30_000, HASH)
+    assert_small_requests_succeed(c)
+    assert_leader_unchanged(c, leader, term)
+    for p in peers:
+        p.close()
+
+
+def test_unread_snapshots(t):
+    """Each has a piece of the database in memory: a client may have some, and others get theirs."""
+    s = t.server().start()
+    p = h2.Peer(('127.0.0.1', s.client_port))
+    for i in range(40):
+        p.request(PUT, put(b'a%d' % i, os.urandom(100_000)))
+    before = s.memory_mib()
+    p.drain()
+    send_many(p, 600, SNAPSHOT)
+    until('refused', lambda: QUOTA_WARNING in s.log())
+    s.ctl('snapshot', 'save', str(t.dir / 'whole.db'))
+    print(f'  {before:.0f} MiB, then {s.memory_mib():.0f}')
+    assert s.memory_mib() - before < 200
+    p.close()
+
+
+main(globals())

@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+"""`cairnctl member replace`: a new member in the place of one that is lost, in one command that may be given again
+whenever it was cut off."""
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from cairn_test import main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+
+def lose(m):
+    m.kill()
+    shutil.rmtree(m.data_dir)
+
+
+def settings(script):
+    """{ETCD_NAME: m3, ...} that the new machine is given."""
+    assert subprocess.run(['sh', '-n'], input=script, text=True).returncode == 0, script
+    return dict(re.findall(r'^(ETCD_\w+)="(.*)"$', script, re.M))
+
+
+def start_replacement(c, m, told):
+    assert told['ETCD_NAME'] == m.name and told['ETCD_INITIAL_ADVERTISE_PEER_URLS'] == m.peer_url, told
+    m.initial = (told['ETCD_INITIAL_CLUSTER_STATE'], told['ETCD_INITIAL_CLUSTER'])
+    m.start()
+    # It waits until the new member has the data.
+    until('m3 is known by its name', lambda: f', {m.name}, ' in c.ctl('member', 'list', members=c.members[:2])[0])
+    assert 'promoted in cluster' in c.ctl('member', 'promote', m.name, members=c.members[:2])[0]
+    c.wait()
+    members = c.json('member', 'list')['members']
+    assert len(members) == 3 and not any(x.get('isLearner') for x in members), members
+    assert len(set(c.hashes())) == 1
+
+
+def test_a_lost_member(t):
+    c = Cluster(t).start()
+    c.ctl('put', 'a', '1')
+    lost, rest = c.members[2], c.members[:2]
+    out, err, rc = c.ctl('member', 'replace', 'm3', ok=False)
+    assert (out, rc) == ('', 1) and 'm3 still runs: it answers at' in err and 'stop it first' in err, err
+    lose(lost)
+    # Any endpoint does, also with that of the lost one before it.
+    script, err, _ = c.ctl('member', 'replace', 'm3', members=[lost, rest[0]])
+    assert 'removing m3' in err, err
+    again = c.ctl('member', 'replace', 'm3', members=rest[1:])[0]
+    assert again == script, again
+    added = json.loads(c.ctl('member', 'replace', 'm3', '-w', 'json', members=rest)[0])
+    assert added['member']['peerURLs'] == [lost.peer_url] and len(added['members']) == 3, added
+    start_replacement(c, lost, settings(script))
+
+
+def test_interrupted_replace_can_be_repeated(t):
+    """Killed behind its first word, wherever it was by then: given again it goes on."""
+    c = Cluster(t).start()
+    lost, rest = c.members[2], c.members[:2]
+    lose(lost)
+    run = subprocess.Popen([str(t.bin('cairnctl')), *c.flags(rest), 'member', 'replace', 'm3'],
+                           stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+    assert b'removing m3' in run.stderr.readline()
+    run.kill()
+    run.wait()
+    told = settings(c.ctl('member', 'replace', 'm3', f'--peer-urls={lost.peer_url}', members=rest)[0])
+    assert len(c.json('member', 'list', members=rest)['members']) == 3
+    start_replacement(c, lost, told)
+    # Cut off between the two changes nobody knows any more where it was.
+    lose(lost)
+    c.wait(rest)
+    time.sleep(1)  # ids are made of URLs and the second
+    assert 'removed from' in c.ctl('member', 'remove', 'm3', members=rest)[0]
+    err = c.ctl('member', 'replace', 'm3', members=rest, ok=False)[1]
+    assert 'no member is called m3' in err and '--peer-urls=' in err, err
+    start_replacement(c, lost, settings(c.ctl('member', 'replace', 'm3', f'--peer-urls={lost.peer_url}', members=rest)[0]))
+
+
+def test_replace_never_breaks_the_quorum(t):
+    """m3 cannot be asked from here, and still it is what m1 writes with."""
+    c = Cluster(t)
+    c.members[2].args = ['--advertise-client-urls', 'http://127.0.0.1:1']
+    c.start()
+    c.members[1].kill()
+    c.wait(c.members[:1])
+    out, err, rc = c.ctl('member', 'replace', 'm3', members=c.members[:1], ok=False)
+    assert (out, rc) == ('', 1) and 'there would be no quorum: 1 of the 2 others answer' in err, err
+    assert 'm2 does not answer' in err, err
+    assert len(c.json('member', 'list', members=c.members[:1])['members']) == 3
+    one = t.server(name='alone').start()
+    err = one.ctl('member', 'replace', 'alone', ok=False)[1]
+    assert 'alone still runs' in err, err
+    assert 'replace' not in one.ctl('member', '--help', ctl='etcdctl')[0]
+
+
+if __name__ == '__main__':
+    main(globals())

@@ -1,0 +1,54 @@
+#!/usr/bin/env python3
+"""An innocent client beside greedy ones of every kind: nothing goes wrong for it, and the leader keeps its place.  With
+and without users, with certificates, on one member and on three.
+
+BESIDE_SECS=5 runs each kind by itself in each of these forms, for so long, and prints how long the innocent client had to
+wait: a table for people, of about ten minutes."""
+import os
+import pathlib
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from abuse import KINDS  # noqa: E402
+from cairn_test import main, until  # noqa: E402
+from swarm import HOW, AbuseRun, cluster_of, quiet, random_kinds  # noqa: E402
+
+SETUPS = [(size, how) for size in (1, 3) for how in HOW]
+ALL_SECS = float(os.environ.get('BESIDE_SECS', 0))
+SHORT_SECS, SWARM_SECS = 1.5, 6
+
+
+def measure_each_kind(c, title):
+    base = quiet(c, 3)
+    print(f'{title}: alone p99 {base.p99_ms:.1f} ms')
+    for kind in KINDS:
+        with AbuseRun(c, [kind], 1) as b:
+            time.sleep(ALL_SECS)
+        i = b.innocent
+        print(f'  {kind:13} p50 {i.p50_ms:7.1f}  p99 {i.p99_ms:7.1f} ({i.p99_ms / base.p99_ms:.1f}x)  most {i.max_ms:7.1f} ms, '
+              f'{c.members[0].memory_mib():.0f} MiB', flush=True)
+
+
+def test_each_kind_in_each_setup(t):
+    kinds = list(KINDS)
+    for at, (size, how) in enumerate(SETUPS):
+        c = cluster_of(t.part(f'{how}-{size}'), size, how)
+        if ALL_SECS:
+            measure_each_kind(c, f'{how}, {size} members')
+        else:
+            with AbuseRun(c, kinds[at::len(SETUPS)], at):
+                time.sleep(SHORT_SECS)
+        for m in c.members:
+            m.kill()
+
+
+def test_many_kinds_at_once(t):
+    """What `make swarm` does for longer."""
+    c = cluster_of(t, 3, 'plain')
+    with AbuseRun(c, random_kinds(20, 1), 1):
+        time.sleep(SWARM_SECS)
+        until('somebody is held back', lambda: any('refused or ended what a client has' in m.log() for m in c.members))
+
+
+main(globals())

@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The disk of a member that serves turns a thousand bits, and loses, tears and misplaces two hundred writes, in pages of all
+kinds: each is found, nobody is told anything wrong, and in the end the file is whole again.  What cannot be mended is told to
+whoever looks, and no snapshot with it is called saved."""
+import os
+import pathlib
+import random
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+import bolt_file  # noqa: E402
+from bolt_file import PAGE, wipe  # noqa: E402
+from cairn_test import HANG_S, Server, free_port, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from conditions import expect_condition  # noqa: E402
+
+FLIPS, WRITES = 1000, 200
+KEYS, VALUE, LEASES = 40_000, 1000, 60
+DAMAGED, LOST = 'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'
+
+
+def lose(run, other, _):
+    """As if what was there before had stayed: a page that is in order by itself, under this number."""
+    return run[:8] + other[8:PAGE]
+
+
+def tear(run, _, chance):
+    return run[:512] + chance.randbytes(PAGE - 512)
+
+
+def misplace(_, other, __):
+    return other[:PAGE]
+
+
+def flip(run, _, chance):
+    bit, out = chance.randrange(len(run) * 8), bytearray(run)
+    out[bit // 8] ^= 1 << bit % 8
+    return out
+
+
+def has_records(run):
+    return run.bucket == b'key' and not run.is_branch
+
+
+def corrupt(path, chance):
+    """Bad writes go to all that is no leaf with records first, which are few; returns what stands in the runs now."""
+    data = path.read_bytes()
+    runs = bolt_file.runs(data)
+    chance.shuffle(runs)
+    runs.sort(key=has_records)
+    assert len(runs) > FLIPS + WRITES and {b'lease', None} <= {r.bucket for r in runs[:WRITES]}, len(runs)
+    ways = [(lose, tear, misplace)[i % 3] for i in range(WRITES)] + [flip] * FLIPS
+    spoiled = {}
+    with open(path, 'r+b') as f:
+        for run, way in zip(runs, ways):
+            other = chance.choice(runs[len(ways):])
+            was = data[run.page * PAGE:(run.page + run.pages) * PAGE]
+            spoiled[run] = way(was, data[other.page * PAGE:(other.page + 1) * PAGE], chance)
+            os.pwrite(f.fileno(), spoiled[run], run.page * PAGE)
+    return spoiled
+
+
+def metric(page, name):
+    return sum(float(line.split()[-1]) for line in page.get('/metrics')[1].splitlines() if line.startswith(name))
+
+
+def is_intact(t, path, spoiled):
+    """The checker finds the trees in order, and none of them has a page as the disk left it."""
+    data, copy = path.read_bytes(), t.dir / 'copy.db'
+    copy.write_bytes(data)
+    return (t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(copy)], ok=False)[2] == 0
+            and not any(r in spoiled and data.startswith(spoiled[r], r.page * PAGE) for r in bolt_file.runs(data)))
+
+
+def filled(t, *args):
+    """A cluster, its first member, which has these arguments, and where its pages are."""
+    c = Cluster(t, is_tls=True)
+    m, page = c.members[0], Server(t)
+    m.args = ['--listen-metrics-urls', page.url, *args]
+    c.start()
+    t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', m.endpoint, *c.flags()[:-2], '--op', 'fill',
+           '--keys', str(KEYS), '--value', str(VALUE), '--batch', '10', '--count', str(KEYS // 10), '--streams', '2'])
+    return c, m, page
+
+
+def oldest_leaves(path):
+    """All of the first branch of the records: the page cache has long given them up."""
+    leaves = [r for r in bolt_file.runs(path.read_bytes()) if has_records(r)]
+    return [r for r in leaves if r.parent == leaves[-1].parent]
+
+
+def test_all_corrupt_pages_are_repaired(t):
+    c, m, page = filled(t)
+    for _ in range(LEASES):  # more than lie inside the page that names the buckets
+        c.ctl('lease', 'grant', '3600')
+    healthy = c.assert_equal()  # and all of it is in the files
+    want = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', members=c.members[1:])[0]
+    path = m.data_dir / 'member/snap/db'
+    spoiled = corrupt(path, random.Random(1))
+
+    def is_served():
+        out, _, rc = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', '--consistency', 's', members=[m], ok=False)
+        assert rc != 0 or out == want, 'it has believed its disk'
+        return rc == 0
+    until('all keys are served', is_served, 5 * HANG_S)
+    until('the file is whole', lambda: is_intact(t, path, spoiled), 5 * HANG_S)
+    assert is_served()
+    # Others may be written anew out of memory, with a leaf below them, before anybody has read them.
+    found, leaves = metric(page, DAMAGED), sum(has_records(r) for r in spoiled)
+    assert leaves <= found <= len(spoiled), (leaves, found)
+    assert f'{path}: page ' in m.log()
+    print(f'{len(spoiled)} runs were spoiled, {leaves} of them leaves with records; {found:.0f} were told')
+    assert c.assert_equal() == healthy
+    m.kill()
+    m.start()  # reads all of it, and would refuse
+    c.wait()
+    assert is_served() and metric(page, DAMAGED) == 0
+
+
+def test_all_leaves_of_a_branch_are_repaired_while_idle(t):
+    c, m, page = filled(t)
+    healthy = c.assert_equal()
+    path, saved = m.data_dir / 'member/snap/db', t.dir / 'saved.db'
+    leaves = oldest_leaves(path)
+    wipe(path, [r.page for r in leaves])
+    _, err, rc = c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)  # the member knows nothing yet
+    if rc == 0:  # the first attempt found the corruption, and the retry came after the repair
+        assert metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, err
+        t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
+        saved.unlink()
+    else:
+        assert 'damaged its database' in err and not list(t.dir.glob('saved.db*')), err
+    c.ctl('endpoint', 'hashkv', members=[m], ok=False)
+    until('all have come back', lambda: metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, HANG_S)
+    until('it can be saved', lambda: c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)[2] == 0, HANG_S)
+    t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
+    assert c.assert_equal() == healthy
+
+
+def test_a_list_waits_for_the_repair(t):
+    c, m, page = filled(t)
+    c.assert_equal()
+    everything = ('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', '--consistency', 's')
+    want = c.ctl(*everything, members=c.members[1:])[0]
+    path = m.data_dir / 'member/snap/db'
+    wipe(path, [r.page for r in oldest_leaves(path)[:3]])
+    assert c.ctl(*everything, members=[m])[0] == want
+    assert metric(page, DAMAGED) == 3
+
+
+def without_a_branch(t, *args):
+    """The first member runs again, and has lost what nobody else has."""
+    c, m, page = filled(t, '--index-file-mb', '1', *args)
+    c.assert_equal()
+    until('an index file', lambda: any(p.name != 'index-tmp' for p in (m.data_dir / 'member/cairn').glob('index-*')), HANG_S)
+    c.ctl('put', 'a', 'commit names it')
+    m.stop()
+    path = m.data_dir / 'member/snap/db'
+    wipe(path, [oldest_leaves(path)[0].parent])
+    m.start()
+    return c, m, page
+
+
+def test_a_corrupt_leader_transfers_leadership_when_a_snapshot_is_needed(t):
+    c, m, page = without_a_branch(t, '--snapshot-count', '10', '--snapshot-catchup-entries', '1')
+    behind, rest = c.members[2], c.members[:2]
+    until('it knows', lambda: 'does not return the database' in m.log())
+    behind.stop()
+    own = until('its id', lambda: c.status([m]).get(m.url))['header']['member_id']
+    until('it leads', lambda: c.ctl('move-leader', f'{own:x}', members=rest, ok=False)[2] == 0 or c.leader() is m)
+    for i in range(50):
+        c.ctl('put', 'a', str(i), members=rest)
+    behind.start()
+    c.wait([behind])
+    assert 'the database of this leader is damaged' in m.log()
+
+
+def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
+    c, m, page = without_a_branch(t)
+    saved = t.dir / 'saved.db'
+    until('it gives up', lambda: 'restart this member' in m.log(), 2 * HANG_S)
+    status, text = page.get('/readyz')[:2]
+    assert status == 503 and 'restart this one' in text and page.get('/livez')[0] == 200 and metric(page, LOST) == 1, text
+    assert 'damaged its database' in ''.join(c.ctl('endpoint', 'health', members=[m], ok=False)[:2])
+    for_m = {'page': page, 'ctl': lambda *a, **kw: c.ctl(*a, members=[m], **kw)}
+    expect_condition(m, 'corrupt_pages_unrepaired', **for_m)
+    expect_condition(m, 'corrupt_pages_found', **for_m)
+    assert 'has lost 1 place(s)' in c.ctl('doctor', ok=False)[0]
+    _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
+    assert rc != 0 and 'ask another member' in err and not saved.exists(), err
+    c.ctl('snapshot', 'save', str(saved), ctl='etcdctl')  # of all three
+    t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
+    m.kill()
+    m.start()
+    c.wait().assert_equal()
+    assert page.get('/readyz')[0] == 200 and not (m.data_dir / 'member/cairn/repair-wanted').exists()
+
+
+if __name__ == '__main__':
+    main(globals())

@@ -1,0 +1,207 @@
+#!/usr/bin/env python3
+"""What a member says to people: why it cannot start, what it waits for, who leads; at a terminal, to systemd, and to
+the journal.  Under etcd's names it has etcd's words: flags_test.py."""
+import json
+import os
+import pathlib
+import pty
+import signal
+import socket
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from cairn_test import HANG_S, main, until  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+
+def lines(text):
+    return [json.loads(x) for x in text.splitlines() if x.startswith('{')]
+
+
+def startup_error(s):
+    s.start(wait=False)
+    assert s.process.wait(HANG_S) == 1, s.log()
+    return lines(s.log())[-1]
+
+
+def test_startup_errors_give_advice(t):
+    """What is wrong, where, and what to do next; the error as etcd has it stays in the line."""
+    with socket.socket() as busy:
+        busy.bind(('127.0.0.1', 0))
+        busy.listen()
+        port = busy.getsockname()[1]
+        s = t.server(name='m1')
+        s.client_port = port
+        end = startup_error(s)
+        assert end['msg'].startswith(f'port {port} is taken by process {os.getpid()} ('), end
+        assert '--listen-client-urls' in end['next'] and 'address already in use' in end['error'], end
+    first = t.server(name='m1').start()
+    second = startup_error(t.server(name='m1', data_dir=first.data_dir))
+    assert second['msg'] == f'another member runs on the data directory {first.data_dir}', second
+    other = startup_error(t.server(name='m2', args=['--initial-cluster=m3=http://127.0.0.1:1']))
+    assert other['msg'].startswith('--initial-cluster does not name this member, m2') and 'm2=http' in other['next'], other
+    file = t.dir / 'file'
+    file.write_text('')
+    unknown = startup_error(t.server(name='m4', data_dir=file))
+    assert unknown['msg'] == 'cannot start' and 'not a directory' in unknown['error'], unknown
+    if os.geteuid() == 0:
+        s = t.server(name='m5')
+        t.dir.chmod(0o755)
+        s.data_dir.mkdir(mode=0o700)
+        s.binary, binary = 'setpriv', s.binary
+        s.command = lambda c=s.command(): ['setpriv', '--reuid=65534', '--clear-groups', binary, *c[1:]]
+        end = startup_error(s)
+        assert 'may not use' in end['msg'] and f'chown -R nobody: {s.data_dir}' in end['next'], end
+
+
+def test_usage_errors_give_hints(t):
+    """What people write for what they mean; the error is etcd's, all of the help would push it off the screen."""
+    for program, args, rc, error, advice in (
+            ('cairn', ['--datadir=x'], 2, 'flag provided but not defined: -datadir', 'did you mean --data-dir?'),
+            ('cairn', ['--quota-backend-bytes=8GB'], 2, 'for flag -quota-backend-bytes: parse error', '8589934592'),
+            ('cairn', ['--listen-client-urls=127.0.0.1:1'], 2, 'first path segment', 'http://10.0.0.1:2379'),
+            ('cairn', ['start'], 1, 'is not a valid flag', 'cairn --data-dir=DIR'),
+            ('cairn', ['--listen-client-urls=http://127.0.0.1:1'], 1, 'is required when', 'add --advertise-client-urls'),
+            ('cairnctl', ['get', 'a', '--endpoint=b'], 1, 'unknown flag: --endpoint', 'Did you mean --endpoints?'),
+            ('cairnctl', ['get', 'a', '--bogus'], 1, 'unknown flag: --bogus', 'How it is used: cairnctl get --help'),
+            ('cairnctl', ['ls'], 1, 'unknown command "ls"', 'cairnctl get "" --prefix --keys-only'),
+            ('cairnutl', ['restore', 'x'], 1, 'unknown command "restore"', 'cairnutl snapshot restore FILE')):
+        out, err, code = t.run([str(t.bin(program)), *args], ok=False)
+        assert code == rc and out == '' and error in err and advice in err and err.count('\n') < 9, (args, err)
+    for word in ('version', '-v'):
+        assert t.run([str(t.bin('cairn')), word])[0].startswith('etcd Version: ')
+
+
+def test_new_disk_in_an_old_cluster(t):
+    """It has promised votes and entries that only its old disk knew: it does not come back under its name."""
+    c = Cluster(t).start()
+    gone = c.members[2]
+    gone.kill()
+    gone.data_dir.rename(t.dir / 'old')
+    gone.initial = ('existing', c.initial_cluster())
+    end = startup_error(gone)
+    assert end['msg'].startswith('this disk is new'), end
+    assert 'has already been bootstrapped' in end['error'], end
+    command, = end['next'].split('`')[1::2]
+    assert 'ETCD_NAME="m3"' in c.ctl(*command.split()[1:], members=c.members[:2])[0]
+    gone.start()
+    until('it has its vote', lambda: c.ctl('member', 'promote', 'm3', members=c.members[:2], ok=False)[2] == 0)
+    c.wait()
+
+
+def test_waits_for_quorum(t):
+    """For whom, and why he is not there; again and again, to the log and to systemd; then who leads."""
+    c = Cluster(t)
+    status = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    status.bind(str(t.dir / 'notify'))
+    status.settimeout(HANG_S)
+    c.members[0].env['NOTIFY_SOCKET'] = str(t.dir / 'notify')
+    c.members[0].start()
+    m2 = c.members[1]
+    told = until('it says for whom it waits', lambda: [x for x in lines(c.members[0].log()) if 'waiting' in x['msg']])[0]
+    assert told['level'] == 'warn' and told['msg'].startswith('waiting for quorum: 1 of 3; '), told
+    assert f'{m2.peer_url}: connection refused' in told['msg'], told
+    assert status.recv(4096).decode() == 'STATUS=' + told['msg']
+    for m in c.members[1:]:
+        m.start()
+    c.wait()
+    said = ''
+    while not said.startswith(('STATUS=leads', 'STATUS=follows m')) or 'catches up' in said:
+        said = status.recv(4096).decode()
+    leader = until('the leader by name', lambda: [x for x in lines(c.members[0].log()) if 'leader' in x])[-1]
+    assert leader['leader'] in ('m1', 'm2', 'm3'), leader
+    assert any(' elected leader ' in x['msg'] and x['logger'] == 'raft' for x in lines(c.members[0].log()) if 'logger' in x)
+
+
+def run_in_terminal(t, command, typed=b'', **env):
+    """(what it prints where a person looks on, exit status)"""
+    ours, theirs = pty.openpty()
+    p = subprocess.Popen([str(x) for x in command], stdin=theirs, stdout=theirs, stderr=theirs, env={**os.environ, **env}, cwd=t.dir)
+    t.processes.append(p)
+    os.close(theirs)
+    os.write(ours, typed)
+    text = b''
+    try:
+        while piece := os.read(ours, 65536):
+            text += piece
+    except OSError:
+        pass  # the other end is closed
+    os.close(ours)
+    return text.decode().replace('\r\n', '\n'), p.wait(HANG_S)
+
+
+def terminal(t, binary, **env):
+    """What a start on a taken port prints where people look on."""
+    with socket.socket() as busy:
+        busy.bind(('127.0.0.1', 0))
+        busy.listen()
+        s = t.server(name='m1', binary=t.bin(binary))
+        s.client_port = busy.getsockname()[1]
+        text, rc = run_in_terminal(t, s.command(), **env)
+        assert rc == 1
+        return text
+
+
+def test_terminal(t):
+    """Lines for people with colours, without when they want none; etcd's name has etcd's."""
+    text = terminal(t, 'cairn', NO_COLOR='')
+    assert '\x1b[31m' in text and 'is taken by' in text and '{' not in text, text
+    plain = terminal(t, 'cairn', NO_COLOR='1')
+    assert '\x1b' not in plain and 'fatal  port' in plain, plain
+    assert lines(terminal(t, 'etcd'))[-1]['msg'] == 'discovery failed'
+
+
+def test_tools_at_a_terminal(t):
+    """Tables, a hint where something is missing, and what comes next; etcd's names have none of it."""
+    s = t.server().start()
+
+    def says(*args, tool='cairnctl', typed=b'', rc=0):
+        to = [] if tool.endswith('utl') else ['--endpoints', s.endpoint]
+        text, code = run_in_terminal(t, [t.bin(tool), *to, *args], typed, NO_COLOR='1')
+        assert code == rc, (args, code, text)
+        return text
+
+    assert 'ctrl-D' in says('put', 'a', typed=b'typed\n\x04') and s.ctl('get', 'a')[0] == 'a\ntyped\n\n'
+    for words in (['member', 'list'], ['endpoint', 'status'], ['endpoint', 'hashkv']):
+        assert '│' in says(*words) and '│' not in says(*words, '-w', 'simple') + says(*words, tool='etcdctl'), words
+    assert 'no such key' in says('get', 'none') and 'no such keys' in says('get', 'none', '--prefix')
+    assert says('get', 'none', tool='etcdctl') == ''
+    assert 'one of simple, table' in says('get', 'a', '-w', 'tabel', rc=4) and 'user add root' in says('auth', 'enable', rc=1)
+    assert 'cairnctl get --help' in says('get', rc=128) and '--help' not in says('get', tool='etcdctl', rc=128)
+    assert 'endpoint hashkv' in says('compaction', '999', rc=1)
+    assert 'unknown command "lst" for "cairnctl backup"' in says('backup', 'lst', rc=1)
+    assert 'unknown' not in says('member', 'ls', tool='etcdctl')
+    assert s.ctl('move-leader', 'default')[0] == 'default leads already\n'
+    # A flag counts more than the variable; etcdctl takes neither.
+    text, code = run_in_terminal(t, [t.bin('cairnctl'), '--endpoints', s.endpoint, 'get', 'a'], ETCDCTL_ENDPOINTS='127.0.0.1:1')
+    assert code == 0 and 'typed' in text, text
+    text, code = run_in_terminal(t, [t.bin('etcdctl'), '--endpoints', s.endpoint, 'get', 'a'], ETCDCTL_ENDPOINTS='127.0.0.1:1')
+    assert code == 1 and 'conflicting environment variable' in text, text
+    saved = says('snapshot', 'save', 'b.db')
+    assert 'Snapshot saved at b.db\n' in saved and 'fetching' not in saved, saved
+    restored = says('snapshot', 'restore', 'b.db', '--data-dir', 'r', '--name', 'm1',
+                    '--initial-cluster', 'm1=http://localhost:2380', tool='cairnutl')
+    assert 'cairn --data-dir r --name m1\n' in restored and '{' not in restored, restored
+    assert '--data-dir=NEW' in says('snapshot', 'restore', 'b.db', '--data-dir', 'r', tool='cairnutl', rc=1)
+    assert '│' in says('hashkv', 'r', tool='cairnutl') and 'start a member' not in says(
+        'snapshot', 'restore', 'b.db', '--data-dir', 'other', tool='etcdutl')
+    assert 'https://10.0.0.2:2380' in says('member', 'add', 'm2', '--peer-urls=127.0.0.1:1', rc=1)
+    assert 'nothing can be written' in says('member', 'add', 'm2', '--peer-urls=http://127.0.0.1:1')
+
+
+def test_journal_and_reload(t):
+    """The journal reads priorities in front of the lines; `systemctl reload` never ends a member."""
+    s = t.server(name='m1')
+    s.log_path.touch()
+    st = s.log_path.stat()
+    s.env['JOURNAL_STREAM'] = f'{st.st_dev}:{st.st_ino}'
+    s.start()
+    s.process.send_signal(signal.SIGHUP)
+    until('it says so', lambda: 'no TLS files to reload' in s.log())
+    assert s.ctl('put', 'a', '1')[0] == 'OK\n'
+    assert all(x[:4] in ('<6>{', '<4>{') for x in s.log().splitlines()), s.log()
+
+
+if __name__ == '__main__':
+    main(globals())

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What another member says of its backup (/cairn/backup).  What is taken comes back the same.
+ * Deps: backup_dep.
+ */
+#include "backup/status.h"
+#include "base/err.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* The same bytes as a full report, and as a response to a client. */
+static void fuzz_status(struct slice in)
+{
+    struct backup_report reports[4];
+    struct backup_status status;
+    struct buf again = BUF_INIT;
+    size_t count = 1;
+    int64_t revision;
+    if (backup_report_decode(in, &reports[0]) == 0 ||
+        backup_status_decode(in, reports, ARRAY_LEN(reports), &count, &revision) == 0) {
+        backup_status_evaluate(reports, count, true, &status);
+        ensure(status.uploader != NULL || status.severity == BACKUP_CRITICAL);
+        backup_status_encode(&status, &again);
+    }
+    buf_deinit(&again);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct backup_member_state states[2];
+    struct buf again = BUF_INIT;
+    if (backup_member_state_decode(slice_make(data, size), &states[0]) == 0) {
+        backup_member_state_encode(&states[0], &again);
+        int err = backup_member_state_decode(buf_slice(&again), &states[1]);
+        ensure(err == 0 && states[1].member_id == states[0].member_id);
+        ensure(states[1].revision == states[0].revision && states[1].lag_ms == states[0].lag_ms);
+        size_t uploader = backup_elect_uploader(states, 2);
+        ensure(uploader == 2 || (uploader == 0 && states[0].is_eligible));
+    }
+    buf_deinit(&again);
+    fuzz_status(slice_make(data, size));
+    return 0;
+}

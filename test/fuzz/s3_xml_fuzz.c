@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a store says it holds, or why it refuses: names come out valid and ascending, texts plain.
+ * deps: object_dep
+ */
+#include "objstore/s3_xml.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void page_check(struct slice xml, struct s3_list_page *page)
+{
+    struct objstore_call result = {.on_done = NULL};
+    if (s3_xml_parse_list(xml, page, &result) == 0) {
+        for (size_t i = 0; i < result.count; i++) {
+            char *name = result.entries[i].name;
+            ensure(strcmp(name, i == 0 ? page->after : result.entries[i - 1].name) > 0);
+            if (page->dirs_only) {
+                ensure(name[strlen(name) - 1] == '/');
+                continue; /* the next comparison needs the slash */
+            }
+            ensure(objstore_name_is_valid(name));
+        }
+    }
+    objstore_call_deinit(&result);
+    buf_deinit(&page->token);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct slice xml = slice_make(data, size);
+    struct s3_list_page files = {.prefix = "p/", .after = "a"};
+    struct s3_list_page directories = {.prefix = "", .after = "", .dirs_only = true};
+    struct s3_error error;
+    page_check(xml, &files);
+    page_check(xml, &directories);
+    s3_xml_parse_error(xml, &error);
+    for (const char *c = error.message; *c != '\0'; c++) {
+        ensure(*c >= ' ' && *c < 0x7f);
+    }
+    return 0;
+}

@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Every command of cluster_commands.txt on clusters of three members over TLS, answers compared: etcdctl 3.7 on
+Cairn and on etcd 3.7, then cairnctl and etcdctl on an etcd 3.7 each.
+
+The clusters are made anew, so members have other ids, and lists of them another order: ids become ID1, ID2,
+ID3, and lines are compared in the order of their texts.  Member 1 leads at the beginning.
+"""
+import pathlib
+import re
+import subprocess
+import sys
+import time
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / 'lib'))
+sys.path.insert(0, str(HERE))
+import side_by_side  # noqa: E402
+from cairn_test import HANG_S, main  # noqa: E402
+from cluster import Cluster  # noqa: E402
+from server_pair import etcd_programs  # noqa: E402
+
+VERSION = '3.7'
+INITIAL_CLUSTER = re.compile(r'(?<=ETCD_INITIAL_CLUSTER=")[^"]*')
+
+
+class ClusterSide(side_by_side.Side):
+    def __init__(self, t, binary, tools):
+        self.cluster = c = Cluster(t, 3, is_tls=True, binary=binary).start()
+        # A pair of another CA, and of another kind of key.
+        subprocess.run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=other', '-keyout',
+                        str(c.certs / 'other.key'), '-out', str(c.certs / 'other.crt')], check=True,
+                       capture_output=True, timeout=HANG_S)
+        super().__init__(tools, c.members[0], t.dir)
+        self.endpoint = ','.join(m.url for m in c.members)
+        self.names = {}
+        self.kept['certs'] = str(c.certs)
+        for number, m in enumerate(c.members, 1):
+            self.add_member(number, m)
+        self.env.update(ETCDCTL_CACERT=f'{c.certs}/ca.crt', ETCDCTL_CERT=f'{c.certs}/client.crt',
+                        ETCDCTL_KEY=f'{c.certs}/client.key')
+        self.server('lead', 1)
+
+    def add_member(self, number, m):
+        member_id = self.cluster.status([m])[m.url]['header']['member_id']
+        self.kept.update({f'c{number}': m.url, f'plain{number}': m.url.replace('https', 'http'),
+                          f'host{number}': m.endpoint, f'id{number}': f'{member_id:x}'})
+        self.names.update({f'{member_id:x}': f'ID{number}', str(member_id): f'ID{number}',
+                           str(m.client_port): f'CLIENT{number}', str(m.peer_port): f'PEER{number}'})
+
+    def mask(self, text):
+        for value, name in self.names.items():
+            text = text.replace(value, name)
+        text = INITIAL_CLUSTER.sub(lambda m: ','.join(sorted(m.group(0).split(','))), text)
+        text = super().mask(text).replace('  ID', ' ID')  # a short id has a blank before it
+        return '\n'.join(sorted(text.split('\n')))
+
+    def server(self, what, number):
+        m = self.cluster.members[int(number) - 1]
+        {'start': m.start, 'stop': m.stop, 'lead': lambda: self.lead(m, number)}[what]()
+
+    def lead(self, m, number):
+        self.cluster.wait()
+        end = time.monotonic() + HANG_S
+        while self.cluster.leader() is not m:
+            assert time.monotonic() < end, f'member {number} does not come to lead'
+            self.cluster.ctl('move-leader', self.kept[f'id{number}'], members=[self.cluster.leader()], ok=False)
+
+
+def compare(sides, pair):
+    equal = errors = allowed = 0
+    different = []
+    for row in side_by_side.read_list(HERE / 'cluster_commands.txt'):
+        if isinstance(row, float):
+            time.sleep(row)
+        elif isinstance(row, list):
+            for s in sides:
+                s.server(*row)
+        else:
+            views, rc = side_by_side.run_row(sides, row, False)
+            equal += views[0] == views[1]
+            errors += views[0] == views[1] and rc != 0
+            if views[0] != views[1] and row.may_differ(pair):
+                allowed += 1
+            elif views[0] != views[1] or 'HANGS' in views[0]:
+                different.append(f'line {row.number}: {row.line}\n--- ours\n{views[0]}--- theirs\n{views[1]}')
+    print(f'{equal} equal ({errors} of them errors), {allowed} may differ, {len(different)} different', flush=True)
+    assert not different, '\n'.join(different)
+
+
+def test_cairn_cluster_matches_etcd(t):
+    etcd = etcd_programs(t, VERSION)
+    compare([ClusterSide(t.part('ours'), None, etcd), ClusterSide(t.part('theirs'), etcd['etcd'], etcd)], 'servers')
+
+
+def test_cairnctl_matches_etcdctl(t):
+    etcd = etcd_programs(t, VERSION)
+    ours = {'etcdctl': t.bin('etcdctl')}
+    compare([ClusterSide(t.part('ours'), etcd['etcd'], ours), ClusterSide(t.part('theirs'), etcd['etcd'], etcd)], 'tools')
+
+
+if __name__ == '__main__':
+    main(globals())

@@ -1,0 +1,91 @@
+"""How a test's client gets to a member: plain, with a user's token, or over TLS with a certificate; by hand, over h2raw."""
+import contextlib
+import select
+import socket
+import ssl
+import threading
+import time
+
+import h2raw as h2
+from h2client import tls_context
+from login import login
+
+LARGE_WINDOW = h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big'))
+
+
+class TlsSocket:
+    """One thread may read while another writes: OpenSSL lets them in one at a time only."""
+
+    def __init__(self, s, context):
+        self.timeout = s.gettimeout()
+        self.s = context.wrap_socket(s)
+        self.s.setblocking(False)
+        self.lock = threading.Lock()
+
+    def settimeout(self, timeout):
+        self.timeout = timeout
+
+    def attempt(self, fn):
+        end = None if self.timeout is None else time.monotonic() + self.timeout
+        while True:
+            with self.lock:
+                try:
+                    return fn()
+                except ssl.SSLWantReadError:
+                    events = select.POLLIN
+                except ssl.SSLWantWriteError:
+                    events = select.POLLOUT
+                except (ssl.SSLError, ValueError) as e:
+                    raise ConnectionResetError(str(e)) from e
+            if end is not None and time.monotonic() > end:
+                raise TimeoutError
+            poll = select.poll()
+            poll.register(self.s, events)
+            poll.poll(100)
+
+    def recv(self, n):
+        return self.attempt(lambda: self.s.recv(n))
+
+    def sendall(self, data):
+        data = memoryview(data)
+        while data:
+            sent = self.attempt(lambda: self.s.send(data[:65536]))
+            data = data[sent:]
+
+    def close(self):
+        self.s.close()
+
+
+class Endpoint:
+    """certs: a folder of tools/certs.sh; user: his password is his name."""
+
+    def __init__(self, port, certs=None, user=''):
+        self.port, self.certs, self.user = port, certs, user
+        self.context = tls_context(certs) if certs else None
+        self.headers = (('token', login(port, user, user)),) if user else ()
+
+    def raw_socket(self):
+        return socket.create_connection(('127.0.0.1', self.port), timeout=h2.HANG_S)
+
+    def peer(self, is_wide=False, **kw):
+        """A connection; is_wide: the member may send as much as it likes."""
+        wrap = (lambda s: TlsSocket(s, self.context)) if self.context else None
+        p = h2.Peer(('127.0.0.1', self.port), wrap=wrap, headers=self.headers, **kw)
+        if is_wide:
+            p.send(LARGE_WINDOW)
+        return p
+
+
+def enable_auth(ctl):
+    """Authentication on, with root and the role that may do all."""
+    for command in ('user add root:root', 'role add root', 'user grant-role root root', 'auth enable'):
+        ctl(*command.split())
+
+
+@contextlib.contextmanager
+def closing(peers):
+    try:
+        yield peers
+    finally:
+        for p in peers:
+            p.close()

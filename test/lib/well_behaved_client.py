@@ -1,0 +1,73 @@
+"""A client like any other: 20 puts and 20 gets a second, and a lease of 5 seconds.  Nothing may go wrong for it that the
+libraries of etcd would not put right unseen; and since they do not repeat a put, and notice when a lease is lost, that
+is nothing at all."""
+import random
+import threading
+import time
+
+import h2raw as h2
+from abuse import PUT, RANGE, put
+from h2client import field
+
+PACE_S, TTL_S = 0.05, 5
+GRANT, KEEPALIVE = ('/etcdserverpb.Lease/Lease' + name for name in ('Grant', 'KeepAlive'))
+
+
+def percentile_ms(times, part):
+    return sorted(times)[min(len(times) - 1, int(len(times) * part))] * 1000 if times else 0
+
+
+class WellBehavedClient:
+    """Works while it is entered; then `times` are seconds by request, and p50_ms, p99_ms, max_ms of all."""
+
+    def __init__(self, way):
+        self.way, self.key = way, b'mine/%d' % random.getrandbits(40)
+        self.times, self.wrong, self.is_over = [], [], False
+        self.threads = [threading.Thread(target=self.guard, args=(fn,), daemon=True) for fn in (self.request, self.renew)]
+
+    def guard(self, fn):
+        try:
+            fn()
+        except Exception as e:  # whatever it was: its user would have seen it
+            self.wrong.append(f'{fn.__name__}, after {len(self.times)} requests: {type(e).__name__} {e}')
+
+    def request(self):
+        p = self.way.peer()
+        due = time.monotonic()
+        while not self.is_over:
+            value = b'%d' % len(self.times)
+            for path, body in ((PUT, put(self.key, value)), (RANGE, field(1, self.key))):
+                began = time.monotonic()
+                answer = p.request(path, body)
+                self.times.append(time.monotonic() - began)
+            assert field(5, value) in answer, f'{value} was put, {answer} came'
+            due = max(due + PACE_S, time.monotonic())
+            time.sleep(max(0, due - time.monotonic()))
+        p.close()
+
+    def renew(self):
+        lease, p = random.getrandbits(62) + 1, self.way.peer()
+        p.request(GRANT, field(1, TTL_S) + field(2, lease))
+        sid = p.open(path=KEEPALIVE)
+        while not self.is_over:
+            p.send(h2.frame(h2.DATA, 0, sid, h2.message(field(1, lease))))
+            f = p.until(lambda kind, flags, st, payload: st == sid and kind in (h2.DATA, h2.RST) or flags & h2.END_STREAM)
+            assert f is not None and f[0] == h2.DATA and f[3].endswith(field(3, TTL_S)), f'lost its lease: {f}'
+            for _ in range(int(TTL_S / 3 / PACE_S)):
+                if not self.is_over:
+                    time.sleep(PACE_S)
+        p.close()
+
+    def __enter__(self):
+        for t in self.threads:
+            t.start()
+        return self
+
+    def __exit__(self, *_):
+        self.is_over = True
+        for t in self.threads:
+            t.join()
+
+    p50_ms = property(lambda self: percentile_ms(self.times, 0.5))
+    p99_ms = property(lambda self: percentile_ms(self.times, 0.99))
+    max_ms = property(lambda self: percentile_ms(self.times, 1))

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What may go of a backup: rules as text, a year of images, and clocks that jump.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "backup/retention.h"
+#include "base/err.h"
+#include "base/prng.h"
+
+enum { DAY_S = 24 * 3600, YEAR_DAYS = 500 };
+static const int64_t noon_s = INT64_C(1766232000); /* 2025-12-20 12:00, a Saturday */
+static const struct backup_timeline timeline_name = {1, 7};
+
+static void policy_is_parsed(void **state)
+{
+    static const struct {
+        const char *text;
+        struct backup_retention want;
+    } good[] = {
+        {"7d,30d,12w,12m", {7 * DAY_S, 30, 12, 12}},
+        {"1d", {DAY_S, 0, 0, 0}},
+        {"3d,12m", {3 * DAY_S, 0, 0, 12}},
+        {"all", {0, 0, 0, 0}},
+    };
+    static const char *const bad[] = {"",       "0d",     "7",      "7d,",       "7w",
+                                      "d",      "7d 30d", "-7d",    "7d,12m,1w", "7d,1d,1d",
+                                      "7d,,1w", "7days",  "999999d"};
+    (void)state;
+    struct backup_retention k;
+    struct buf why = BUF_INIT;
+    for (size_t i = 0; i < ARRAY_LEN(good); i++) {
+        assert_int_equal(backup_retention_parse(good[i].text, &k, &why), 0);
+        assert_int_equal(k.points_s, good[i].want.points_s);
+        assert_int_equal(k.days, good[i].want.days);
+        assert_int_equal(k.weeks, good[i].want.weeks);
+        assert_int_equal(k.months, good[i].want.months);
+    }
+    for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
+        if (backup_retention_parse(bad[i], &k, &why) != ERR_INVALID) {
+            fail_msg("%s", bad[i]);
+        }
+    }
+    buf_deinit(&why);
+}
+
+static void base_add(struct backup_list *l, int64_t rev, int64_t time_s, uint32_t pieces,
+                     uint32_t of)
+{
+    for (uint32_t p = 1; p <= pieces; p++) {
+        char name[BACKUP_NAME_BYTES];
+        const struct backup_base i = {rev, time_s, 9, p, of};
+        backup_base_name(&timeline_name, &i, name);
+        assert_int_equal(backup_list_add(l, name, 1), 0);
+    }
+}
+
+/* One image a day for 500 days: what is left, by age in days. */
+static void daily_weekly_and_monthly_backups_are_kept(void **state)
+{
+    (void)state;
+    struct backup_list l;
+    struct backup_retention k;
+    struct buf why = BUF_INIT;
+    bool expired[YEAR_DAYS];
+    int64_t log_to;
+    assert_int_equal(backup_retention_parse("7d,30d,12w,12m", &k, &why), 0);
+    backup_list_init(&l, timeline_name);
+    for (int i = 0; i < YEAR_DAYS; i++) {
+        base_add(&l, i + 1, noon_s - (int64_t)(YEAR_DAYS - 1 - i) * DAY_S, 2, 2);
+    }
+    backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
+    assert_int_equal(log_to, YEAR_DAYS - 7); /* of 7 days ago: with its log, every point since */
+    size_t left = 0;
+    for (int i = 0; i < YEAR_DAYS; i++) {
+        int age = YEAR_DAYS - 1 - i;
+        left += expired[i] ? 0 : 1;
+        assert_true(age >= 30 || !expired[i]);
+        assert_true(age < 12 * 31 || expired[i]);
+        if (age >= 30 && age < 84) { /* Sundays, and the last of a month */
+            char text[BACKUP_TIME_BYTES];
+            backup_time_compact(l.bases[i].name.time_s + DAY_S, text);
+            assert_true(expired[i] == (age % 7 != 6 && memcmp(text + 6, "01", 2) != 0));
+        }
+    }
+    assert_in_range(left, 30 + 7 + 9, 30 + 8 + 13);
+    /* For ever. */
+    k.points_s = 0;
+    backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
+    assert_int_equal(log_to, 0);
+    assert_null(memchr(expired, true, sizeof(expired)));
+    backup_list_deinit(&l);
+    buf_deinit(&why);
+}
+
+static void incomplete_base_backups_do_not_count(void **state)
+{
+    (void)state;
+    const struct backup_retention k = {DAY_S, 0, 0, 0};
+    struct backup_list l;
+    bool expired[5];
+    int64_t log_to;
+    backup_list_init(&l, timeline_name);
+    base_add(&l, 10, noon_s - 5 * DAY_S, 1, 3); /* given up */
+    base_add(&l, 20, noon_s - 4 * DAY_S, 3, 3);
+    base_add(&l, 30, noon_s - 3 * DAY_S, 2, 3);
+    base_add(&l, 40, noon_s - 2 * DAY_S, 3, 3);
+    base_add(&l, 50, noon_s, 1, 3); /* perhaps under way */
+    backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
+    const bool want[] = {true, false, true, false, false}; /* the two newest that are whole */
+    assert_memory_equal(expired, want, sizeof(want));
+    assert_int_equal(log_to, 20);
+    /* An old life ends like everything else. */
+    backup_retention_apply(&k, &l, noon_s, false, expired, &log_to);
+    const bool ended[] = {true, true, true, true, false};
+    assert_memory_equal(expired, ended, sizeof(ended));
+    assert_true(log_to == INT64_MAX);
+    backup_list_deinit(&l);
+}
+
+/* I1, whatever the times are. */
+static void two_newest_survive_any_clock(void **state)
+{
+    (void)state;
+    struct prng p;
+    prng_init(&p, 3);
+    for (int round = 0; round < 5000; round++) {
+        const struct backup_retention k = {(int64_t)(1 + prng_below(&p, 9)) * DAY_S,
+                                           (uint32_t)prng_below(&p, 3), (uint32_t)prng_below(&p, 3),
+                                           (uint32_t)prng_below(&p, 3)};
+        struct backup_list l;
+        bool expired[8];
+        int64_t log_to;
+        size_t complete = 0;
+        backup_list_init(&l, timeline_name);
+        for (int i = 0; i < 8; i++) {
+            base_add(&l, i + 1, (int64_t)prng_below(&p, 400) * DAY_S, 1,
+                     prng_below(&p, 4) == 0 ? 2 : 1);
+        }
+        backup_retention_apply(&k, &l, (int64_t)prng_below(&p, 4000) * DAY_S, true, expired,
+                               &log_to);
+        for (size_t i = l.base_count; i > 0 && complete < 2; i--) {
+            if (l.bases[i - 1].name.piece == l.bases[i - 1].name.piece_count) {
+                complete++;
+                assert_false(expired[i - 1]);
+                assert_true(log_to <= l.bases[i - 1].name.revision);
+            }
+        }
+        backup_list_deinit(&l);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(policy_is_parsed),
+        cmocka_unit_test(daily_weekly_and_monthly_backups_are_kept),
+        cmocka_unit_test(incomplete_base_backups_do_not_count),
+        cmocka_unit_test(two_newest_survive_any_clock),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,748 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A member that writes, compacts, defragments and starts anew, beside a store that lies: every
+ * point that the store promises is what the member had then, and the newest one is young while the
+ * store is well.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "backup/fetch.h"
+#include "backup/internal.h"
+#include "base/err.h"
+#include "base/thread_role.h"
+#include "base/prng.h"
+#include "member_fixture.h"
+#include "schema/schema.h"
+#include "node/backup.h"
+#include "sim/bucket.h"
+
+enum { KEYS = 9, STATES_MAX = 4096, INTERVAL_MS = 4000, POINTS = 10 };
+enum { PIECE_BYTES = 4096, STEP_MS = 100 };
+
+struct world {
+    struct prng prng;
+    struct sim_disk *disk;
+    struct member_fixture m;
+    struct sim_bucket *bucket;
+    struct node_backup backup;
+    bool is_stopped;
+    struct buf states[STATES_MAX]; /* by revision: "key=value\n" */
+    int64_t rev;
+    struct objstore *reliable_store;
+    bool never_restarts; /* the member is not started anew */
+    bool has_compacted;
+    bool copies; /* images are sent from a copy of the file */
+    int64_t base_age_s;
+    uint32_t piece_bytes;
+    struct backup_retention retention;
+    size_t points;
+    size_t gaps;
+};
+
+static uint64_t random_below(struct world *w, uint64_t n)
+{
+    return prng_below(&w->prng, n);
+}
+
+/* ---- the member ---- */
+
+static void backup_begin(struct world *w)
+{
+    w->backup = (struct node_backup){0};
+    struct objstore *store = sim_bucket_open(w->bucket, &w->m.env, false);
+    w->backup.base_age_s = w->base_age_s;
+    w->backup.retention = w->retention;
+    w->backup.piece_bytes = w->piece_bytes;
+    node_backup_init(&w->backup, store, INTERVAL_MS, w->m.driver);
+    w->backup.uploader->must_copy = w->copies;
+    node_backup_start(&w->backup);
+}
+
+static void on_stopped(void *arg)
+{
+    struct world *w = arg;
+    w->is_stopped = true;
+}
+
+static bool is_stopped(void *arg)
+{
+    return ((struct world *)arg)->is_stopped;
+}
+
+/* A copy is there while it is sent, and not behind that. */
+static void check_no_copy(struct world *w)
+{
+    struct env_disk *disk = w->m.env.disk;
+    char *path = env_path_join(driver_snap_dir(w->m.driver), UPLOADER_COPY_NAME);
+    mf_wait_ms(&w->m, 100);
+    assert_false(env_exists(disk, path));
+    mem_free(path);
+}
+
+static void backup_end(struct world *w)
+{
+    struct backup_uploader_stats st;
+    w->is_stopped = false;
+    node_backup_prepare_stop(&w->backup);
+    node_backup_stop(&w->backup, on_stopped, w);
+    /* A store that hangs does not hold up the end. */
+    assert_true(sim_run_until(sim_of(w->m.sim), is_stopped, w, 4000));
+    backup_uploader_stats(w->backup.uploader, &st);
+    w->gaps += st.gaps + (st.timeline_note[0] != '\0' ? 1 : 0);
+    assert_true(!w->copies || w->backup.uploader->must_copy); /* no copy has failed */
+    node_backup_close(&w->backup);
+    check_no_copy(w);
+}
+
+static void state_record(struct world *w)
+{
+    int64_t rev;
+    struct buf now = BUF_INIT;
+    assert_int_equal(mf_dump(&w->m, &now, &rev), 0);
+    assert_true(rev < STATES_MAX);
+    buf_deinit(&w->states[rev]);
+    w->states[rev] = now;
+    w->rev = rev;
+}
+
+static void write_random(struct world *w)
+{
+    char key[8];
+    char value[16];
+    (void)snprintf(key, sizeof(key), "k%llu", (unsigned long long)random_below(w, KEYS));
+    (void)snprintf(value, sizeof(value), "%llu", (unsigned long long)random_below(w, 100000));
+    assert_int_equal(random_below(w, 4) > 0 ? mf_put(&w->m, key, value) : mf_delete(&w->m, key), 0);
+    state_record(w);
+}
+
+static void step(struct world *w)
+{
+    uint64_t what = random_below(w, 100);
+    if (what < 75) {
+        write_random(w);
+    } else if (what < 90) {
+        mf_wait_ms(&w->m, random_below(w, 6000));
+    } else if (what < 97) {
+        int64_t at = w->rev - (int64_t)random_below(w, 20);
+        w->has_compacted = true;
+        (void)!mf_compact(&w->m, at, random_below(w, 2) == 0);
+    } else if (what < 98) {
+        assert_int_equal(mf_defrag(&w->m), 0);
+    } else if (!w->never_restarts) {
+        backup_end(w);
+        assert_int_equal(mf_stop(&w->m), 0);
+        assert_int_equal(mf_start(&w->m), 0);
+        backup_begin(w);
+    }
+}
+
+/* ---- who judges ---- */
+
+static void wait_run(void *arg)
+{
+    struct world *w = arg;
+    mf_wait_ms(&w->m, 1);
+}
+
+static void wait_stop(void *arg)
+{
+    (void)arg;
+}
+
+struct dump {
+    struct buf values[KEYS];
+};
+
+static int on_record(void *arg, struct slice key, struct slice value)
+{
+    struct dump *d = arg;
+    struct backend_rev rev;
+    struct wire_kv kv;
+    assert_int_equal(backend_rev_decode(key, &rev), 0);
+    assert_int_equal(wire_kv_decode(value, &kv), 0);
+    struct buf *b = &d->values[kv.key.data[1] - '0'];
+    buf_clear(b);
+    if (!rev.is_tombstone) {
+        buf_append_slice(b, kv.key);
+        buf_append_byte(b, '=');
+        buf_append_slice(b, kv.value);
+        buf_append_byte(b, '\n');
+    }
+    return 0;
+}
+
+static void check_file(struct world *w, struct env_disk *disk, int64_t rev)
+{
+    struct dump d = {0};
+    struct buf all = BUF_INIT;
+    struct bolt_db *db;
+    struct bolt_tx *tx;
+    const struct bolt_options bo = {.disk = disk, .path = "point", .read_only = true};
+    assert_int_equal(bolt_db_open(&bo, &db), 0);
+    assert_int_equal(bolt_tx_begin(db, false, &tx), 0);
+    assert_int_equal(schema_bucket_walk(tx, SCHEMA_KEY, on_record, &d), 0);
+    for (int i = 0; i < KEYS; i++) {
+        buf_append_slice(&all, buf_slice(&d.values[i]));
+        buf_deinit(&d.values[i]);
+    }
+    if (!slice_equal(buf_slice(&all), buf_slice(&w->states[rev]))) {
+        fail_msg("revision %lld:\n%s--- was:\n%s", (long long)rev, buf_cstr(&all),
+                 buf_cstr(&w->states[rev]));
+    }
+    buf_deinit(&all);
+    bolt_tx_rollback(tx);
+    bolt_db_close(db);
+}
+
+/* True: the point is there, and right. */
+static bool check_point(struct world *w, struct backup_fetch *f, struct backup_timeline timeline,
+                        struct backup_target target, int64_t *out_rev)
+{
+    struct sim_disk *restore_disk = sim_disk_create();
+    struct backup_point p;
+    struct buf why = BUF_INIT;
+    f->disk = sim_disk_env(restore_disk);
+    int err = backup_fetch_point(f, timeline, target, "point", &p, &why);
+    if (err == 0) {
+        assert_true(target.kind != BACKUP_TO_REVISION || p.revision == target.at);
+        check_file(w, f->disk, p.revision);
+        *out_rev = p.revision;
+        w->points++;
+    } else if (err != ERR_NOT_FOUND) {
+        fail_msg("%s", buf_cstr(&why));
+    }
+    buf_deinit(&why);
+    sim_disk_destroy(restore_disk);
+    return err == 0;
+}
+
+static void check_all(struct world *w)
+{
+    struct backup_fetch f = {.store = w->reliable_store, .wait = {wait_run, wait_stop, NULL, w}};
+    struct backup_timeline_info *ends = NULL;
+    size_t count = 0;
+    struct buf why = BUF_INIT;
+    int64_t got;
+    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &why), 0);
+    size_t newest;
+    /* One line of descent.  A new timeline begins only where a compaction removed the proof. */
+    assert_int_equal(backup_timeline_choose(ends, count, 0, &newest, &why), 0);
+    assert_true(count == 1 || (w->has_compacted && !w->never_restarts));
+    bool has_newest = check_point(w, &f, ends[newest].timeline, (struct backup_target){0}, &got);
+    assert_true(has_newest && got == w->rev);
+    for (int i = 0; i < POINTS; i++) {
+        struct backup_target t = {.kind = BACKUP_TO_REVISION,
+                                  .at = 1 + (int64_t)random_below(w, (uint64_t)w->rev)};
+        size_t at = newest;
+        assert_int_equal(backup_timeline_for_target(ends, count, t, &at, &why), 0);
+        (void)check_point(w, &f, ends[at].timeline, t, &got);
+    }
+    mem_free(ends);
+    buf_deinit(&why);
+    backup_fetch_deinit(&f);
+}
+
+/* ---- runs ---- */
+
+static struct world *world_open(uint64_t seed)
+{
+    struct world *w = mem_zalloc(sizeof(*w));
+    w->copies = seed % 3 == 0;
+    w->base_age_s = w->copies ? 60 : 0;
+    prng_init(&w->prng, seed);
+    w->disk = sim_disk_create();
+    member_fixture_init(&w->m, sim_disk_env(w->disk));
+    w->bucket = sim_bucket_create(sim_of(w->m.sim), seed);
+    w->reliable_store = sim_bucket_open(w->bucket, w->m.sim, true);
+    assert_int_equal(mf_start(&w->m), 0);
+    w->rev = 1;
+    backup_begin(w);
+    return w;
+}
+
+static void world_close(struct world *w)
+{
+    assert_int_equal(mf_stop(&w->m), 0);
+    objstore_close(w->reliable_store);
+    sim_bucket_destroy(w->bucket);
+    member_fixture_deinit(&w->m);
+    sim_disk_destroy(w->disk);
+    for (size_t i = 0; i < STATES_MAX; i++) {
+        buf_deinit(&w->states[i]);
+    }
+    mem_free(w);
+}
+
+/* An interval, the commit of the file and the calls. */
+static void settle(struct world *w, uint64_t more_ms)
+{
+    mf_wait_ms(&w->m, INTERVAL_MS + 1000 + more_ms);
+}
+
+static void points_are_exact_with_a_healthy_repository(void **state)
+{
+    (void)state;
+    size_t points = 0;
+    size_t gaps = 0;
+    for (uint64_t seed = 1; seed <= 12; seed++) {
+        struct world *w = world_open(seed);
+        w->never_restarts = seed % 2 == 0;
+        mf_wait_ms(&w->m, 5000);
+        for (int i = 0; i < 250; i++) {
+            step(w);
+        }
+        write_random(w);
+        settle(w, 0);
+        check_all(w);
+        backup_end(w);
+        points += w->points;
+        gaps += w->gaps;
+        /* Compactions wait for a store that is well. */
+        assert_true(!w->never_restarts || w->gaps == 0);
+        world_close(w);
+    }
+    print_message("%zu points, %zu holes\n", points, gaps);
+    assert_true(points > 100);
+}
+
+static void points_are_exact_with_a_faulty_repository(void **state)
+{
+    (void)state;
+    const struct sim_bucket_faults bad = {.rejected = 60,
+                                          .lost = 40,
+                                          .late = 40,
+                                          .late_ms = 60000,
+                                          .latency_min_ms = 1,
+                                          .latency_max_ms = 900,
+                                          .list_lag_ms = 5000};
+    size_t points = 0;
+    size_t gaps = 0;
+    for (uint64_t seed = 1; seed <= 20; seed++) {
+        struct world *w = world_open(seed);
+        sim_bucket_faults_set(w->bucket, &bad);
+        for (int i = 0; i < 250; i++) {
+            step(w);
+            if (random_below(w, 30) == 0) {
+                sim_bucket_down_set(w->bucket, random_below(w, 2) == 0);
+            }
+        }
+        sim_bucket_down_set(w->bucket, false);
+        sim_bucket_faults_set(w->bucket, &(struct sim_bucket_faults){0});
+        write_random(w);
+        settle(w, 150000); /* a call that hung, the pause behind it, an image */
+        check_all(w);
+        backup_end(w);
+        points += w->points;
+        gaps += w->gaps;
+        world_close(w);
+    }
+    print_message("%zu points, %zu holes\n", points, gaps);
+    assert_true(points > 40 && gaps > 10);
+}
+
+static void check_end(struct world *w, const struct backup_timeline_info *end, uint32_t number,
+                      int64_t rev)
+{
+    assert_int_equal(end->timeline.number, number);
+    assert_int_equal(end->revision, rev);
+    assert_true(end->timeline.cluster_id == core_cluster_id(driver_core(w->m.driver)));
+}
+
+/* The machine is rolled back to yesterday, and writes: fewer changes than the backup knows, or as
+ * many and more, but others.  Both histories stay whole. */
+static void check_rollback(uint64_t seed, int more)
+{
+    struct world *w = world_open(seed);
+    struct backup_fetch f = {.store = w->reliable_store, .wait = {wait_run, wait_stop, NULL, w}};
+    struct backup_timeline_info *ends = NULL;
+    size_t count = 0;
+    int64_t got;
+    struct buf why = BUF_INIT;
+    write_random(w);
+    settle(w, 0);
+    backup_end(w);
+    assert_int_equal(mf_stop(&w->m), 0);
+    struct sim_disk *old = sim_disk_clone(w->disk);
+    assert_int_equal(mf_start(&w->m), 0);
+    backup_begin(w);
+    for (int i = 0; i < 20; i++) {
+        assert_int_equal(mf_put(&w->m, "k1", "new"), 0);
+    }
+    state_record(w);
+    int64_t first = w->rev;
+    settle(w, 0);
+    backup_end(w);
+    assert_int_equal(mf_stop(&w->m), 0);
+    w->m.env.disk = sim_disk_env(old);
+    assert_int_equal(mf_start(&w->m), 0);
+    for (int i = 0; i < more; i++) {
+        assert_int_equal(mf_put(&w->m, "k2", "other"), 0);
+    }
+    w->rev = STATES_MAX;
+    state_record(w);
+    backup_begin(w);
+    settle(w, 5000);
+    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &why), 0);
+    assert_int_equal(count, 2);
+    check_end(w, &ends[0], 1, first);
+    check_end(w, &ends[1], 2, w->rev);
+    assert_true(check_point(w, &f, ends[0].timeline, (struct backup_target){0}, &got));
+    assert_true(check_point(w, &f, ends[1].timeline, (struct backup_target){0}, &got));
+    mem_free(ends);
+    backup_fetch_deinit(&f);
+    backup_end(w);
+    world_close(w);
+    sim_disk_destroy(old);
+}
+
+/* Its last piece is on its way when the member stops: what follows an image does not begin. */
+static void stop_during_a_base_backup_starts_no_prune(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    const struct sim_bucket_faults slow = {.latency_min_ms = 300, .latency_max_ms = 300};
+    write_random(w);
+    settle(w, 0);
+    sim_bucket_faults_set(w->bucket, &slow);
+    w->retention = (struct backup_retention){.points_s = 1};
+    w->base_age_s = 1;
+    for (uint64_t i = 0; i < 40; i++) {
+        backup_end(w);
+        assert_false(w->backup.prune.is_busy);
+        backup_begin(w);
+        mf_wait_ms(&w->m, 5000 + 37 * i);
+    }
+    backup_end(w);
+    world_close(w);
+}
+
+/* Nothing can be restored before it is there: its pieces follow each other, and it says how far it
+ * is. */
+static void first_base_backup_is_not_throttled(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    struct backup_uploader_stats st = {0};
+    char value[1000];
+    uint32_t pieces = 0;
+    uint64_t steps = 0;
+    backup_end(w); /* before it has begun */
+    memset(value, 'v', sizeof(value) - 1);
+    value[sizeof(value) - 1] = '\0';
+    for (int i = 0; i < 400; i++) {
+        assert_int_equal(mf_put(&w->m, "k1", value), 0);
+    }
+    state_record(w);
+    w->piece_bytes = PIECE_BYTES;
+    const struct sim_bucket_faults none = {.latency_min_ms = 1, .latency_max_ms = 20};
+    sim_bucket_faults_set(w->bucket, &none);
+    sim_worker_latency_set(w->m.sim, ENV_THREAD_WORKER, 20000000, 20000000); /* 20 ms a piece */
+    backup_begin(w);
+    while (st.bases == 0) {
+        mf_wait_ms(&w->m, STEP_MS);
+        backup_uploader_stats(w->backup.uploader, &st);
+        assert_true(st.pieces <= st.pieces_total && (st.pieces_total == 0 || st.pieces >= pieces));
+        pieces = st.pieces_total == 0 ? pieces : st.pieces;
+        steps += st.pieces_total == 0 ? 0 : 1;
+        assert_true(st.has_point == (st.bases > 0));
+    }
+    print_message("%u pieces, %llu ms\n", pieces, (unsigned long long)steps * STEP_MS);
+    assert_true(pieces > 50 && steps * STEP_MS < (uint64_t)pieces * STEP_MS);
+    assert_int_equal(st.pieces_total, 0);
+    assert_true(st.point_s > 0); /* of the image, no log object is there yet */
+    sim_worker_latency_set(w->m.sim, ENV_THREAD_WORKER, 0, 0);
+    settle(w, 0);
+    check_all(w);
+    backup_end(w);
+    world_close(w);
+}
+
+/* Whoever is the next to ship needs a look at the names, no image. */
+static void takeover_needs_no_base_backup(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    write_random(w);
+    settle(w, 0);
+    uint64_t bases = 0;
+    for (int i = 0; i < 6; i++) {
+        struct backup_uploader_stats st;
+        backup_uploader_stats(w->backup.uploader, &st);
+        bases += st.bases;
+        assert_true(st.has_point && st.revision == w->rev);
+        backup_end(w);
+        backup_begin(w);
+        write_random(w);
+        settle(w, 0);
+    }
+    assert_int_equal(bases, 1);
+    check_all(w);
+    backup_end(w);
+    world_close(w);
+}
+
+/* A key is deleted, and its deletion compacted, before the next shipper looks: a log that went on
+ * would bring the key back. */
+static void compacted_deletion_between_uploaders_starts_a_timeline(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    int64_t got;
+    assert_int_equal(mf_put(&w->m, "k1", "alive"), 0);
+    state_record(w);
+    settle(w, 0);
+    sim_bucket_down_set(w->bucket, true);
+    assert_int_equal(mf_delete(&w->m, "k1"), 0);
+    state_record(w);
+    backup_end(w);
+    assert_int_equal(mf_put(&w->m, "k2", "later"), 0);
+    state_record(w);
+    assert_int_equal(mf_compact(&w->m, w->rev, true), 0);
+    sim_bucket_down_set(w->bucket, false);
+    backup_begin(w);
+    settle(w, 5000);
+    struct backup_uploader_stats st;
+    backup_uploader_stats(w->backup.uploader, &st);
+    assert_non_null(strstr(st.timeline_note, "compaction"));
+    struct backup_fetch f = {.store = w->reliable_store, .wait = {wait_run, wait_stop, NULL, w}};
+    const struct backup_timeline timeline = {2, core_cluster_id(driver_core(w->m.driver))};
+    assert_true(check_point(w, &f, timeline, (struct backup_target){0}, &got) && got == w->rev);
+    /* Between the two there is nothing, and it is said. */
+    assert_false(
+        check_point(w, &f, timeline, (struct backup_target){BACKUP_TO_REVISION, w->rev - 1}, &got));
+    backup_fetch_deinit(&f);
+    backup_end(w);
+    world_close(w);
+}
+
+/* Keys that do not become smaller by compression. */
+static void fill(struct world *w, int count)
+{
+    char value[1000];
+    for (int i = 0; i < count; i++) {
+        for (size_t k = 0; k < sizeof(value) - 1; k++) {
+            value[k] = (char)('!' + random_below(w, 90));
+        }
+        value[sizeof(value) - 1] = '\0';
+        assert_int_equal(mf_put(&w->m, "k0", value), 0);
+    }
+    state_record(w);
+}
+
+static struct backup_uploader_stats stats_of(const struct world *w)
+{
+    struct backup_uploader_stats st;
+    backup_uploader_stats(w->backup.uploader, &st);
+    return st;
+}
+
+/* One bit of each page of the database; the cache has them as they were. */
+static void bits_flip(struct world *w)
+{
+    struct buf file = BUF_INIT;
+    char *path = env_path_join(driver_snap_dir(w->m.driver), "db");
+    assert_int_equal(env_read_file(sim_disk_env(w->disk), path, SIZE_MAX, &file), 0);
+    for (size_t at = 2 * BOLT_PAGE_SIZE_DEFAULT; at < file.len; at += BOLT_PAGE_SIZE_DEFAULT) {
+        assert_int_equal(sim_disk_flip_bit(w->disk, path, (at + 100) * 8), 0);
+    }
+    buf_deinit(&file);
+    mem_free(path);
+}
+
+static void scrub_all(struct world *w)
+{
+    struct bolt_scrub scrub;
+    struct backend_view *view = backend_view_pin(core_backend(driver_core(w->m.driver)));
+    unsigned before = thread_role_set(THREAD_WORKER);
+    bolt_scrub_init(&scrub);
+    assert_int_equal(bolt_scrub_step(backend_view_tx(view), &scrub, UINT64_MAX), ERR_END);
+    bolt_scrub_deinit(&scrub);
+    (void)thread_role_set(before);
+    backend_view_unpin(view);
+}
+
+/* The image before it may have the damage. */
+static void repaired_corruption_triggers_a_base_backup(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    fill(w, 20);
+    settle(w, 0);
+    assert_int_equal(stats_of(w).bases, 1);
+    bits_flip(w);
+    settle(w, 20000);
+    assert_int_equal(stats_of(w).bases, 1); /* nobody knows */
+    scrub_all(w);
+    assert_true(backend_corruption(core_backend(driver_core(w->m.driver))).detected > 0);
+    settle(w, 20000);
+    assert_int_equal(stats_of(w).bases, 2);
+    settle(w, 20000);
+    assert_int_equal(stats_of(w).bases, 2);
+    check_all(w);
+    backup_end(w);
+    world_close(w);
+}
+
+/* A store that is too small for another image has room for the log, for months perhaps: that goes
+ * on, and as soon as there is room the image comes, too. */
+static void change_log_continues_without_space_for_a_base_backup(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    fill(w, 300);
+    settle(w, 10000);
+    backup_end(w);
+    w->piece_bytes = PIECE_BYTES;
+    w->base_age_s = 60;
+    struct sim_bucket_faults full = {.capacity_bytes = sim_bucket_bytes(w->bucket) + 120000};
+    sim_bucket_faults_set(w->bucket, &full);
+    backup_begin(w);
+    for (int i = 0; i < 30; i++) {
+        write_random(w);
+        mf_wait_ms(&w->m, 20000);
+        assert_int_equal(stats_of(w).revision, w->rev);
+    }
+    assert_int_equal(stats_of(w).bases, 0);
+    assert_true(stats_of(w).failures > 0);
+    assert_true(sim_bucket_bytes(w->bucket) <
+                full.capacity_bytes - 40000); /* nothing is left of them */
+    sim_bucket_faults_set(w->bucket, &(struct sim_bucket_faults){0});
+    mf_wait_ms(&w->m, UPLOADER_NO_SPACE_MAX_MS + 60000);
+    assert_true(stats_of(w).bases > 0);
+    check_all(w);
+    backup_end(w);
+    world_close(w);
+}
+
+/* What is old goes behind each image.  So when there is no room for the next one, it has to go
+ * before. */
+static void full_repository_is_pruned_first(void **state)
+{
+    (void)state;
+    enum { HOUR_S = 3600 };
+    struct world *w = world_open(1);
+    backup_end(w);
+    fill(w, 100);
+    w->retention = (struct backup_retention){.points_s = HOUR_S};
+    w->base_age_s = HOUR_S / 6;
+    backup_begin(w);
+    int64_t clock_ms = 0;
+    for (uint64_t bases = 1; bases <= 4; bases++) {
+        write_random(w);
+        settle(w, 10000);
+        assert_int_equal(stats_of(w).bases, bases);
+        clock_ms += HOUR_S * 1000 / 5;
+        sim_bucket_clock_set(w->bucket, clock_ms);
+    }
+    struct sim_bucket_faults full = {.capacity_bytes = sim_bucket_bytes(w->bucket) + 20000};
+    sim_bucket_faults_set(w->bucket, &full);
+    sim_bucket_clock_set(w->bucket, clock_ms + 2 * HOUR_S * 1000);
+    write_random(w);
+    mf_wait_ms(&w->m, UPLOADER_NO_SPACE_MAX_MS + 60000);
+    assert_true(stats_of(w).bases > 4);
+    write_random(w);
+    settle(w, 0);
+    check_all(w);
+    backup_end(w);
+    world_close(w);
+}
+
+static int on_user(void *arg, struct slice name, struct slice user)
+{
+    (void)user;
+    buf_append_slice(arg, name);
+    return 0;
+}
+
+/* They have no revision that could be behind. */
+static void stop_uploads_user_changes(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    struct sim_disk *restore_disk = sim_disk_create();
+    struct backup_fetch f = {.disk = sim_disk_env(restore_disk),
+                             .store = w->reliable_store,
+                             .wait = {wait_run, wait_stop, NULL, w}};
+    struct backup_point p;
+    struct buf body = BUF_INIT, why = BUF_INIT, users = BUF_INIT;
+    const struct backup_timeline timeline = {1, core_cluster_id(driver_core(w->m.driver))};
+    write_random(w);
+    settle(w, 0);
+    wire_append_bytes(&body, 1, SLICE_LIT("ann")); /* name, password */
+    wire_append_bytes(&body, 2, SLICE_LIT("secret"));
+    assert_int_equal(mf_propose(&w->m, WIRE_INTERNAL_AUTH_USER_ADD, buf_slice(&body), NULL), 0);
+    mf_wait_ms(&w->m, 500); /* committed to the file */
+    backup_end(w);
+    assert_int_equal(backup_fetch_point(&f, timeline, (struct backup_target){0}, "point", &p, &why),
+                     0);
+    struct bolt_tx *tx;
+    char text[BOLT_ERROR_TEXT_BYTES];
+    assert_int_equal(bolt_open_readonly(f.disk, "point", text, &tx), 0);
+    assert_int_equal(schema_bucket_walk(tx, SCHEMA_AUTH_USERS, on_user, &users), 0);
+    bolt_close_readonly(tx);
+    assert_string_equal(buf_cstr(&users), "ann");
+    backup_fetch_deinit(&f);
+    buf_deinit(&body);
+    buf_deinit(&why);
+    buf_deinit(&users);
+    sim_disk_destroy(restore_disk);
+    world_close(w);
+}
+
+/* The directory of a timeline is listed before its origin object is there. */
+static void timeline_being_created_is_joined(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    const struct backup_timeline timeline = {1, core_cluster_id(driver_core(w->m.driver))};
+    const struct backup_origin origin = {.time_s = sim_bucket_now_ms(w->bucket) / 1000, .nonce = 1};
+    struct backup_fetch f = {.store = w->reliable_store, .wait = {wait_run, wait_stop, NULL, w}};
+    struct buf text = BUF_INIT, why = BUF_INIT;
+    char name[BACKUP_NAME_BYTES];
+    backup_timeline_path(&timeline, "unfinished", name);
+    sim_bucket_add_empty(w->bucket, name);
+    write_random(w);
+    mf_wait_ms(&w->m, 5000);
+    backup_timeline_path(&timeline, BACKUP_ORIGIN_NAME, name);
+    backup_origin_write_sealed(&origin, &f.trust, timeline, &text);
+    assert_int_equal(backup_fetch_put(&f, name, buf_slice(&text), &why), 0);
+    settle(w, 0);
+    check_all(w);
+    buf_deinit(&text);
+    backup_fetch_deinit(&f);
+    backup_end(w);
+    world_close(w);
+}
+
+static void rollback_starts_a_new_timeline(void **state)
+{
+    (void)state;
+    check_rollback(1, 3);
+    check_rollback(2, 40);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(points_are_exact_with_a_healthy_repository),
+        cmocka_unit_test(points_are_exact_with_a_faulty_repository),
+        cmocka_unit_test(stop_uploads_user_changes),
+        cmocka_unit_test(stop_during_a_base_backup_starts_no_prune),
+        cmocka_unit_test(first_base_backup_is_not_throttled),
+        cmocka_unit_test(takeover_needs_no_base_backup),
+        cmocka_unit_test(compacted_deletion_between_uploaders_starts_a_timeline),
+        cmocka_unit_test(repaired_corruption_triggers_a_base_backup),
+        cmocka_unit_test(change_log_continues_without_space_for_a_base_backup),
+        cmocka_unit_test(full_repository_is_pruned_first),
+        cmocka_unit_test(timeline_being_created_is_joined),
+        cmocka_unit_test(rollback_starts_a_new_timeline),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

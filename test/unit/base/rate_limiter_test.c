@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The pace of upkeep: tables of what happens in each step, and what may be written then.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/rate_limiter.h"
+
+enum { MIB = 1 << 20, PAGE = 4096, STEP_US = 100 };
+
+/* One second of a disk and a user who wants all there is. */
+struct conditions {
+    unsigned sync_us;      /* each sync of the log */
+    unsigned iteration_us; /* the longest turn */
+    unsigned fill_percent;
+    uint64_t client_bytes; /* by clients */
+};
+
+static uint64_t run_second(struct rate_limiter *p, uint64_t *now_ms, enum rate_limiter_user use,
+                           const struct conditions *s)
+{
+    uint64_t bytes = 0;
+    for (unsigned i = 0; i < 100; i++) {
+        *now_ms += 10;
+        rate_limiter_on_wal_sync(p, s->sync_us * UINT64_C(1000));
+        rate_limiter_on_loop_time(p, s->iteration_us * UINT64_C(1000));
+        rate_limiter_on_client_write(p, s->client_bytes / 100);
+        rate_limiter_on_quota_usage(p, s->fill_percent);
+        bytes += PAGE * rate_limiter_request(p, use, MIB, PAGE, *now_ms);
+    }
+    return bytes;
+}
+
+static uint64_t run_seconds(struct rate_limiter *p, uint64_t *now_ms, unsigned secs,
+                            const struct conditions *s)
+{
+    uint64_t bytes = 0;
+    while (secs-- > 0) {
+        bytes = run_second(p, now_ms, RATE_LIMITER_COMPACTION, s);
+    }
+    return bytes;
+}
+
+static void rate_adapts_to_conditions(void **state)
+{
+    (void)state;
+    static const struct {
+        struct conditions after;
+        uint64_t min_bytes, max_bytes; /* in the tenth second of it, behind ten quiet ones */
+    } rows[] = {
+        {{.sync_us = STEP_US}, 60 * MIB, 65 * MIB},
+        {{.sync_us = 10 * STEP_US}, MIB / 2, 2 * MIB},
+        {{.sync_us = 2 * STEP_US}, 60 * MIB, 65 * MIB}, /* twice nothing */
+        {{.sync_us = STEP_US, .iteration_us = 1900}, 60 * MIB, 65 * MIB},
+        {{.sync_us = STEP_US, .iteration_us = 5000}, MIB / 2, 2 * MIB},
+        {{.sync_us = STEP_US, .iteration_us = 5000, .client_bytes = 4 * MIB}, 7 * MIB, 9 * MIB},
+        {{.sync_us = STEP_US, .iteration_us = 5000, .fill_percent = 76}, 2 * MIB, 8 * MIB},
+        {{.sync_us = STEP_US, .iteration_us = 5000, .fill_percent = 95}, 60 * MIB, 65 * MIB},
+    };
+    const struct conditions quiet = {.sync_us = STEP_US};
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        struct rate_limiter p;
+        uint64_t now_ms = 5;
+        rate_limiter_init(&p, 64 * MIB);
+        uint64_t first = run_second(&p, &now_ms, RATE_LIMITER_COMPACTION, &quiet);
+        assert_true(first >= 4 * MIB);
+        assert_true(first <= 8 * MIB);
+        assert_true(run_seconds(&p, &now_ms, 9, &quiet) > 60 * MIB);
+        uint64_t bytes = run_seconds(&p, &now_ms, 10, &rows[i].after);
+        if (bytes < rows[i].min_bytes || bytes > rows[i].max_bytes) {
+            fail_msg("row %zu: %llu KiB", i, (unsigned long long)bytes >> 10);
+        }
+    }
+}
+
+/* A disk that has become slower for good is the usual one some day. */
+static void baseline_follows_sustained_latency(void **state)
+{
+    (void)state;
+    struct rate_limiter p;
+    uint64_t now_ms = 0;
+    rate_limiter_init(&p, 64 * MIB);
+    (void)run_seconds(&p, &now_ms, 10, &(struct conditions){.sync_us = 1000});
+    assert_true(run_seconds(&p, &now_ms, 2, &(struct conditions){.sync_us = 3000}) < 2 * MIB);
+    assert_true(run_seconds(&p, &now_ms, 120, &(struct conditions){.sync_us = 3000}) > 60 * MIB);
+}
+
+/* P1: also beside those who take all they get, on the worst of disks; and what is small is done at once. */
+static void no_consumer_starves(void **state)
+{
+    (void)state;
+    struct rate_limiter p;
+    uint64_t now_ms = 0, bytes[RATE_LIMITER_USERS] = {0};
+    rate_limiter_init(&p, 0);
+    for (unsigned i = 0; i < 1000; i++) {
+        now_ms += 10;
+        rate_limiter_on_loop_time(&p, UINT64_C(1000000000));
+        uint64_t first =
+            PAGE * rate_limiter_request(&p, RATE_LIMITER_COMPACTION, MIB, PAGE, now_ms);
+        assert_true(i > 0 || first > 0);
+        bytes[RATE_LIMITER_COMPACTION] += first;
+        for (unsigned use = RATE_LIMITER_INDEX; use < RATE_LIMITER_USERS && i % 10 == 0; use++) {
+            bytes[use] +=
+                PAGE * rate_limiter_request(&p, (enum rate_limiter_user)use, MIB, PAGE, now_ms);
+        }
+    }
+    static const uint64_t min_kib[RATE_LIMITER_USERS] = {7000, 1700, 430, 120};
+    uint64_t all = 0;
+    for (unsigned use = 0; use < RATE_LIMITER_USERS; use++) {
+        assert_true(bytes[use] >> 10 > min_kib[use]);
+        all += bytes[use];
+    }
+    assert_true(all < 11 * MIB); /* P2 */
+}
+
+static void refunded_budget_is_available_again(void **state)
+{
+    (void)state;
+    struct rate_limiter p;
+    rate_limiter_init(&p, 64 * MIB);
+    uint64_t all = rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 1);
+    assert_true(all > 0);
+    assert_int_equal(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, 1, PAGE, 1), 0);
+    rate_limiter_refund(&p, RATE_LIMITER_DEFRAG, all * PAGE);
+    assert_int_equal(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 1), all);
+    assert_int_equal(rate_limiter_request(NULL, RATE_LIMITER_DEFRAG, 77, PAGE, 1), 77);
+}
+
+static void disk_is_fast_while_fsync_latency_is_low(void **state)
+{
+    (void)state;
+    struct rate_limiter p;
+    uint64_t now_ms = 0;
+    rate_limiter_init(&p, 64 * MIB);
+    assert_false(rate_limiter_is_disk_fast(NULL));
+    assert_false(rate_limiter_is_disk_fast(&p));
+    (void)run_seconds(&p, &now_ms, 10, &(struct conditions){.sync_us = RATE_LIMITER_FAST_SYNC_US});
+    assert_true(rate_limiter_is_disk_fast(&p));
+    (void)run_seconds(&p, &now_ms, 1,
+                      &(struct conditions){.sync_us = RATE_LIMITER_FAST_SYNC_US + 1});
+    assert_false(rate_limiter_is_disk_fast(&p));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(rate_adapts_to_conditions),
+        cmocka_unit_test(baseline_follows_sustained_latency),
+        cmocka_unit_test(no_consumer_starves),
+        cmocka_unit_test(refunded_budget_is_available_again),
+        cmocka_unit_test(disk_is_fast_while_fsync_latency_is_low),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

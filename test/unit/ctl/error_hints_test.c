@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Why a call failed, as people are told it: the reasons are those that connections really give.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/err.h"
+#include "ctl/error_hints.h"
+
+#define DIAL "connection error: desc = \"transport: Error while dialing: dial tcp "
+#define HANDSHAKE "connection error: desc = \"transport: authentication handshake failed: "
+#define PREFACE "connection error: desc = \"error reading server preface: "
+
+static const struct {
+    const char *failure;
+    const char *text;
+    const char *hint;
+} reasons[] = {
+    {DIAL "[::1]:2379: connection refused\"", "nothing listens there (connection refused)",
+     "systemctl start"},
+    {DIAL "nowhere.invalid:2379: not found\"", "no machine is known by this name (not found)",
+     "getent"},
+    {"nowhere: invalid argument", "this is no endpoint (nowhere: invalid argument)", "HOST:PORT"},
+    {HANDSHAKE "EOF\"", "it does not speak TLS (EOF)", "http://"},
+    {HANDSHAKE "read: connection reset by peer\"",
+     "it does not speak TLS (read: connection reset by peer)", "http://"},
+    {PREFACE "read: connection reset by peer\"",
+     "it closes the connection at once, as a TLS port does with plain text (read: connection reset "
+     "by peer)",
+     "https://"},
+    {HANDSHAKE "tls: first record does not look like a TLS handshake\"",
+     "it speaks plain text, not TLS (tls: first record does not look like a TLS handshake)",
+     "http://"},
+    {PREFACE "EOF\"", "it closes the connection at once, as a TLS port does with plain text (EOF)",
+     "https://"},
+    {PREFACE "remote error: tls: certificate required\"",
+     "it wants a certificate from you (remote error: tls: certificate required)", "--cert=FILE"},
+    {PREFACE "remote error: tls: unknown certificate authority\"",
+     "it does not trust your certificate (remote error: tls: unknown certificate authority)",
+     "--cert=FILE"},
+    {HANDSHAKE "tls: failed to verify certificate: x509: certificate signed by unknown authority\"",
+     "its certificate is signed by an authority unknown here (x509: certificate signed by unknown "
+     "authority)",
+     "--cacert=FILE"},
+    {HANDSHAKE
+     "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: "
+     "current time "
+     "2026-12-20T11:00:00Z is after 2026-12-19T11:00:00Z\"",
+     "its certificate is out of date (x509: certificate has expired or is not yet valid: current "
+     "time "
+     "2026-12-20T11:00:00Z is after 2026-12-19T11:00:00Z)",
+     "Renew"},
+    {HANDSHAKE "tls: failed to verify certificate: x509: certificate is valid for a, not b\"",
+     "its certificate has other names (x509: certificate is valid for a, not b)",
+     "one of those names"},
+    {"", "no answer (timed out)", "firewall"},
+    {"something new", "something new", ""},
+};
+
+static void connection_errors_are_explained(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
+        struct buf text = BUF_INIT, hint = BUF_INIT, want = BUF_INIT;
+        struct error_hint_endpoint e = {.addr = "h:1", .failure = reasons[i].failure};
+        error_hint_explain(
+            &(struct error_hint_input){.endpoints = &e, .count = 1, .is_deadline = true}, &text,
+            &hint);
+        buf_printf(&want, "h:1: %s", reasons[i].text);
+        assert_string_equal(buf_cstr(&text), buf_cstr(&want));
+        assert_non_null(strstr(buf_cstr(&hint), reasons[i].hint));
+        buf_deinit(&text);
+        buf_deinit(&hint);
+        buf_deinit(&want);
+    }
+}
+
+static void several_endpoints_share_one_hint(void **state)
+{
+    (void)state;
+    struct buf text = BUF_INIT, hint = BUF_INIT;
+    const struct error_hint_endpoint e[] = {
+        {.addr = "a:1", .failure = DIAL "a:1: connection refused\""},
+        {.addr = "b:1", .failure = DIAL "b:1: connection refused\""}};
+    error_hint_explain(&(struct error_hint_input){.endpoints = e, .count = 2}, &text, &hint);
+    assert_string_equal(buf_cstr(&text), "none of 2 endpoints can be used");
+    assert_non_null(strstr(buf_cstr(&hint), "  a:1: nothing listens there (connection refused)\n"
+                                            "  b:1: nothing listens there (connection refused)\n"));
+    const char *once = strstr(buf_cstr(&hint), "systemctl");
+    assert_non_null(once);
+    assert_null(strstr(once + 1, "systemctl"));
+    assert_non_null(strstr(once, "--endpoints="));
+    /* Who looks at each member cannot take another one. */
+    error_hint_explain(
+        &(struct error_hint_input){.endpoints = e, .count = 1, .targets_one_member = true}, &text,
+        &hint);
+    assert_non_null(strstr(buf_cstr(&hint), "systemctl"));
+    assert_null(strstr(buf_cstr(&hint), "--endpoints="));
+    buf_deinit(&text);
+    buf_deinit(&hint);
+}
+
+/* The server's own words stay; what can be done about them follows. */
+static void server_errors_get_hints(void **state)
+{
+    (void)state;
+    struct buf text = BUF_INIT, hint = BUF_INIT;
+    const struct error_hint_endpoint e = {.addr = "a:1", .failure = "", .is_up = true};
+    struct error_hint_input t = {.endpoints = &e, .count = 1, .err = ERR_RPC_PERMISSION_DENIED};
+    error_hint_explain(&t, &text, &hint);
+    assert_int_equal(text.len, 0);
+    assert_non_null(strstr(buf_cstr(&hint), "user get NAME --detail"));
+    t = (struct error_hint_input){
+        .endpoints = &e, .count = 1, .is_deadline = true, .has_no_leader = true};
+    error_hint_explain(&t, &text, &hint);
+    assert_string_equal(buf_cstr(&text), "a:1 answers, but the cluster has no leader: no quorum "
+                                         "(context deadline exceeded)");
+    t.has_no_leader = false;
+    error_hint_explain(&t, &text, &hint);
+    assert_non_null(strstr(buf_cstr(&text), "context deadline exceeded"));
+    t = (struct error_hint_input){.endpoints = &e, .count = 1, .err = ERR_RPC_REQUEST_TOO_LARGE};
+    error_hint_explain(&t, &text, &hint);
+    assert_non_null(strstr(buf_cstr(&hint), "--max-request-bytes"));
+    t = (struct error_hint_input){.endpoints = &e, .count = 1, .err = ERR_RPC_EMPTY_KEY};
+    error_hint_explain(&t, &text, &hint);
+    assert_int_equal(text.len + hint.len, 0);
+    buf_deinit(&text);
+    buf_deinit(&hint);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(connection_errors_are_explained),
+        cmocka_unit_test(several_endpoints_share_one_hint),
+        cmocka_unit_test(server_errors_get_hints),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

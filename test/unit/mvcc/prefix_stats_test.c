@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Heavy prefixes against sums over all keys; which writes would make the contents larger.
+ */
+#include "store_model.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { KEYS = 3000, GROUPS = 40 };
+
+/* ---- heavy prefixes ---- */
+
+static void put(struct world *w, const char *key, size_t len)
+{
+    static char value[4000];
+    memset(value, 'x', sizeof(value));
+    const struct wire_put_req req = {.key = slice_cstr(key), .value = slice_make(value, len)};
+    assert_true(len <= sizeof(value));
+    assert_int_equal(world_put(w, &req), 0);
+}
+
+static uint64_t bytes_below(struct world *w, const char *prefix, uint64_t *keys)
+{
+    struct mvcc_plan plan;
+    char end[64];
+    (void)snprintf(end, sizeof(end), "%s", prefix);
+    end[strlen(end) - 1]++;
+    const struct wire_range_req req = {.key = slice_cstr(prefix), .range_end = slice_cstr(end)};
+    assert_int_equal(mvcc_plan_range(w->store, &req, &plan), 0);
+    uint64_t bytes = plan.kvs_bytes;
+    *keys = (uint64_t)plan.count;
+    mvcc_plan_end(&plan);
+    return bytes;
+}
+
+static void expect_prefix(struct world *w, const char *prefix, const struct mvcc_prefix *largest,
+                          size_t count)
+{
+    uint64_t keys, bytes = bytes_below(w, prefix, &keys);
+    for (size_t i = 0; i < count; i++) {
+        if (slice_equal_cstr(largest[i].prefix, prefix)) {
+            assert_int_equal(largest[i].bytes, bytes);
+            assert_int_equal(largest[i].keys, keys);
+            return;
+        }
+    }
+    assert_true(bytes < mvcc_live_bytes(w->store) / 100); /* only a light one may be missing */
+}
+
+static void test_largest_prefixes(void **state)
+{
+    (void)state;
+    struct world w;
+    char key[64];
+    struct buf texts = BUF_INIT, more = BUF_INIT;
+    struct mvcc_prefix largest[MVCC_PREFIXES_MAX];
+    world_init(&w, 1);
+    assert_int_equal(mvcc_largest_prefixes(w.store, &texts, largest, 5), 0);
+    for (int i = 0; i < KEYS; i++) {
+        uint64_t g = prng_below(&w.prng, 1 + prng_below(&w.prng, GROUPS)); /* low ones have more */
+        (void)snprintf(key, sizeof(key), "/registry/g%02d/default/%d", (int)g, i);
+        put(&w, key, prng_below(&w.prng, 900));
+    }
+    for (int i = 0; i < KEYS / 10; i++) { /* fewer slashes, right among the others */
+        (void)snprintf(key, sizeof(key), "/flat/%d", i);
+        put(&w, key, 1000);
+    }
+    put(&w, "compact_rev_key", 10);
+    size_t count = mvcc_largest_prefixes(w.store, &texts, largest, MVCC_PREFIXES_MAX);
+    for (size_t i = 1; i < count; i++) {
+        assert_true(largest[i - 1].bytes >= largest[i].bytes);
+    }
+    expect_prefix(&w, "/flat/", largest, count);
+    for (int g = 0; g < GROUPS; g++) {
+        (void)snprintf(key, sizeof(key), "/registry/g%02d/", g);
+        expect_prefix(&w, key, largest, count);
+    }
+    struct mvcc_prefix few[3];
+    assert_int_equal(mvcc_largest_prefixes(w.store, &more, few, 3), 3);
+    for (size_t i = 0; i < 3; i++) {
+        assert_true(slice_equal(few[i].prefix, largest[i].prefix));
+    }
+    buf_deinit(&texts);
+    buf_deinit(&more);
+    world_deinit(&w);
+}
+
+/* One key may be all there is, and its name nothing but slashes. */
+static void test_unusual_keys(void **state)
+{
+    (void)state;
+    struct world w;
+    char key[600];
+    struct buf texts = BUF_INIT;
+    struct mvcc_prefix largest[5];
+    world_init(&w, 2);
+    put(&w, "////", 10);
+    assert_int_equal(mvcc_largest_prefixes(w.store, &texts, largest, 5), 1);
+    assert_true(slice_equal_cstr(largest[0].prefix, "///"));
+    memset(key, 'a', sizeof(key) - 1);
+    key[sizeof(key) - 1] = 0;
+    key[500] = '/';
+    put(&w, key, 1000);
+    assert_int_equal(mvcc_largest_prefixes(w.store, &texts, largest, 5), 2);
+    assert_int_equal(largest[0].prefix.len, 0); /* a '/' so far behind does not count: all keys */
+    assert_int_equal(largest[0].keys, 2);
+    buf_deinit(&texts);
+    world_deinit(&w);
+}
+
+/* ---- growth ---- */
+
+static bool grows(struct world *w, const char *key, size_t len)
+{
+    static const char value[4000];
+    const struct wire_put_req req = {.key = slice_cstr(key), .value = slice_make(value, len)};
+    return mvcc_put_grows(w->store, &req, 512);
+}
+
+static void test_put_growth(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w, 3);
+    assert_true(grows(&w, "node", 0));
+    assert_false(grows(&w, "compact_rev_key", 10));
+    assert_true(grows(&w, "compact_rev_key", 1000));
+    put(&w, "node", 1000);
+    assert_false(grows(&w, "node", 1500));
+    assert_true(grows(&w, "node", 1600));
+    const struct wire_put_req same = {.key = SLICE_LIT("node"), .ignore_value = true};
+    assert_false(mvcc_put_grows(w.store, &same, 0));
+    assert_true(mvcc_put_grows(w.store, &same, MVCC_ANY_PUT_GROWS));
+    world_deinit(&w);
+}
+
+/* As Kubernetes writes: made if it is not there, changed if it is the one that was read. */
+static void test_txn_growth(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w, 4);
+    put(&w, "node", 1000);
+    struct wire_op update = {.kind = WIRE_OP_PUT,
+                             .put = {.key = SLICE_LIT("node"), .value = SLICE_LIT("x")}};
+    struct wire_op create = {.kind = WIRE_OP_PUT,
+                             .put = {.key = SLICE_LIT("new"), .value = SLICE_LIT("x")}};
+    struct wire_op get = {.kind = WIRE_OP_RANGE, .range = {.key = SLICE_LIT("node")}};
+    struct wire_compare is_there = {.target = WIRE_COMPARE_VERSION,
+                                    .result = 1, /* GREATER */
+                                    .key = SLICE_LIT("node"),
+                                    .operand_field = 4};
+    struct wire_txn_req txn = {.compares = &is_there,
+                               .compare_count = 1,
+                               .success = &update,
+                               .success_count = 1,
+                               .failure = &create,
+                               .failure_count = 1};
+    assert_false(mvcc_txn_grows(w.store, &txn, 512));
+    txn.success = &create;
+    txn.failure = &get;
+    assert_true(mvcc_txn_grows(w.store, &txn, 512));
+    struct wire_op nested = {.kind = WIRE_OP_TXN, .txn = &txn};
+    const struct wire_txn_req outer = {.success = &nested, .success_count = 1};
+    assert_true(mvcc_txn_grows(w.store, &outer, 512));
+    /* A value compare hides the branch. It must not be a way around the quota. */
+    struct wire_compare value = {.target = WIRE_COMPARE_VALUE, .key = SLICE_LIT("node")};
+    txn.compares = &value;
+    assert_true(mvcc_txn_grows(w.store, &txn, 512));
+    txn.success = &update;
+    assert_false(mvcc_txn_grows(w.store, &txn, 512));
+    world_deinit(&w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_largest_prefixes),
+        cmocka_unit_test(test_unusual_keys),
+        cmocka_unit_test(test_put_growth),
+        cmocka_unit_test(test_txn_growth),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * os/async_log: every line is there once or is counted; what is wrong with the path ends the start.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "os/async_log.h"
+#include "os/os.h"
+#include "test/unit/os/tests.h"
+
+enum { LINES = 20000 };
+
+static void put_lost(struct buf *out, uint64_t lines)
+{
+    buf_printf(out, "lost %llu\n", (unsigned long long)lines);
+}
+
+static struct os_async_log_options options(const char *path)
+{
+    return (struct os_async_log_options){.path = path,
+                                         .file_bytes_max = 1 << 20,
+                                         .files_max = 3,
+                                         .queue_bytes_max = 8 << 20,
+                                         .format_lost = put_lost};
+}
+
+static void put_lines(struct os_async_log *f, int count)
+{
+    char line[32];
+    for (int i = 0; i < count; i++) {
+        (void)snprintf(line, sizeof(line), "line %d\n", i);
+        os_async_log_write(f, slice_cstr(line));
+    }
+}
+
+struct line_counts {
+    unsigned long long lines;
+    unsigned long long lost;
+};
+
+static struct line_counts read_lines(const char *path)
+{
+    struct line_counts s = {0};
+    char text[64];
+    unsigned long long n;
+    FILE *f = fopen(path, "r");
+    assert_non_null(f);
+    while (fgets(text, sizeof(text), f) != NULL) {
+        s.lost += sscanf(text, "lost %llu", &n) == 1 ? n : 0;
+        s.lines += strncmp(text, "line ", 5) == 0 && strchr(text, '\n') != NULL;
+    }
+    (void)fclose(f);
+    return s;
+}
+
+static void test_writes_all_lines_to_private_file(void **state)
+{
+    struct os_async_log *f;
+    struct buf error = BUF_INIT;
+    struct stat st;
+    const char *path = test_path("a.log");
+    struct os_async_log_options o = options(path);
+    (void)state;
+    /* What stood there for everybody is for nobody else now. */
+    FILE *old = fopen(path, "w");
+    assert_non_null(old);
+    (void)fclose(old);
+    assert_int_equal(chmod(path, 0644), 0);
+    assert_int_equal(os_async_log_open(&o, &f, &error), 0);
+    put_lines(f, LINES);
+    os_async_log_close(f);
+    assert_int_equal(read_lines(path).lines, LINES);
+    assert_int_equal(read_lines(path).lost, 0);
+    assert_int_equal(stat(path, &st), 0);
+    assert_int_equal(st.st_mode & 0777, 0600);
+}
+
+static void test_full_queue_counts_lost_lines(void **state)
+{
+    struct os_async_log *f;
+    struct buf error = BUF_INIT;
+    const char *path = test_path("b.log");
+    struct os_async_log_options o = options(path);
+    (void)state;
+    o.queue_bytes_max = 1000;
+    assert_int_equal(os_async_log_open(&o, &f, &error), 0);
+    put_lines(f, LINES);
+    os_async_log_close(f);
+    struct line_counts s = read_lines(path);
+    assert_true(s.lost > 0);
+    assert_int_equal(s.lines + s.lost, LINES);
+}
+
+/* As a disk without room: the file cannot grow, and then it can. */
+static void test_full_disk_counts_lost_lines(void **state)
+{
+    struct os_async_log *f;
+    struct buf error = BUF_INIT;
+    struct rlimit all, small;
+    const char *path = test_path("c.log");
+    struct os_async_log_options o = options(path);
+    (void)state;
+    assert_ptr_not_equal(signal(SIGXFSZ, SIG_IGN), SIG_ERR);
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &all), 0);
+    small = (struct rlimit){10000, all.rlim_max};
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
+    assert_int_equal(os_async_log_open(&o, &f, &error), 0);
+    put_lines(f, LINES);
+    /* Tried and lost, a moment later. */
+    for (struct stat st = {0}; st.st_size < 10000; (void)usleep(1000)) {
+        (void)stat(path, &st);
+    }
+    (void)usleep(2000 * ASYNC_LOG_BATCH_MS);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &all), 0);
+    put_lines(f, 10);
+    os_async_log_close(f);
+    struct line_counts s = read_lines(path);
+    assert_true(s.lost > 0);
+    assert_int_equal(s.lines + s.lost, LINES + 10);
+}
+
+/* As cairn.service does it: whoever calls chown is ended. */
+static void forbid_chown(void)
+{
+    struct sock_filter code[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, __NR_fchown, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_KILL_PROCESS),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    const struct sock_fprog program = {.len = ARRAY_LEN(code), .filter = code};
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
+        prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) != 0) {
+        _exit(2); /* no such filters here */
+    }
+}
+
+static void test_rotates_without_chown(void **state)
+{
+    const char *path = test_path("e.log");
+    struct os_async_log_options o = options(path);
+    int status;
+    (void)state;
+    o.file_bytes_max = 10000;
+    pid_t child = fork();
+    if (child == 0) {
+        struct os_async_log *f;
+        struct buf error = BUF_INIT;
+        forbid_chown();
+        if (os_async_log_open(&o, &f, &error) != 0) {
+            _exit(1);
+        }
+        put_lines(f, LINES);
+        os_async_log_close(f);
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFEXITED(status) && WEXITSTATUS(status) != 1);
+}
+
+static void check_rejected(const char *path, const char *reason)
+{
+    struct os_async_log *f;
+    struct buf error = BUF_INIT;
+    struct os_async_log_options o = options(path);
+    assert_int_equal(os_async_log_open(&o, &f, &error), ERR_INVALID);
+    assert_non_null(strstr(buf_cstr(&error), reason));
+    buf_deinit(&error);
+}
+
+static void test_rejects_unsafe_paths(void **state)
+{
+    const char *file = test_path("file");
+    (void)state;
+    FILE *f = fopen(file, "w");
+    assert_non_null(f);
+    (void)fclose(f);
+    assert_int_equal(symlink(file, test_path("link")), 0);
+    check_rejected(test_path("link"), "it is a link");
+    assert_int_equal(link(file, test_path("second")), 0);
+    check_rejected(file, "another name");
+    assert_int_equal(mkdir(test_path("dir"), 0700), 0);
+    check_rejected(test_path("dir"), "a directory");
+    assert_int_equal(mkfifo(test_path("pipe"), 0600), 0);
+    check_rejected(test_path("pipe"), "no regular file");
+    check_rejected(test_path("file/x"), "no directory");
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    (void)test_dir_make();
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    test_dir_remove();
+    return 0;
+}
+
+int os_async_log_tests(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_writes_all_lines_to_private_file, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_full_queue_counts_lost_lines, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_full_disk_counts_lost_lines, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_rotates_without_chown, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_rejects_unsafe_paths, setup, teardown),
+    };
+    return cmocka_run_group_tests_name("os late file", tests, NULL, NULL);
+}
